@@ -56,6 +56,8 @@ class Shell:
     def serve(self, before="", options=""):
         """Runs the shell commands in `before`, then starts a server. Returns the options that a client needs."""
         port, = free_ports(1)
+        while not claim(port + 1): # for the node of the server
+            port, = free_ports(1)
         server = self.start(f"{before} exec $BENCH -s -B {HOST} -p {port} {options}")
         expect("listens at", server.stdout.readline())
         return f"-c {HOST} -p {port}"
@@ -186,10 +188,31 @@ def values_for_disks_are_incompressible(shell):
         expect_timely(sent > 3000, f"{workload}: expected about 4 KiB per message, found {sent} bytes")
 
 
+def a_cluster_is_measured_after_a_wrong_address(shell):
+    servers = [f"{HOST}:{shell.serve().split()[-1]}" for _ in range(3)]
+    bench, absent = f"$BENCH -c {','.join(servers)}", f"{HOST}:{free_ports(1)[0]}"
+    expect(f"phoenix-bench: {absent}: ", shell.run(f"{bench},{absent}", status=1))
+    within(30, lambda: shell.start(f"{bench} {BRIEF}").wait() == 0, "the servers to accept the next test")
+    output = shell.run(f"{bench} {BRIEF}")
+    for text in "per delivery", *(f"\n  {server} " for server in servers):
+        expect(text, output)
+    result = json.loads(shell.run(f"{bench} -t 0.3 -O 0 -l 4K --json"))
+    expect(str(servers), str([node["address"] for node in result["nodes"]]))
+    for part in result["totals"], *result["nodes"], *result["intervals"]:
+        expect_timely(part.get("bytes_per_delivery", 0) > 3000, f"expected about 4 KiB per delivery, found {part}")
+
+
+def an_overloaded_server_keeps_replying(shell):
+    """No machine reaches this rate. Large values make each write slow."""
+    result = json.loads(shell.run(f"$BENCH {shell.serve()} delta -b 1G -l 64K {BRIEF} --json"))
+    expect_timely(result["totals"]["seconds"] < 1, f"expected a test of 0.1 s, found {result['totals']}")
+
+
 SCENES = (lost_results_are_an_error, results_do_not_reach_a_connection, a_failed_test_leaves_no_report,
           limits_on_open_files_are_raised_or_explained, a_suspended_client_does_not_occupy_the_server,
           used_ports_are_named, link_local_addresses_need_an_interface, a_silent_redis_server_is_reported,
-          a_test_without_messages_has_no_latencies, link_settings_are_stated_or_refused, values_for_disks_are_incompressible)
+          a_test_without_messages_has_no_latencies, link_settings_are_stated_or_refused, values_for_disks_are_incompressible,
+          a_cluster_is_measured_after_a_wrong_address, an_overloaded_server_keeps_replying)
 
 
 def play(program, scene):

@@ -45,16 +45,16 @@ BOOST_AUTO_TEST_CASE(defaults_depend_on_the_workload) {
     BOOST_TEST(parse({"-c", "host"}).wanted.workload == "ping");
     BOOST_TEST(parse({"-c", "host"}).wanted.omit == 1);
     BOOST_TEST(parse({"-c", "host", "join"}).wanted.omit == 0);
-    BOOST_TEST(parse({"-c", "host", "join"}).port == 7801);
-    BOOST_TEST(parse({"-c", "host", "resp"}).port == 6379);
+    BOOST_TEST(parse({"-c", "host", "join"}).address == "host:7801");
+    BOOST_TEST(parse({"-c", "host", "resp"}).address == "host:6379");
 }
 
 BOOST_AUTO_TEST_CASE(options_that_do_not_fit_together_are_refused) {
     const std::string either = "expected either -s for the server, or -c HOST for the client; see --help";
     BOOST_TEST(error_of_words({}) == either);
     BOOST_TEST(error_of_words({"-s", "-c", "host"}) == either);
-    BOOST_TEST(error_of_words({"-c", "host:7802"}) ==
-               "--client: expected a host without a port, found 'host:7802'; set the port with --port");
+    BOOST_TEST(error_of_words({"-s", "-B", "host:7802"}) ==
+               "--bind: expected a host without a port, found 'host:7802'; set the port with --port");
     BOOST_TEST(error_of_words({"-s", "resp"}) ==
                "-s: expected no workload, since each client chooses one, found 'resp'");
     BOOST_TEST(error_of_words({"-s", "-p", "65535"}) ==
@@ -65,6 +65,22 @@ BOOST_AUTO_TEST_CASE(options_that_do_not_fit_together_are_refused) {
                "per second");
     BOOST_TEST(error_of_words({"-c", "host", "join", "-P", "2"}) == "--parallel: join supports only 1");
     BOOST_TEST(error_of_words({"-c", "host", "--tls"}) == "--tls: expected the workload resp, found ping");
+}
+
+BOOST_AUTO_TEST_CASE(several_servers_are_a_cluster_with_a_writer_at_each) {
+    const command cluster = parse({"-c", "a,a:9000,::1,[::2]:9000,[::3]", "-p", "8000"});
+    BOOST_TEST(cluster.address == "a:8000,a:9000,[::1]:8000,[::2]:9000,[::3]:8000");
+    BOOST_TEST(cluster.wanted.workload == "cluster");
+    BOOST_TEST(cluster.wanted.parallel == 5U);
+    BOOST_TEST(parse({"-c", "a,b", "-P", "1"}).wanted.parallel == 1U);
+    BOOST_TEST(error_of_words({"-c", "a,b", "ping"}).starts_with("--client: expected one server"));
+    BOOST_TEST(error_of_words({"-c", "a", "cluster"}).starts_with("--client: expected 2 to 256 servers"));
+    BOOST_TEST(error_of_words({"-c", "a,b,"}).starts_with("--client: expected different servers"));
+    BOOST_TEST(error_of_words({"-c", "a,a:7801"}).starts_with("--client: expected different servers"));
+}
+
+BOOST_AUTO_TEST_CASE(the_reverse_flag_of_iperf3_is_answered_with_advice) {
+    BOOST_TEST(error_of_words({"-c", "host", "-R"}).starts_with("-R: to measure the other direction"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -31,6 +31,7 @@ EXPECTED = {
     "open": ("Only 18,310 of 20,000 round trips per second; 99 % take at most 7.4 ms", 5, 2),
     "stream": ("9.41 Gbit/s in 17,950 messages per second", 0, 1),
     "delta": ("5,000 writes per second; 99 % take at most 412 µs", 4, 2),
+    "cluster": ("5,000 writes per second; 99 % reach 5 nodes within 412 µs", 4, 3),
     "join": ("A new node has all 100,000 objects after 412 ms", 0, 0),
     "joins": ("A new node has all 100,000 objects after 411 ms", 12, 0),
     "resp": ("182,400 requests per second; 99 % take at most 480 µs", 6, 2),
@@ -110,6 +111,14 @@ def judge_reading(browser, document):
     expect(f"{rate:,.0f}" in spoken, True, "the value for screen readers")
 
 
+def judge_nodes(browser):
+    """The page of the sample `cluster` has three bars for each node that receives, and one for the writer."""
+    expect(browser.evaluate("document.querySelectorAll('#nodes .bar').length"), 13, "bars")
+    browser.evaluate("document.querySelector('#nodes input').focus()")
+    browser.press("ArrowRight")
+    expect(text_of(browser, "#nodes p"), "99 % arrived within 400 µs at 10.0.0.2:7801", "the text for the second node")
+
+
 def judge_embedding(browser, show, document):
     """The page embeds the JSON document in a script element. No string in the document may close that element."""
     document["client"]["cpu"] = name = "</script><!-- <script> & \"quoted\" \\ \u2028 µ"
@@ -136,6 +145,8 @@ def judge(given, folder):
                 for scheme in ("dark", "light") if given.pictures else ():
                     browser.picture(given.pictures / f"{name}-{width}-{scheme}.png", scheme)
             expect(text_of(browser, "#options").endswith(document.get("settings", ".")), True, f"{name} states its settings")
+            if name == "cluster":
+                judge_nodes(browser)
             if name == "ping":
                 judge_reading(browser, document)
                 expect(browser.count_sheets(), 1, "sheets of paper")

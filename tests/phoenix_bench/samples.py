@@ -97,6 +97,18 @@ def joins(times_ms, objects=100_000):
     return document
 
 
+def cluster(servers):
+    """Returns a run of a cluster in which only the first node writes."""
+    document = run("cluster", "writes", 5000, REPLICATED, rate=5000, servers=servers)
+    nodes = [MACHINE | {"address": f"10.0.0.{index + 1}:7801", "deliveries": 0} for index in range(servers)]
+    for index, node in enumerate(nodes[1:]):
+        node |= {"deliveries": 50_000, "bytes_per_delivery": 180.0, "latency_us": {"p99": 400.0 - index % 4 * 50}}
+    for part in document["totals"], *document["intervals"]:
+        part["bytes_per_delivery"] = 180.0
+    document["totals"]["deliveries"] = 50_000 * (servers - 1)
+    return document | {"nodes": nodes, "target": ",".join(node["address"] for node in nodes), "clock": {"error_us": 28.0}}
+
+
 def documents():
     """Returns all samples, by name."""
     stream = run("stream", "messages", 17_950, bytes=65_536, parallel=4, stalls=(6,))
@@ -109,6 +121,7 @@ def documents():
         "open": run("ping", "round trips", 18_310, BAD_TAIL, seconds=30, rate=20_000, parallel=8, stalls=(11, 12, 23)),
         "stream": stream,
         "delta": delta,
+        "cluster": cluster(5),
         "join": joins([412.4]),
         "joins": joins([98, 402, 404, 405, 409, 411, 412, 417, 431, 433, 478, 561]),
         "resp": served,

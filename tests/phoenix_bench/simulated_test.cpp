@@ -1,4 +1,4 @@
-// Tests of whole runs between two simulated machines, where the true latencies are known.
+// Tests of whole runs between simulated machines, where the true latencies are known.
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sim/world.hpp>
@@ -12,6 +12,7 @@
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
+#include <cmath>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -47,7 +48,15 @@ public:
     explicit lab(const sim::plan& options = exact_network(), std::string boot = "another machine")
         : all_(1, options),
           server_(all_.add_node([this, boot](sim::node& self) { return serve(&self, &log_, boot); })),
-          client_(all_.add_node()) {}
+          client_(all_.add_node()), addresses_(server_.address().with_port(port).to_string()) {}
+
+    /// Adds a server on a further machine, for the workload `cluster`.
+    sim::node& add_server() {
+        sim::node& added =
+            all_.add_node([this](sim::node& self) { return serve(&self, &log_, "a further machine"); });
+        addresses_.append(",").append(added.address().with_port(port).to_string());
+        return added;
+    }
 
     [[nodiscard]] sim::world& all() noexcept { return all_; }
 
@@ -59,8 +68,7 @@ public:
     void start(plan wanted) {
         done_.reset();
         failure_.clear();
-        order_.emplace(find_workload(wanted.workload), std::move(wanted),
-                       server_.address().with_port(port).to_string(), 1);
+        order_.emplace(find_workload(wanted.workload), std::move(wanted), addresses_, 1);
         client_.here().spawn(run(&*order_, &nobody_, &done_, &failure_));
     }
 
@@ -74,6 +82,12 @@ public:
         BOOST_TEST_REQUIRE(all_.run_until([this] { return done_.has_value() || !failure_.empty(); }, 60s));
         BOOST_TEST_REQUIRE(failure_ == "");
         return *done_;
+    }
+
+    [[nodiscard]] std::string failure_of(plan wanted) {
+        start(std::move(wanted));
+        BOOST_TEST_REQUIRE(all_.run_until([this] { return !failure_.empty(); }, 60s));
+        return failure_;
     }
 
 private:
@@ -104,6 +118,7 @@ private:
     sim::world all_;
     sim::node& server_;
     sim::node& client_;
+    std::string addresses_;
 };
 
 plan test_of(std::string workload, double rate = 0) {
@@ -111,6 +126,14 @@ plan test_of(std::string workload, double rate = 0) {
     wanted.workload = std::move(workload);
     wanted.seconds = 2;
     wanted.rate = rate;
+    return wanted;
+}
+
+/// A test of three servers with a writer each.
+plan cluster_test(double rate) {
+    plan wanted = test_of("cluster", rate);
+    wanted.servers = 3;
+    wanted.parallel = 3;
     return wanted;
 }
 
@@ -250,6 +273,75 @@ BOOST_AUTO_TEST_CASE(frames_are_authenticated_unless_the_client_turns_that_off) 
     const std::uint64_t by_default = bytes_per_write(wanted);
     wanted.links.authenticates_frames = false;
     BOOST_TEST(by_default >= bytes_per_write(wanted) + 24);
+}
+
+BOOST_AUTO_TEST_CASE(a_cluster_is_measured_without_synchronized_clocks) {
+    sim::plan network = exact_network();
+    network.latency = 5ms;
+    network.faults.clock_drift = 50;
+    lab here(network);
+    here.add_server();
+    here.add_server();
+    here.all().run_for(10h); // the clocks drift apart
+    plan wanted = cluster_test(60);
+    wanted.bytes = 4000;
+    const result seen = here.measure(wanted);
+    const auto offset_us = [&](std::size_t node) {
+        return seen.nodes.at(node).clock.at("offset_us").as_double();
+    };
+    BOOST_TEST(std::abs(offset_us(0) - offset_us(1)) > 20'000);
+    BOOST_TEST(in_us(seen.latencies_ns.min()) == 5000, boost::test_tools::tolerance(0.1));
+    BOOST_TEST(in_us(seen.latencies_ns.percentile(90)) == 5000, boost::test_tools::tolerance(0.1));
+    BOOST_TEST(seen.clock_error_us() == 10'000, boost::test_tools::tolerance(0.05));
+    BOOST_TEST(static_cast<double>(seen.total.messages()) == 120, boost::test_tools::tolerance(0.03));
+    for (const node_result& node : seen.nodes) {
+        BOOST_TEST(static_cast<double>(node.total.deliveries) == 80, boost::test_tools::tolerance(0.03));
+        BOOST_TEST(node.total.bytes_per_delivery() > 4000);
+        BOOST_TEST(node.total.bytes_per_delivery() < 1.3 * 4000);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_slowest_node_decides_the_latency_of_a_cluster) {
+    lab here;
+    here.add_server();
+    const sim::node& slow = here.add_server();
+    here.all().after(2s, [&] { here.all().pause(slow, 500ms); });
+    plan wanted = cluster_test(100);
+    wanted.parallel = 1;
+    const result seen = here.measure(wanted);
+    BOOST_TEST(static_cast<double>(seen.total.messages()) == 200, boost::test_tools::tolerance(0.02));
+    BOOST_TEST(in_us(seen.latencies_ns.percentile(90)) == 300'000, boost::test_tools::tolerance(0.15));
+    BOOST_TEST(seen.nodes.at(0).total.deliveries == 0U);
+    BOOST_TEST(in_us(seen.nodes.at(1).latencies_ns.max()) < 50'000);
+    BOOST_TEST(in_us(seen.nodes.at(2).latencies_ns.max()) == 500'000, boost::test_tools::tolerance(0.1));
+}
+
+BOOST_AUTO_TEST_CASE(in_a_closed_loop_the_writers_of_a_cluster_wait_for_the_client) {
+    sim::plan network = exact_network();
+    network.latency = 10ms;
+    lab here(network);
+    here.add_server();
+    here.add_server();
+    plan wanted = cluster_test(0);
+    wanted.parallel = 4;
+    wanted.pipeline = 2;
+    // A round has three hops: to the other nodes, to the client, and back to the writer.
+    BOOST_TEST(static_cast<double>(here.measure(wanted).total.messages()) == 4 * 2 * wanted.seconds / 0.03,
+               boost::test_tools::tolerance(0.2));
+}
+
+BOOST_AUTO_TEST_CASE(a_missing_link_or_a_dead_server_of_a_cluster_is_named) {
+    lab here;
+    const sim::node& second = here.add_server();
+    sim::node& third = here.add_server();
+    here.all().cut(second, third);
+    std::string failure = here.failure_of(cluster_test(10));
+    BOOST_TEST(failure.find("no link to the server's node at") != std::string::npos, failure);
+    here.all().heal(second, third);
+    here.all().run_for(5s);
+    here.all().after(2s, [&] { here.all().kill(third); });
+    failure = here.failure_of(cluster_test(10));
+    BOOST_TEST(failure.starts_with(third.address().with_port(port).to_string()), failure);
 }
 
 BOOST_AUTO_TEST_CASE(a_new_node_receives_all_objects) {

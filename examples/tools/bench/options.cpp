@@ -5,6 +5,7 @@
 #include <peer/config/command_line.hpp>
 #include <peer/config/link_flags.hpp>
 #include <peer/config/number_options.hpp>
+#include <tools/bench/runner/server_group.hpp>
 #include <tools/bench/workloads/workload.hpp>
 #include <tools/resp_client/login_flags.hpp>
 
@@ -12,6 +13,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <set>
 #include <stdexcept>
 
 #include <CLI/CLI.hpp>
@@ -30,10 +32,11 @@ struct given_options {
     double rate = 0;
     std::string frame_authentication = "preferred";
     bool is_server = false;
+    bool is_reverse = false;
 };
 
 std::string workload_help() {
-    std::string text = "What to measure (default: ping):";
+    std::string text = "What to measure (default: ping, or cluster for several servers):";
     for (const auto& each : all_workloads) {
         text.append("\n  ").append(each->name).append(": ").append(each->summary);
     }
@@ -43,8 +46,11 @@ std::string workload_help() {
 void add_options(CLI::App& app, given_options& given, command& made) {
     app.set_version_flag("--version", "phoenix-bench " PHOENIX_VERSION_STRING);
     app.add_flag("-s,--server", given.is_server, "Wait for clients, and take part in their tests");
-    app.add_option("-c,--client", given.host, "Run a test against the server on this host")
-        ->type_name("HOST");
+    app.add_option("-c,--client", given.host,
+                   "Run a test against the server on this host, or against a cluster of servers")
+        ->type_name("HOST[:PORT],...");
+    // Users of iperf3 try this flag. It is hidden, and answered with advice.
+    app.add_flag("-R,--reverse", given.is_reverse)->group("");
     app.add_option("workload", made.wanted.workload, workload_help())->type_name("");
     resp::bind_number(app, "-p,--port", given.port, "Port of the server (default: 7801, or 6379 for resp)");
     app.add_option("-B,--bind", given.listen, "Address at which the server listens (default: all)");
@@ -59,8 +65,7 @@ void add_options(CLI::App& app, given_options& given, command& made) {
                       resp::real_number{})
         ->capture_default_str();
     resp::bind_number(app, "-P,--parallel", made.wanted.parallel,
-                      "Number of concurrent connections or writers")
-        ->capture_default_str();
+                      "Number of concurrent connections or writers (default: 1 for each server)");
     resp::bind_number(app, "-l,--length", given.bytes,
                       "Bytes of each message, value or object; may end in K or M",
                       resp::byte_count{.kilo = 1024});
@@ -75,10 +80,10 @@ void add_options(CLI::App& app, given_options& given, command& made) {
         ->capture_default_str();
     resp::bind_number(
         app, "--pipeline", made.wanted.pipeline,
-        "Messages that each connection sends before it waits for their replies (ping, delta, resp)")
+        "Messages that each connection sends before it waits for their replies (ping, delta, cluster, resp)")
         ->capture_default_str();
     app.add_flag("--json-values", made.wanted.has_json_values,
-                 "Write compressible JSON instead of random bytes (delta, join)");
+                 "Write compressible JSON instead of random bytes (delta, cluster, join)");
     app.add_flag("-J,--json", made.as_json, "Print the result as JSON");
     app.add_option("--report", made.report, "Also write the result as an HTML report")
         ->type_name("FILE.html");
@@ -125,6 +130,31 @@ void add_subcommands(CLI::App& app, command& made) {
     app.require_subcommand(0, 1);
 }
 
+bool has_port(const std::string& host) {
+    return std::ranges::count(host, ':') == 1 || host.find("]:") != std::string::npos;
+}
+
+/// Returns "HOST:PORT", with brackets around an IPv6 address.
+std::string with_port(const std::string& host, std::uint16_t port) {
+    const bool is_v6 = host.find(':') != std::string::npos && !host.starts_with('[');
+    return fmt::format("{}:{}", is_v6 ? "[" + host + "]" : host, port);
+}
+
+/// Adds `port` to each server of the list that has none.
+std::string with_ports(const std::string& list, std::uint16_t port) {
+    std::set<std::string> seen;
+    std::string addresses;
+    for (const std::string& host : split_addresses(list)) {
+        const std::string address = has_port(host) ? host : with_port(host, port);
+        if (host.empty() || !seen.insert(address).second) {
+            throw std::runtime_error(fmt::format(
+                "--client: expected different servers with commas between them, found '{}'", list));
+        }
+        addresses.append(addresses.empty() ? "" : ",").append(address);
+    }
+    return addresses;
+}
+
 /// Completes the plan with the defaults of the workload.
 void complete(command& made, const given_options& given) {
     const workload& about = find_workload(made.wanted.workload);
@@ -134,7 +164,8 @@ void complete(command& made, const given_options& given) {
     constexpr double bits = 8;
     made.wanted.rate =
         about.has_latency ? given.rate : given.rate / bits / static_cast<double>(made.wanted.bytes);
-    made.port = given.port.value_or(about.default_port);
+    const std::uint16_t port = given.port.value_or(about.default_port);
+    made.address = given.is_server ? with_port(given.listen, port) : with_ports(given.host, port);
     made.wanted.validate();
     if (made.wanted.parallel > about.parallel_max) {
         throw std::runtime_error(
@@ -150,8 +181,9 @@ void complete(command& made, const given_options& given) {
 } // namespace
 
 parsed_command parse_command(int argc, char** argv) {
-    CLI::App app("phoenix-bench: measures throughput and latency between two machines.\n"
-                 "On one machine: phoenix-bench -s. On the other: phoenix-bench -c HOST");
+    CLI::App app("phoenix-bench: measures throughput and latency between machines.\n"
+                 "On one machine: phoenix-bench -s. On the other: phoenix-bench -c HOST\n"
+                 "For a cluster: phoenix-bench -s on A, B and C, and phoenix-bench -c A,B,C anywhere");
     command made;
     given_options given;
     add_options(app, given, made);
@@ -184,11 +216,20 @@ parsed_command parse_command(int argc, char** argv) {
         throw std::runtime_error("--port: expected at most 65534, since some tests also use the next port");
     }
     made.what = given.is_server ? action::serve : action::measure;
-    made.host = given.is_server ? given.listen : given.host;
-    if (std::ranges::count(made.host, ':') == 1) {
+    if (given.is_server && has_port(given.listen)) {
+        throw std::runtime_error(fmt::format(
+            "--bind: expected a host without a port, found '{}'; set the port with --port", given.listen));
+    }
+    if (given.is_reverse) {
         throw std::runtime_error(
-            fmt::format("{}: expected a host without a port, found '{}'; set the port with --port",
-                        given.is_server ? "--bind" : "--client", made.host));
+            "-R: to measure the other direction, run -s on this machine and -c on the other");
+    }
+    made.wanted.servers = split_addresses(given.host).size();
+    if (made.wanted.servers > 1 && app.count("workload") == 0) {
+        made.wanted.workload = "cluster";
+    }
+    if (app.count("--parallel") == 0) {
+        made.wanted.parallel = made.wanted.servers;
     }
     made.wanted.credentials = certificate.read(/*has_secret=*/true, "").credentials;
     made.wanted.links.uses_tls = !given.is_server && !made.wanted.credentials.identities.empty();

@@ -22,9 +22,8 @@ enum class action : std::uint8_t {
 struct command {
     action what = action::serve;
     plan wanted = {};
-    /// Address to listen on, or host to connect to, without the port.
-    std::string host;
-    std::uint16_t port = 0;
+    /// "HOST:PORT" to listen on or to connect to. Several servers are separated by commas.
+    std::string address;
     double interval_s = 1;
     bool as_json = false;
     /// Name of the HTML file to write; may be empty.

@@ -1,4 +1,4 @@
-// phoenix-bench: measures throughput and latency between two machines. See docs/guides/benchmarking.md.
+// phoenix-bench: measures throughput and latency between machines. See docs/guides/benchmarking.md.
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/serve.hpp>
@@ -39,15 +39,9 @@ namespace {
 
 using namespace bench;
 
-/// Returns "HOST:PORT", with brackets around an IPv6 address.
-std::string with_port(const std::string& host, std::uint16_t port) {
-    const bool is_v6 = host.find(':') != std::string::npos && !host.starts_with('[');
-    return fmt::format("{}:{}", is_v6 ? "[" + host + "]" : host, port);
-}
-
 net::task<> serve_tests(const command* wanted) {
     net::loop& here = co_await net::this_loop();
-    const net::endpoint address = net::endpoint::parse(with_port(wanted->host, wanted->port));
+    const net::endpoint address = net::endpoint::parse(wanted->address);
     std::optional<net::listener> door;
     net::listener_options options;
     options.accepted = connection_options();
@@ -120,8 +114,7 @@ void run_client(net::loop& here, const command& wanted) {
     terminal shown(std::cout, ::isatty(STDOUT_FILENO) == 1);
     observer nobody;
     observer* const seen = wanted.as_json ? &nobody : &shown;
-    test_order order{find_workload(wanted.wanted.workload), wanted.wanted,
-                     with_port(wanted.host, wanted.port), wanted.interval_s};
+    test_order order{find_workload(wanted.wanted.workload), wanted.wanted, wanted.address, wanted.interval_s};
     auto done = here.run(net::when_any(run_test(&order, seen), until_interrupted(&order)));
     if (done.index() != 0) {
         throw std::runtime_error("interrupted");

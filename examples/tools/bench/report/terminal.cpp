@@ -56,7 +56,7 @@ void print_latencies(std::ostream& out, const result& test) {
     if (ns.count() == 0) {
         return;
     }
-    out << "\nlatency\n"
+    out << (test.nodes.empty() ? "\nlatency\n" : "\nuntil visible at all nodes\n")
         << row("  min", {from_ns(static_cast<double>(ns.min()))}) << row("  mean", {from_ns(ns.mean())});
     for (const percentile& each : percentiles) {
         // Stop if there are so few values that this percentile would equal the maximum.
@@ -85,6 +85,27 @@ void print_costs(std::ostream& out, const result& test) {
     };
     both("  sent", [&](const sample& side) { return bytes(side, side.sent_bytes); });
     both("  received", [&](const sample& side) { return bytes(side, side.received_bytes); });
+}
+
+void print_nodes(std::ostream& out, const result& test) {
+    if (const double error_us = test.clock_error_us(); error_us > 0) {
+        constexpr double ns_per_us = 1000;
+        out << row("  clock error, at most", {from_ns(error_us * ns_per_us)});
+    }
+    const auto writes = static_cast<double>(test.total.messages());
+    const auto print = [&](std::string_view name, const sample& done, const net::histogram_snapshot& ns) {
+        const auto latency = [&](double percent) {
+            return ns.count() > 0 ? from_ns(static_cast<double>(ns.percentile(percent))) : "-";
+        };
+        out << row(name, {count(done.deliveries),
+                          done.deliveries > 0 ? short_bytes(done.bytes_per_delivery()) : "-", latency(50),
+                          latency(99), writes > 0 ? short_time(done.cpu_s / writes) : "-"});
+    };
+    out << "\n" << row("node", {"deliveries", "per delivery", "p50", "p99", "CPU per write"});
+    for (const node_result& node : test.nodes) {
+        print("  " + node.address, node.total, node.latencies_ns);
+    }
+    print("  all", test.total.server.value_or(sample()), test.latencies_ns);
 }
 
 } // namespace
@@ -141,7 +162,11 @@ void terminal::end(const result& test) {
     const double rate = static_cast<double>(test.total.messages()) / test.total.seconds();
     out_ << row("total", {short_number(rate), short_bits(test.bits_per_s(test.total))});
     print_latencies(out_, test);
-    print_costs(out_, test);
+    if (test.nodes.empty()) {
+        print_costs(out_, test);
+    } else {
+        print_nodes(out_, test);
+    }
 }
 
 void terminal::clear_progress() {

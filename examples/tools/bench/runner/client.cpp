@@ -52,6 +52,9 @@ struct measurement {
         added.to_s = now.client.at_s - start.client.at_s;
         added.messages_per_s = static_cast<double>(part.messages()) / seconds;
         added.bits_per_s = made.bits_per_s(part);
+        if (part.server && part.server->deliveries > 0) {
+            added.bytes_per_delivery = part.server->bytes_per_delivery();
+        }
         if (latencies.count() > 0) {
             added.took = {latencies.percentile(50), latencies.percentile(99), latencies.max()};
         }
@@ -118,7 +121,9 @@ net::task<> observe(net::scope& children, measurement* test) {
     }
     test->start = co_await test->sample_both();
     test->last = test->start;
+    test->run.server.begin_measurement();
     co_await measure(test);
+    test->made.nodes = test->run.server.nodes();
     co_await test->run.server.end();
 }
 

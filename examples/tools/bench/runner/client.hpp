@@ -30,7 +30,7 @@ public:
 struct test_order {
     const workload& work;
     plan wanted;
-    /// "HOST:PORT" of the server.
+    /// "HOST:PORT" of each of the plan::servers servers, separated by commas.
     std::string address;
     /// Length of an interval in seconds.
     double interval_s = 1;

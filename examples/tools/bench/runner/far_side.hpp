@@ -1,4 +1,4 @@
-// The server that a benchmark client talks to: phoenix-bench, or a Redis-compatible server.
+// The server that a benchmark client talks to: phoenix-bench, a group of them, or a Redis-compatible server.
 #pragma once
 
 #include <phoenix/net/stream.hpp>
@@ -9,8 +9,22 @@
 #include <boost/json/object.hpp>
 
 #include <optional>
+#include <string>
+#include <vector>
 
 namespace bench {
+
+/// The measurements of one node of a cluster.
+struct node_result {
+    /// The address of the node's server, as the client was given it.
+    std::string address;
+    boost::json::object machine;
+    sample total;
+    /// The times until the writes of other nodes were visible at this one.
+    net::histogram_snapshot latencies_ns;
+    /// The difference between this node's clock and the client's.
+    boost::json::object clock;
+};
 
 class far_side {
 public:
@@ -34,6 +48,12 @@ public:
 
     /// Describes the machine in the format of describe_machine(). Omits fields whose values are unknown.
     [[nodiscard]] virtual boost::json::object machine() const = 0;
+
+    /// Makes the latest sample the start of the period that nodes() covers.
+    virtual void begin_measurement() {}
+
+    /// Returns the measurements of each node up to the latest sample, if this is a cluster.
+    [[nodiscard]] virtual std::vector<node_result> nodes() const { return {}; }
 };
 
 } // namespace bench

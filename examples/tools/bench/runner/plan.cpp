@@ -22,6 +22,7 @@ constexpr double week_seconds = 7 * 24 * 3600;
 /// At much lower rates, the due times of messages would overflow.
 constexpr double rate_min = 0.001;
 constexpr double rate_max = 1e9;
+constexpr std::uint64_t servers_max = 256;
 constexpr std::uint64_t parallel_max = 10'000;
 constexpr std::uint64_t bytes_max = 16 << 20;
 constexpr std::uint64_t objects_max = 10'000'000;
@@ -48,6 +49,9 @@ plan read_fields(const boost::json::object& from) {
         made.objects = from.at("objects").to_number<std::uint64_t>();
         made.pipeline = from.at("pipeline").to_number<std::uint64_t>();
         made.has_json_values = from.contains("json_values");
+        if (made.workload == "cluster") {
+            made.servers = from.at("servers").to_number<std::uint64_t>();
+        }
         if (made.has_nodes()) {
             made.links = {.uses_tls = from.at("tls").as_bool(),
                           .authenticates_frames = from.at("frame_authentication").as_bool(),
@@ -67,6 +71,13 @@ plan read_fields(const boost::json::object& from) {
 void plan::validate() const {
     expect(seconds >= 0 && seconds <= week_seconds, "--time", "0 s to a week", short_number(seconds) + " s");
     expect(omit >= 0 && omit <= week_seconds, "--omit", "0 s to a week", short_number(omit) + " s");
+    if (workload == "cluster") {
+        expect(servers >= 2 && servers <= servers_max, "--client",
+               "2 to 256 servers for the workload cluster, as in A,B,C", count(servers));
+    } else {
+        expect(servers == 1, "--client", "one server, or the workload cluster",
+               count(servers) + " servers for " + workload);
+    }
     expect(parallel >= 1 && parallel <= parallel_max, "--parallel", "1 to 10,000", count(parallel));
     expect(bytes >= 1 && bytes <= bytes_max, "--length", "1 byte to 16 MiB", count(bytes) + " bytes");
     expect(parallel * bytes <= total_bytes_max, "--parallel times --length", "at most 4 GiB",
@@ -81,15 +92,16 @@ void plan::validate() const {
     expect((!sends_objects && workload != "resp") || objects * bytes <= total_bytes_max,
            "--objects times --length", "at most 4 GiB", short_bytes(static_cast<double>(objects * bytes)));
     expect(pipeline >= 1 && pipeline <= pipeline_max, "--pipeline", "1 to 10,000", count(pipeline));
-    expect(pipeline == 1 || workload == "ping" || workload == "delta" || workload == "resp", "--pipeline",
-           "the workload ping, delta or resp", workload);
+    const bool has_writers = workload == "delta" || workload == "cluster";
+    expect(pipeline == 1 || workload == "ping" || has_writers || workload == "resp", "--pipeline",
+           "the workload ping, delta, cluster or resp", workload);
     // The server makes all these writes without a pause.
     const std::uint64_t burst_bytes = parallel * pipeline * std::max<std::uint64_t>(bytes, 16);
-    expect(pipeline == 1 || workload != "delta" || burst_bytes <= bytes_max,
+    expect(pipeline == 1 || !has_writers || burst_bytes <= bytes_max,
            "--parallel times --pipeline times --length", "at most 16 MiB",
            short_bytes(static_cast<double>(burst_bytes)));
-    expect(!has_json_values || workload == "delta" || workload == "join", "--json-values",
-           "the workload delta or join", workload);
+    expect(!has_json_values || has_writers || workload == "join", "--json-values",
+           "the workload delta, cluster or join", workload);
     expect(!login.uses_tls || workload == "resp", "--tls",
            has_nodes() ? "the workload resp (nodes use TLS with --node-certificate)" : "the workload resp",
            workload);
@@ -107,6 +119,9 @@ boost::json::object plan::to_json() const {
                              {"objects", objects},   {"pipeline", pipeline}};
     if (workload == "resp") {
         made["commands"] = boost::json::value_from(commands);
+    }
+    if (workload == "cluster") {
+        made["servers"] = servers;
     }
     if (has_nodes()) {
         made["tls"] = links.uses_tls;

@@ -14,7 +14,7 @@
 
 namespace bench {
 
-/// The settings of the link between the two nodes. The defaults are those of the library.
+/// The settings of the links between the nodes. The defaults are those of the library.
 struct link_settings {
     bool uses_tls = false;
     /// Ignored with TLS.
@@ -31,7 +31,9 @@ struct plan {
     double seconds = 10;
     /// Warm-up time before the measured period, in seconds.
     double omit = 1;
-    /// Number of connections, or of concurrent writers.
+    /// Number of servers; more than one only for the workload `cluster`.
+    std::uint64_t servers = 1;
+    /// Number of connections, or of concurrent writers at all servers together.
     std::uint64_t parallel = 1;
     /// Size of a message, a written value or an object.
     std::uint64_t bytes = 64;
@@ -52,7 +54,7 @@ struct plan {
     /// The certificate of this side's node. It is not part of to_json().
     phoenix::net::tls_credentials credentials = {};
 
-    /// Returns true if the workload runs a Phoenix node on each side.
+    /// Returns true if the workload runs Phoenix nodes.
     [[nodiscard]] bool has_nodes() const noexcept {
         return workload != "ping" && workload != "stream" && workload != "resp";
     }

@@ -39,7 +39,8 @@ boost::json::object sample::to_json() const {
             {"cpu_s", cpu_s},
             {"messages", messages},
             {"sent_bytes", sent_bytes},
-            {"received_bytes", received_bytes}};
+            {"received_bytes", received_bytes},
+            {"deliveries", deliveries}};
 }
 
 sample sample::from_json(const boost::json::object& from) {
@@ -47,7 +48,8 @@ sample sample::from_json(const boost::json::object& from) {
             .cpu_s = from.at("cpu_s").to_number<double>(),
             .messages = from.at("messages").to_number<std::uint64_t>(),
             .sent_bytes = from.at("sent_bytes").to_number<std::uint64_t>(),
-            .received_bytes = from.at("received_bytes").to_number<std::uint64_t>()};
+            .received_bytes = from.at("received_bytes").to_number<std::uint64_t>(),
+            .deliveries = from.contains("deliveries") ? from.at("deliveries").to_number<std::uint64_t>() : 0};
 }
 
 sample operator-(const sample& later, const sample& earlier) noexcept {
@@ -55,7 +57,8 @@ sample operator-(const sample& later, const sample& earlier) noexcept {
             .cpu_s = later.cpu_s - earlier.cpu_s,
             .messages = later.messages - earlier.messages,
             .sent_bytes = later.sent_bytes - earlier.sent_bytes,
-            .received_bytes = later.received_bytes - earlier.received_bytes};
+            .received_bytes = later.received_bytes - earlier.received_bytes,
+            .deliveries = later.deliveries - earlier.deliveries};
 }
 
 sample recorder::take_sample(net::monotonic_time now) const {

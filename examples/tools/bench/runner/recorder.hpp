@@ -25,9 +25,16 @@ struct sample {
     std::uint64_t messages = 0;
     std::uint64_t sent_bytes = 0;
     std::uint64_t received_bytes = 0;
+    /// In a cluster, the number of writes of other nodes that have become visible.
+    std::uint64_t deliveries = 0;
 
     /// False for a Redis-compatible server that does not report its traffic.
     [[nodiscard]] bool knows_bytes() const noexcept { return sent_bytes + received_bytes > 0; }
+
+    /// Requires at least one delivery.
+    [[nodiscard]] double bytes_per_delivery() const noexcept {
+        return static_cast<double>(received_bytes) / static_cast<double>(deliveries);
+    }
 
     [[nodiscard]] boost::json::object to_json() const;
     [[nodiscard]] static sample from_json(const boost::json::object& from);
@@ -42,6 +49,8 @@ public:
     void received(std::uint64_t bytes) noexcept { total_.received_bytes += bytes; }
 
     void completed(std::uint64_t messages) noexcept { total_.messages += messages; }
+
+    void delivered(std::uint64_t writes) noexcept { total_.deliveries += writes; }
 
     void took(net::nanoseconds latency) noexcept {
         latencies_.record(latency.count() > 0 ? static_cast<std::uint64_t>(latency.count()) : 0);

@@ -5,6 +5,7 @@
 #include <boost/json/array.hpp>
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <utility>
@@ -51,6 +52,9 @@ json::object to_json(const interval& part) {
         made["p99_us"] = in_us(part.took->p99_ns);
         made["max_us"] = in_us(part.took->max_ns);
     }
+    if (part.bytes_per_delivery) {
+        made["bytes_per_delivery"] = *part.bytes_per_delivery;
+    }
     return made;
 }
 
@@ -68,6 +72,28 @@ json::object with_costs(json::object machine, const sample& done, std::uint64_t 
     return machine;
 }
 
+void add_deliveries(json::object& to, const sample& done) {
+    to["deliveries"] = done.deliveries;
+    if (done.deliveries > 0) {
+        to["bytes_per_delivery"] = done.bytes_per_delivery();
+    }
+}
+
+json::array describe_nodes(const std::vector<node_result>& nodes, std::uint64_t messages) {
+    json::array all;
+    for (const node_result& node : nodes) {
+        json::object made = with_costs(node.machine, node.total, messages);
+        made["address"] = node.address;
+        add_deliveries(made, node.total);
+        if (node.latencies_ns.count() > 0) {
+            made["latency_us"] = summary_of(node.latencies_ns);
+        }
+        made["clock"] = node.clock;
+        all.push_back(std::move(made));
+    }
+    return all;
+}
+
 } // namespace
 
 activity operator-(const activity& later, const activity& earlier) noexcept {
@@ -83,6 +109,17 @@ double result::bits_per_s(const activity& part) const noexcept {
         !about.has_latency && part.server ? part.server->received_bytes : part.messages() * wanted.bytes;
     constexpr double bits = 8;
     return static_cast<double>(bytes) * bits / part.seconds();
+}
+
+double result::clock_error_us() const {
+    double greatest = 0;
+    double greatest_pair = 0;
+    for (const node_result& node : nodes) {
+        const auto error = node.clock.at("error_us").to_number<double>();
+        greatest_pair = std::max(greatest_pair, greatest + error);
+        greatest = std::max(greatest, error);
+    }
+    return greatest_pair;
 }
 
 std::string result::settings() const {
@@ -142,6 +179,11 @@ json::object result::to_json() const {
     }
     if (!clock.empty()) {
         made["clock"] = clock;
+    }
+    if (!nodes.empty() && total.server) {
+        add_deliveries(made["totals"].as_object(), *total.server);
+        made["clock"].emplace_object()["error_us"] = clock_error_us();
+        made["nodes"] = describe_nodes(nodes, messages);
     }
     return made;
 }

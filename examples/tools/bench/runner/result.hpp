@@ -49,6 +49,8 @@ struct interval {
     };
 
     std::optional<latencies> took = {};
+    /// Only for a cluster.
+    std::optional<double> bytes_per_delivery = {};
 };
 
 /// The measurements of both sides in a period. `server` is empty if the server reports nothing.
@@ -83,6 +85,11 @@ struct result {
     boost::json::object server_machine = {};
     /// The difference of the two clocks, if the workload depends on it.
     boost::json::object clock = {};
+    /// The nodes of a cluster; `total.server` has their sums. Empty for other workloads.
+    std::vector<node_result> nodes = {};
+
+    /// Returns the greatest possible error of a latency between two of `nodes`.
+    [[nodiscard]] double clock_error_us() const;
 
     /// Returns the document that --json prints. docs/guides/benchmarking.md describes it.
     [[nodiscard]] boost::json::object to_json() const;

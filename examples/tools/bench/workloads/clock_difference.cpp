@@ -25,8 +25,9 @@ double in_us(net::nanoseconds duration) noexcept {
 
 } // namespace
 
-clock_difference::clock_difference(client_run& run, controlled_server& server)
-    : run_(run), server_(server),
+clock_difference::clock_difference(const client_run& run, controlled_server& server,
+                                   boost::json::object& summary)
+    : run_(run), server_(server), summary_(summary),
       is_same_machine_(server.hello().at("boot") == boost::json::value(boot_id())) {}
 
 net::task<> clock_difference::measure() {
@@ -60,7 +61,7 @@ net::task<> clock_difference::keep_measuring() {
 
 void clock_difference::report() {
     greatest_error_ = std::max(greatest_error_, best_.error);
-    run_.clock = {{"offset_us", in_us(best_.server_is_ahead)}, {"error_us", in_us(greatest_error_)}};
+    summary_ = {{"offset_us", in_us(best_.server_is_ahead)}, {"error_us", in_us(greatest_error_)}};
 }
 
 } // namespace bench

@@ -18,8 +18,8 @@ namespace bench {
 
 class clock_difference {
 public:
-    /// Keeps client_run::clock up to date. `server` must be the server of `run`.
-    clock_difference(client_run& run, controlled_server& server);
+    /// Keeps `summary` up to date, in the format of result::clock.
+    clock_difference(const client_run& run, controlled_server& server, boost::json::object& summary);
 
     /// Makes the first estimate.
     [[nodiscard]] net::task<> begin();
@@ -42,8 +42,9 @@ private:
     [[nodiscard]] net::task<> measure();
     void report();
 
-    client_run& run_;
+    const client_run& run_;
     controlled_server& server_;
+    boost::json::object& summary_;
     const bool is_same_machine_;
     std::deque<estimate> latest_;
     estimate best_;

@@ -10,6 +10,7 @@
 #include <boost/json/value_to.hpp>
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
 #include <filesystem>
 #include <stdexcept>
@@ -50,9 +51,13 @@ replication::type_registry node_types() {
     return made;
 }
 
+net::endpoint node_address(const net::endpoint& server) {
+    return server.with_port(static_cast<std::uint16_t>(server.port() + 1));
+}
+
 replication::node_options server_node(const server_run& run) {
     replication::node_options options = node_with(1, run.secret, run.wanted, run.credentials);
-    options.listen = run.listens.with_port(static_cast<std::uint16_t>(run.listens.port() + 1));
+    options.listen = node_address(run.listens);
     return options;
 }
 
@@ -61,8 +66,7 @@ replication::node_options client_node(const client_run& run) {
     replication::node_options options =
         node_with(2, boost::json::value_to<std::string>(server.hello().at("connection")), run.wanted,
                   run.wanted.credentials);
-    const net::endpoint control = server.peer();
-    options.peers = {control.with_port(static_cast<std::uint16_t>(control.port() + 1)).to_string()};
+    options.peers = {node_address(server.peer()).to_string()};
     return options;
 }
 
@@ -81,15 +85,20 @@ net::task<> create_objects(const server_run* run, replication::node* node) {
     }
 }
 
+std::runtime_error no_link_error(const replication::node_status& status, const std::string& address) {
+    const auto target = std::ranges::find(status.targets, address, &replication::target_status::address);
+    const bool has_failure = target != status.targets.end() && !target->failure.empty();
+    return std::runtime_error(fmt::format(
+        "no link to the server's node at {}: check that no firewall blocks this port (the value of "
+        "--port plus 1){}",
+        address, has_failure ? "; the last attempt failed: " + target->failure : ""));
+}
+
 net::task<> catch_up_with_server(replication::node* node) {
     co_await node->caught_up();
     const replication::node_status now = node->status();
     if (now.links.empty()) {
-        const replication::target_status& server = now.targets.at(0);
-        throw std::runtime_error(fmt::format(
-            "no link to the server's node at {}: check that no firewall blocks this port (the value of "
-            "--port plus 1){}",
-            server.address, server.failure.empty() ? "" : "; the last attempt failed: " + server.failure));
+        throw no_link_error(now, now.targets.at(0).address);
     }
 }
 

@@ -6,6 +6,7 @@
 
 #include <tools/bench/workloads/workload.hpp>
 
+#include <stdexcept>
 #include <string>
 
 namespace bench {
@@ -17,7 +18,10 @@ using text_register = phoenix::crdt::lww_register<std::string>;
 
 [[nodiscard]] replication::type_registry node_types();
 
-/// Returns the options of the server's node, which listens on the server's port plus 1.
+/// Returns the address of a server's node, which listens on the server's port plus 1.
+[[nodiscard]] net::endpoint node_address(const net::endpoint& server);
+
+/// Returns the options of the server's node.
 [[nodiscard]] replication::node_options server_node(const server_run& run);
 
 /// Returns the options of the client's node, which uses the secret that the server has given to this client.
@@ -25,6 +29,10 @@ using text_register = phoenix::crdt::lww_register<std::string>;
 
 /// Creates as many objects at the server's node as `plan::objects` specifies.
 [[nodiscard]] net::task<> create_objects(const server_run* run, replication::node* node);
+
+/// Explains why the node with this status has no link to the node at `address`.
+[[nodiscard]] std::runtime_error no_link_error(const replication::node_status& status,
+                                               const std::string& address);
 
 /// Waits until a client's node has all objects of the server's node. Throws std::runtime_error if the server's node is
 /// unreachable.

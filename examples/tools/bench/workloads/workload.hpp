@@ -90,12 +90,12 @@ struct workload {
 [[nodiscard]] net::task<> serve_connections(net::scope& children, server_run* run,
                                             net::task<> (*handler)(server_run*, net::stream));
 
-extern const workload ping_workload, stream_workload, delta_workload, join_workload, converge_workload,
-    repair_workload, durable_workload, raft_workload, resp_workload;
+extern const workload ping_workload, stream_workload, delta_workload, cluster_workload, join_workload,
+    converge_workload, repair_workload, durable_workload, raft_workload, resp_workload;
 
-inline constexpr std::array all_workloads{&ping_workload,    &stream_workload,   &delta_workload,
-                                          &join_workload,    &converge_workload, &repair_workload,
-                                          &durable_workload, &raft_workload,     &resp_workload};
+inline constexpr std::array all_workloads{
+    &ping_workload,     &stream_workload, &delta_workload,   &cluster_workload, &join_workload,
+    &converge_workload, &repair_workload, &durable_workload, &raft_workload,    &resp_workload};
 
 /// Throws std::runtime_error if the name is unknown. The error lists all names.
 [[nodiscard]] const workload& find_workload(std::string_view name);

@@ -85,6 +85,9 @@ function figures_of({totals, client, server, unit}, latency) {
     if (latency) {
         figures.push(["payload", in_bits(totals.bits_per_s)]);
     }
+    if (totals.bytes_per_delivery) {
+        figures.push(["per delivery", in_bytes(totals.bytes_per_delivery)]);
+    }
     for (const [name, side] of figures.length < 3 ? [["client", client], ["server", server]] : []) {
         if (side?.cpu_us_per_message) {
             figures.push([`${name} CPU per ${singular(unit)}`, in_time(side.cpu_us_per_message)]);
@@ -93,8 +96,8 @@ function figures_of({totals, client, server, unit}, latency) {
     return figures;
 }
 
-function machines_of({client, server, unit}) {
-    const sides = [["Client", client], ["Server", server]].filter(([, side]) => side);
+function machines_of({client, server, unit, nodes}) {
+    const sides = nodes ? [["All nodes", server]] : [["Client", client], ["Server", server]].filter(([, side]) => side);
     const row = (name, key, words) => sides.some(([, side]) => side[key] !== undefined) ?
         [make("tr", {}, make("th", {scope: "row"}, name), ...sides.map(([, side]) =>
             make("td", {}, side[key] === undefined ? "unknown" : words(side[key]))))] : [];
@@ -123,6 +126,11 @@ function fill_charts(run, latency) {
         new chart_frame(course, new time_chart(run), "Over time", run.intervals.length > steps_max ?
             "Lines are medians of neighbouring intervals, and shades span their lowest and highest values." : "");
     }
+    element("nodes").hidden = !run.totals.deliveries;
+    if (run.totals.deliveries) {
+        new chart_frame(element("nodes"), new node_chart(run.nodes), "By node",
+            "Nodes are numbered in the order of their addresses at the top of the page.");
+    }
 }
 
 function fill_page(run) {
@@ -132,7 +140,7 @@ function fill_page(run) {
     document.title = `${run.workload}: ${element("headline").textContent}`;
     const started = new Date(run.started)
         .toLocaleString("en-GB", {dateStyle: "medium", timeStyle: "short", timeZone: "UTC"});
-    element("what").textContent = `${run.workload} to ${run.target}, ${started} UTC`;
+    element("what").textContent = `${run.workload} to ${run.target.replaceAll(",", ", ")}, ${started} UTC`;
     element("options").textContent = options_of(run, latency) + (run.settings ? ` ${run.settings}` : "");
     element("figures").append(...figures_of(run, latency).map(([name, value]) =>
         make("div", {}, make("dt", {}, name), make("dd", {}, value))));

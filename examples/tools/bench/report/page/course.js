@@ -1,5 +1,5 @@
 "use strict";
-// The timeline of a run. The upper panel shows the throughput of each interval, and the lower panel the latency.
+// The timeline of a run. Its panels show the throughput of each interval, the latency, and the traffic of a cluster.
 
 /// If a run has more intervals than this, they are grouped. A line shows each group's median, and a band its range.
 const steps_max = 300;
@@ -20,6 +20,10 @@ class time_chart {
             this.panels.push({its: "latency", title: in_percent(0.99) + " took at most", words: in_time,
                 // An interval without replies has no latency.
                 value: each => each.p99_us || undefined});
+        }
+        if (intervals.some(each => each.bytes_per_delivery)) {
+            this.panels.push({its: "rate", title: "Bytes per delivery", words: in_count,
+                value: each => each.bytes_per_delivery});
         }
         for (const panel of this.panels) {
             const values = intervals.map(panel.value).filter(value => value !== undefined);

@@ -81,8 +81,9 @@ function headline_of({workload, unit, totals, options}, latency) {
     const [name, share] = latency.marks.findLast(([, share]) => share <= 0.99) || ["max"];
     const is_behind = totals.messages_per_s < 0.99 * options.rate;
     const reached = is_behind ? ["Only ", [rate, "rate"], ` of ${in_count(options.rate)}`] : [[rate, "rate"]];
+    const verb = workload === "cluster" ? `reach ${count_of(options.servers, "node")} within` : "take at most";
     return [[...reached, ` ${units} per second; `],
-        [`${share ? in_percent(share) : "all"} take at most `, [in_time(latency.value(name)), "latency"]]];
+        [`${share ? in_percent(share) : "all"} ${verb} `, [in_time(latency.value(name)), "latency"]]];
 }
 
 /// Returns the options of the command in words.
@@ -98,6 +99,7 @@ function options_of({workload, options}, latency) {
     const [worker, action, pace] = {
         stream: ["connection", "sent messages", "as fast as possible"],
         delta: ["writer", "wrote values", "each when the previous one was visible at the other node"],
+        cluster: ["writer", "wrote values", "each when the previous one was visible at all nodes"],
         resp: ["connection", "sent requests with values", "each after the reply to the previous one"],
     }[workload] || ["connection", "sent messages", "each after the reply to the previous one"];
     const batches = `${in_count(pipeline)} at once, and the next ones after all replies`;
@@ -114,14 +116,15 @@ function method_of({program, workload, loop, options, clock, unit}, latency) {
             `, so ${program} has no latency to report.`];
     }
     const sentences = [];
+    const receivers = {delta: "the other node", cluster: "all nodes"}[workload];
     if (courses[workload]) {
         sentences.push(`Latency is the time from ${courses[workload].latency}.`);
     } else if (loop === "open") {
-        const until = workload === "delta" ? " until it was visible at the other node" : "";
+        const until = receivers ? ` until it was visible at ${receivers}` : "";
         sentences.push(`Open loop: ${unit} were due at a fixed rate. Latency counts from the time when each was due` +
             `${until}, so it includes any time in queues.`);
-    } else if (workload === "delta") {
-        sentences.push("Closed loop: each writer waited until its value was visible at the other node before it " +
+    } else if (receivers) {
+        sentences.push(`Closed loop: each writer waited until its value was visible at ${receivers} before it ` +
             "wrote again. Latency is this wait.");
     } else if (options.pipeline > 1) {
         sentences.push(`Closed loop: each connection sent ${in_count(options.pipeline)} ${unit} at once, and waited ` +
@@ -129,7 +132,14 @@ function method_of({program, workload, loop, options, clock, unit}, latency) {
     } else {
         sentences.push("Closed loop: each connection waited for a reply before it sent again. Latency is this wait.");
     }
-    if (clock?.error_us) {
+    if (workload === "cluster") {
+        sentences.push("A delivery is one write that becomes visible at one other node. Its bytes include all " +
+            "traffic between the nodes, without TCP headers.");
+        if (clock.error_us) {
+            sentences.push("The differences between the clocks were estimated and subtracted. Each latency may " +
+                `still be wrong by up to ${in_time(clock.error_us)}.`);
+        }
+    } else if (clock?.error_us) {
         sentences.push(`The clocks of the two machines differed by ${in_time(Math.abs(clock.offset_us))}, which is ` +
             `subtracted. Each latency may still be wrong by up to ${in_time(clock.error_us)}.`);
     }
