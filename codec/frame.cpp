@@ -27,6 +27,7 @@ constexpr kind_traits known_kinds[] = {
     {frame_kind::bye, "bye", lane::control},
     {frame_kind::ping, "ping", lane::control},
     {frame_kind::pong, "pong", lane::control},
+    {frame_kind::fragment, "fragment", lane::bulk},
     {frame_kind::ack, "ack", lane::control},
     {frame_kind::batch, "batch", lane::bulk},
     {frame_kind::batch_part, "batch_part", lane::bulk},

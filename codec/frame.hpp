@@ -35,6 +35,7 @@ enum class frame_kind : std::uint8_t {
     bye = 4,
     ping = 5,
     pong = 6,
+    fragment = 7,
     ack = 16,
     batch = 17,
     batch_part = 18,

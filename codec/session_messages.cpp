@@ -226,4 +226,14 @@ pong pong::read(std::span<const std::byte> payload, const limits& bounds) {
     return {.token = verified<wire::Pong>(kind, payload, bounds).token()};
 }
 
+frame encode(const fragment& message, const limits& bounds) {
+    require_at_most("fragment.data", bounds.frame_bytes_max, message.data.size());
+    message_builder out(fragment::kind, bounds, message.data.size());
+    return out.finish(wire::CreateFragment(out.flat(), out.column(message.data)));
+}
+
+fragment fragment::read(std::span<const std::byte> payload, const limits& bounds) {
+    return {detail::bytes(verified<wire::Fragment>(kind, payload, bounds).data())};
+}
+
 } // namespace phoenix::codec

@@ -1,4 +1,4 @@
-// Messages of a session: hello, proof, welcome, bye, ping and pong.
+// Messages of a session: hello, proof, welcome, bye, ping, pong and fragment.
 //
 //   const frame greeting = encode(hello{.cluster = "tea", .self = here, .wall_us = now, .nonce = fresh});
 //   const hello theirs = decode<hello>(received, bounds);
@@ -87,6 +87,8 @@ inline constexpr std::uint64_t tracing = 128;
 inline constexpr std::uint64_t raft_member_list = 1024;
 /// The sender has a Raft service, which answers each `raft_survey` once it has started.
 inline constexpr std::uint64_t raft_survey = 1048576;
+/// The sender reads its link all the time, and accepts frames of kind `fragment`. So bulk data to it may be throttled.
+inline constexpr std::uint64_t throttling = 16777216;
 
 } // namespace feature
 
@@ -172,6 +174,8 @@ struct bye {
 
 struct ping {
     static constexpr frame_kind kind = frame_kind::ping;
+    /// The bit of `token` that marks a probe: a ping that only measures the link, and is no heartbeat.
+    static constexpr std::uint64_t probe_bit = std::uint64_t{1} << 52U;
 
     std::uint64_t token = 0;
 
@@ -189,11 +193,24 @@ struct pong {
     friend bool operator==(const pong&, const pong&) = default;
 };
 
+/// The next bytes of a large bulk frame. Control frames can be sent between its fragments.
+struct fragment {
+    static constexpr frame_kind kind = frame_kind::fragment;
+    /// The payload is at most this much larger than `data`.
+    static constexpr std::size_t overhead_bytes = 64;
+
+    /// After read(), this refers to the payload.
+    std::span<const std::byte> data = {};
+
+    [[nodiscard]] static fragment read(std::span<const std::byte> payload, const limits& bounds);
+};
+
 [[nodiscard]] frame encode(const hello& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const proof& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const welcome& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const bye& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const ping& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const pong& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const fragment& message, const limits& bounds = {});
 
 } // namespace phoenix::codec

@@ -50,6 +50,8 @@ struct link_peer {
     /// Returns the size of the frames that wait in this link's control lane, in bytes. Call it only while the link is
     /// up. In tests, this function may be unset.
     std::function<std::size_t()> backlog = {};
+    /// Returns the link's round-trip time; zero until it is measured. The rules for `backlog` apply.
+    std::function<net::nanoseconds()> round_trip = {};
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 

@@ -4,6 +4,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/group/member_plan.hpp>
 #include <phoenix/replication/transport/protocol_host.hpp>
 
@@ -19,8 +20,11 @@ namespace phoenix::replication::detail {
 
 namespace {
 
-/// Time limit for each request of the leader, so that a silent node does not hold up other changes for long.
-constexpr net::nanoseconds keeper_timeout = std::chrono::seconds(1);
+/// Returns the time limit for a request of the leader, so that a silent node does not hold up other changes for long.
+[[nodiscard]] net::nanoseconds keeper_timeout(const raft::group& group) noexcept {
+    constexpr net::nanoseconds least = std::chrono::seconds(1);
+    return group.core() != nullptr ? std::max(least, 3 * group.core()->election_timeout()) : least;
+}
 
 /// A recovered group skips at least this many numbers. The lost voters may have committed lists that the survivor has
 /// never seen, and no number may be used for two lists.
@@ -127,9 +131,9 @@ net::task<result<std::uint64_t>> list_keeper::bootstrap(net::nanoseconds timeout
 }
 
 net::task<> list_keeper::finish_bootstrap() {
-    const bool is_up_to_date = co_await attempt(or_throw(group_.catch_up(keeper_timeout)));
+    const bool is_up_to_date = co_await attempt(or_throw(group_.catch_up(keeper_timeout(group_))));
     if (is_up_to_date && exchange_.latest().number == 0) {
-        const result<std::uint64_t> made = co_await commit_first(keeper_timeout);
+        const result<std::uint64_t> made = co_await commit_first(keeper_timeout(group_));
         if (!made.is_ok()) {
             log_delay(made.reason, net::log_level::warning);
         }
@@ -162,7 +166,7 @@ net::task<> list_keeper::discard_lost_group(net::nanoseconds timeout) {
         co_return;
     }
     // All members are linked. So if the group still has a majority, it answers, and supplies its list.
-    const bool is_alive = co_await attempt(or_throw(group_.catch_up(2 * keeper_timeout)));
+    const bool is_alive = co_await attempt(or_throw(group_.catch_up(2 * keeper_timeout(group_))));
     if (!is_alive && exchange_.bootstrap_obstacle().empty()) {
         co_await group_.discard(timeout);
     }
@@ -234,7 +238,7 @@ net::task<> list_keeper::serve() {
     if (!leads() || (wanted.empty() && find_misplaced() == 0)) {
         co_return;
     }
-    const bool is_up_to_date = co_await attempt(or_throw(group_.catch_up(keeper_timeout)));
+    const bool is_up_to_date = co_await attempt(or_throw(group_.catch_up(keeper_timeout(group_))));
     if (!is_up_to_date || !leads()) {
         co_return;
     }
@@ -246,7 +250,7 @@ net::task<> list_keeper::serve() {
     } else if (node != 0 && !has_pending_entries()) {
         // A pending list may remove this node. The node would then stop, although the group needs its vote.
         // A timeout is normal here, since the node must first receive the group's state.
-        co_await attempt(group_.add_member(node, raft::member_kind::voter, 0, keeper_timeout),
+        co_await attempt(group_.add_member(node, raft::member_kind::voter, 0, keeper_timeout(group_)),
                          net::log_level::info);
     }
     // The leader steps down only when its request is repeated. By then, it has served the requests of the others.
@@ -281,7 +285,7 @@ net::task<> list_keeper::change_list(list_exchange::requests wanted) {
     }
     if (has_changed) {
         ++next.number;
-        const result<std::uint64_t> made = co_await commit(std::move(next), keeper_timeout);
+        const result<std::uint64_t> made = co_await commit(std::move(next), keeper_timeout(group_));
         if (!made.is_ok()) {
             log_delay(made.reason, net::log_level::warning);
         }
@@ -290,7 +294,7 @@ net::task<> list_keeper::change_list(list_exchange::requests wanted) {
 
 net::task<bool> list_keeper::dismiss_voter(node_id node) {
     if (node != exchange_.self()) {
-        co_return co_await attempt(group_.remove_member(node, keeper_timeout));
+        co_return co_await attempt(group_.remove_member(node, keeper_timeout(group_)));
     }
     // The next leader removes this node.
     for (const raft::member& each : status().members.voters) {
@@ -299,7 +303,7 @@ net::task<bool> list_keeper::dismiss_voter(node_id node) {
         }
     }
     if (node != exchange_.self()) {
-        co_await attempt(group_.transfer(node, keeper_timeout));
+        co_await attempt(group_.transfer(node, keeper_timeout(group_)));
     }
     co_return false;
 }

@@ -192,7 +192,7 @@ void write_link(metric_writer& out, const link_status& link) {
     const telemetry::label_set labels{{"peer", peer}};
     out.gauge("phoenix_link_info", "Always 1. The label 'software' has the peer's reported name and version.")
         .add({{"peer", peer}, {"software", link.software}}, 1);
-    out.gauge("phoenix_link_round_trip_seconds", "Round-trip time of the last ping.")
+    out.gauge("phoenix_link_round_trip_seconds", "Median round-trip time of the last three pings.")
         .add(labels, link.round_trip);
     out.gauge("phoenix_link_window_used_bytes",
               "Size of the batches that were sent and are not acknowledged.")

@@ -27,6 +27,9 @@ public:
     frame_compressor(std::uint32_t window_bytes, std::size_t block_bytes) noexcept
         : window_bytes_(window_bytes), block_bytes_(block_bytes) {}
 
+    /// Changes the maximum size of a block, for the bytes that are not in a block yet.
+    void set_block_bytes(std::size_t bytes) noexcept { block_bytes_ = bytes; }
+
     /// Precondition: the block is not full.
     void add(codec::frame added);
 
@@ -66,7 +69,7 @@ private:
     std::size_t block_bytes_;
     codec::compression method_ = codec::compression::none;
     std::unique_ptr<codec::compressor> compressor_;
-    /// Holds at most `block_bytes_` bytes.
+    /// Grows to at most `block_bytes_` bytes.
     std::vector<std::byte> block_;
     /// The last frame, if only a part of it fitted into the block; otherwise empty.
     codec::frame rest_;

@@ -13,7 +13,9 @@ mesh::mesh(net::loop& owner, handshake_options who, session_options options, mes
     : state_(owner, std::move(who), std::move(options), handler),
       handshaker_(owner, state_.who, state_.options, handler, state_.counters, state_.credentials.get()),
       host_(state_), acceptor_(state_, handshaker_, host_), opener_(state_, handshaker_, host_, acceptor_),
-      discovery_(owner, state_.sessions, opener_, state_.options), certificates_(state_, host_) {}
+      discovery_(owner, state_.sessions, opener_, state_.options), certificates_(state_, host_) {
+    announce_feature(codec::feature::throttling);
+}
 
 net::task<> mesh::run() {
     co_await net::with_scope(&mesh::serve, this);

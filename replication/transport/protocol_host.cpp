@@ -30,8 +30,13 @@ constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
 
 [[nodiscard]] link_peer describe_peer(session& with) {
     const session_peer& peer = with.peer();
-    return {peer.replica, peer.window_bytes, peer.features, peer.capabilities, [&with] {
-                return with.queued_control_bytes();
+    return {peer.replica,
+            peer.window_bytes,
+            peer.features,
+            peer.capabilities,
+            [&with] { return with.queued_control_bytes(); },
+            [&with] {
+                return with.round_trip();
             }};
 }
 

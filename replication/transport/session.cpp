@@ -2,10 +2,12 @@
 
 #include <phoenix/codec/frame_compression.hpp>
 #include <phoenix/codec/session_messages.hpp>
+#include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
 #include <fmt/format.h>
@@ -44,6 +46,10 @@ constexpr std::size_t sample_bytes_min = 16 * 1024;
     return accepted != 0 ? accepted : codec::limits().frame_bytes_max;
 }
 
+[[nodiscard]] bool allows_throttling(const session_peer& peer) noexcept {
+    return (peer.features & codec::feature::throttling) != 0;
+}
+
 /// True if a frame_stream has failed to unpack a frame, as opposed to having received damaged bytes.
 [[nodiscard]] bool is_decompression_error(const std::error_code& code) noexcept {
     return code == codec::errc::bad_compression || code == codec::errc::unsupported_compression ||
@@ -56,8 +62,9 @@ session::session(net::loop& owner, session_id id, frame_stream connection, sessi
                  handshake::side which, std::string address, const session_options& options)
     : loop_(owner), id_(id), frames_(std::move(connection)), peer_(std::move(peer)), side_(which),
       address_(std::move(address)), options_(options),
-      shortens_(options.compression != link_compression::none &&
-                (peer_.compressions & codec::short_forms_bit) != 0),
+      throttle_(allows_throttling(peer_) ? options.bulk_delay : net::nanoseconds(0)),
+      fragments_(frames_.limits()), shortens_(options.compression != link_compression::none &&
+                                              (peer_.compressions & codec::short_forms_bit) != 0),
       shortener_(to_wire(peer_.local_replica), to_wire(peer_.replica), payload_limit_of(peer_)),
       expander_(to_wire(peer_.replica), to_wire(peer_.local_replica), frames_.limits()),
       compressor_(std::min(options.compression_window_bytes, peer_.compression_window_bytes),
@@ -108,6 +115,7 @@ void session::end(const session_closed& why) {
     }
     ending_.emplace(why);
     bulk_ = {};
+    fragmented_rest_ = {};
     compressor_.clear();
     control_.push(ending_->bye());
     frames_.record_sent(control_.frames.back());
@@ -144,6 +152,9 @@ net::task<> session::run(session_receiver& receiver) {
 }
 
 net::task<> session::serve(net::scope& children, session* self, session_receiver* receiver) {
+    if (allows_throttling(self->peer_)) {
+        self->send_ping(true);
+    }
     children.spawn(self->write());
     children.spawn(self->watch(*receiver));
     children.spawn(self->enforce_close_timeout());
@@ -170,6 +181,10 @@ net::task<> session::read(session_receiver& receiver) {
             net::throw_error(net::errc::end_of_stream, "the peer gave no reason");
         }
         try {
+            received = reassemble(*received);
+            if (!received) {
+                continue;
+            }
             handle(receiver, expand(*received));
         } catch (const session_closed&) {
             throw;
@@ -184,6 +199,27 @@ net::task<> session::read(session_receiver& receiver) {
             co_await net::yield();
         }
     }
+}
+
+std::optional<codec::received_frame> session::reassemble(const codec::received_frame& frame) {
+    if (frame.kind() != codec::frame_kind::fragment) [[likely]] {
+        if (frame.on() == codec::lane::bulk && fragments_.buffered() > 0) {
+            throw_error(errc::protocol_violation, "expected the next fragment, found another bulk frame");
+        }
+        if (frame.kind() == codec::frame_kind::ping) {
+            std::span<const std::byte> nothing;
+            static_cast<void>(fragments_.next(nothing)); // frees the last reassembled frame
+        }
+        return frame;
+    }
+    std::span<const std::byte> data = codec::decode<codec::fragment>(frame.payload(), frames_.limits()).data;
+    const std::optional<codec::received_frame> whole = fragments_.next(data);
+    if (whole && (!data.empty() || whole->on() != codec::lane::bulk || whole->kind() == frame.kind())) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected fragments of one bulk frame, found kind {} and {} further bytes",
+                                static_cast<int>(whole->kind()), data.size()));
+    }
+    return whole;
 }
 
 codec::received_frame session::expand(const codec::received_frame& frame) {
@@ -203,12 +239,13 @@ void session::handle(session_receiver& receiver, const codec::received_frame& fr
         return;
     }
     if (frame.kind() == codec::frame_kind::ping) {
-        send(codec::encode(codec::pong{codec::decode<codec::ping>(frame.payload(), {}).token}));
-        receiver.ping_received(*this);
-    } else if (frame.kind() == codec::frame_kind::pong) {
-        if (codec::decode<codec::pong>(frame.payload(), {}).token == pings_) {
-            round_trip_ = loop_.now() - pinged_;
+        const std::uint64_t token = codec::decode<codec::ping>(frame.payload(), {}).token;
+        send(codec::encode(codec::pong{token}));
+        if ((token & codec::ping::probe_bit) == 0) {
+            receiver.ping_received(*this);
         }
+    } else if (frame.kind() == codec::frame_kind::pong) {
+        receive_pong(codec::decode<codec::pong>(frame.payload(), {}).token);
     } else if (frame.kind() == codec::frame_kind::bye) {
         auto bye = codec::decode<codec::bye>(frame.payload(), {});
         if (peer_.is_admin_client()) {
@@ -222,9 +259,30 @@ void session::handle(session_receiver& receiver, const codec::received_frame& fr
     }
 }
 
+void session::send_ping(bool is_probe) {
+    send(codec::encode(
+        codec::ping{throttle_.ping_sent(loop_.now()) | (is_probe ? codec::ping::probe_bit : 0)}));
+}
+
+void session::receive_pong(std::uint64_t token) {
+    const std::uint64_t number = token & ~codec::ping::probe_bit;
+    const std::optional<net::monotonic_time> sent = throttle_.pong_received(loop_.now(), number);
+    // Later probes come in bursts, so they would make the estimate follow each short delay.
+    if (sent && (number == token || number == 1)) {
+        round_trip_.add(*sent, loop_.now());
+    }
+    if (is_throttled_ || throttle_.wants_ping()) {
+        has_output_.set();
+    }
+}
+
 void session::update_choice() {
     transport_progress progress = connection().progress();
     progress.write_time = write_time_;
+    if (throttle_.is_congested() && 2 * progress.round_trip >= throttle_.latest_round_trip()) {
+        // The queue is in the network, not at the peer. But the kernel never has a backlog, so its rate may be stale.
+        progress.bytes_a_second = 0;
+    }
     choice_.observe(loop_.now(), raw_bytes_, progress);
     if (!choice_.wants_sample()) {
         return;
@@ -244,36 +302,61 @@ void session::update_choice() {
     }
 }
 
-codec::frame session::next_output() {
+bool session::has_control() const noexcept {
+    return !control_.frames.empty() ||
+           (!compressor_.empty() && compressor_.last_lane() == codec::lane::control);
+}
+
+bool session::has_bulk() const noexcept {
+    return !bulk_.frames.empty() || !fragmented_rest_.empty() ||
+           (!compressor_.empty() && compressor_.last_lane() == codec::lane::bulk);
+}
+
+codec::frame session::next_control() {
     // Between two blocks, control frames overtake the rest of a large bulk frame.
-    const bool may_overtake = !compressor_.empty() && compressor_.last_lane() == codec::lane::bulk;
-    if (!control_.frames.empty() && (may_overtake || is_urgent(control_.frames.front()))) {
+    const bool is_plain = compressor_.empty() ? choice_.method() == codec::compression::none
+                                              : compressor_.last_lane() == codec::lane::bulk;
+    if (is_plain || (!control_.frames.empty() && is_urgent(control_.frames.front()))) {
         return control_.pop();
     }
-    const codec::compression method = choice_.method();
-    if (method == codec::compression::none && compressor_.empty()) {
-        return (!control_.frames.empty() ? control_ : bulk_).pop();
-    }
-    fill_block();
-    return compress_block(method != codec::compression::none ? method : compressor_.method());
+    return compress_block(codec::lane::control);
 }
 
-void session::fill_block() {
-    while (!compressor_.is_full()) {
-        if (!control_.frames.empty()) {
-            if (is_urgent(control_.frames.front())) {
-                return;
-            }
-            compressor_.add(control_.pop());
-        } else if (!bulk_.frames.empty()) {
-            compressor_.add(bulk_.pop());
-        } else {
-            return;
+codec::frame session::next_bulk() {
+    if (fragmented_rest_.empty()) {
+        if (choice_.method() != codec::compression::none || !compressor_.empty()) {
+            return compress_block(codec::lane::bulk);
         }
+        if (bulk_.frames.front().bytes().size() <= throttle_.frame_bytes_max()) {
+            return bulk_.pop();
+        }
+        fragmented_ = bulk_.pop();
+        fragmented_rest_ = fragmented_.bytes();
     }
+    return next_fragment();
 }
 
-codec::frame session::compress_block(codec::compression method) {
+codec::frame session::next_fragment() {
+    const std::size_t size = std::min({fragmented_rest_.size(), throttle_.step_bytes(),
+                                       payload_limit_of(peer_) - codec::fragment::overhead_bytes});
+    codec::frame next = codec::encode(codec::fragment{fragmented_rest_.first(size)});
+    fragmented_rest_ = fragmented_rest_.subspan(size);
+    if (fragmented_rest_.empty()) {
+        fragmented_ = {};
+    }
+    return next;
+}
+
+codec::frame session::compress_block(codec::lane lane) {
+    compressor_.set_block_bytes(
+        std::min(codec::compressible_bytes(payload_limit_of(peer_)), throttle_.frame_bytes_max() / 8 * 8));
+    // If compression has ended, only the frame that is in the compressor is finished.
+    const bool has_ended = choice_.method() == codec::compression::none;
+    const codec::compression method = has_ended ? compressor_.method() : choice_.method();
+    queue& from = lane == codec::lane::control ? control_ : bulk_;
+    while (!has_ended && !compressor_.is_full() && !from.frames.empty() && !is_urgent(from.frames.front())) {
+        compressor_.add(from.pop());
+    }
     // loop::now() does not advance during a turn of the loop, so the time is read from the backend.
     const net::monotonic_time begun = loop_.backend().now();
     codec::frame packed = compressor_.pack(method);
@@ -285,16 +368,34 @@ codec::frame session::compress_block(codec::compression method) {
 
 net::task<> session::write() {
     net::turn_budget budget(loop_, part_bytes_a_turn);
+    net::event_timer pace(loop_, has_output_);
     bool is_sending_parts = false;
     for (;;) {
-        while (queued_bytes() > 0) {
-            if (choice_.is_due(loop_.now(), raw_bytes_)) {
+        for (;;) {
+            if (!ending_ && throttle_.wants_ping()) {
+                send_ping(true);
+            }
+            const bool is_bulk = !has_control();
+            if (is_bulk) {
+                if (!has_bulk()) {
+                    break;
+                }
+                if (const net::monotonic_time due = throttle_.ready_at(loop_.now()); due > loop_.now()) {
+                    pace.set(due);
+                    break;
+                }
+            }
+            // A change of the method would have no effect within a fragmented frame, and so would fail its trial.
+            if (fragmented_rest_.empty() && choice_.is_due(loop_.now(), raw_bytes_)) {
                 update_choice();
             }
             if (!bulk_.frames.empty()) {
                 is_sending_parts = is_object_part(bulk_.frames.front().kind());
             }
-            const codec::frame next = next_output();
+            const codec::frame next = is_bulk ? next_bulk() : next_control();
+            if (is_bulk) {
+                throttle_.sent(next.bytes().size());
+            }
             if (!frames_.try_write(next)) {
                 const net::monotonic_time begun = loop_.now();
                 is_blocked_ = true;
@@ -316,8 +417,13 @@ net::task<> session::write() {
             co_await frames_.connection().flush();
             throw_end();
         }
-        co_await has_output_.wait();
+        const net::monotonic_time idle_since = loop_.now();
+        is_throttled_ = has_bulk();
         has_output_.reset();
+        co_await has_output_.wait();
+        if (std::exchange(is_throttled_, false) && throttle_.is_congested()) {
+            write_time_ += loop_.now() - idle_since;
+        }
     }
 }
 
@@ -335,7 +441,11 @@ net::task<> session::watch(session_receiver& receiver) {
             heard_bytes_ = received;
             heard_ = now;
         }
-        if (now - heard_ >= options_.silence_max || (is_hurried && now - heard_ >= recovery * 2 / 5)) {
+        const auto has_waited = [&](net::nanoseconds limit, net::nanoseconds between_pings) {
+            return now - heard_ >= limit && now - heard_ - 4 * round_trip() >= between_pings;
+        };
+        if (has_waited(options_.silence_max, options_.ping_interval) ||
+            (is_hurried && has_waited(recovery * 2 / 5, recovery / 10))) {
             // end() is not used, since a silent peer would not read the reason.
             throw session_closed(close_reason::too_slow,
                                  fmt::format("nothing came from the peer for {} ms",
@@ -345,7 +455,7 @@ net::task<> session::watch(session_receiver& receiver) {
         if (!is_hurried || now - pinged_ >= options_.ping_interval ||
             now - std::max(heard_, pinged_) >= recovery / 10) {
             pinged_ = now;
-            send(codec::encode(codec::ping{++pings_}));
+            send_ping(false);
             receiver.ping_sent(*this);
         }
     }

@@ -5,9 +5,10 @@
 //   co_await talk.run(receiver);            // until it ends; throws the reason
 //
 // Each frame belongs to the control lane or to the bulk lane. Control frames overtake the bulk frames in the session's
-// queue, but not those that were passed to the transport already. The session handles pings, pongs and the peer's
-// reason for closing; every other frame goes to the receiver. The session ends if the backlog of a lane exceeds its
-// limit: session_options::control_bytes_max or bulk_bytes_max. Use only on the loop's thread.
+// queue, but not those that were passed to the transport already. So bulk frames are passed on only as fast as the peer
+// gets them (bulk_throttle.hpp), and large ones in fragments. The session handles pings, pongs and the peer's reason
+// for closing; every other frame goes to the receiver. The session ends if the backlog of a lane exceeds its limit:
+// session_options::control_bytes_max or bulk_bytes_max. Use only on the loop's thread.
 //
 // Frames can be compressed in two steps, which neither the sender nor the receiver sees: they are shortened when they
 // are queued (codec/frame_shortener.hpp), and packed when they are written (compression_choice.hpp). Pings, pongs and
@@ -20,17 +21,20 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/transport/bulk_throttle.hpp>
 #include <phoenix/replication/transport/compression_choice.hpp>
 #include <phoenix/replication/transport/frame_compressor.hpp>
 #include <phoenix/replication/transport/frame_stream.hpp>
 #include <phoenix/replication/transport/handshake.hpp>
 #include <phoenix/replication/transport/link_compression.hpp>
+#include <phoenix/replication/transport/round_trip_estimator.hpp>
 #include <phoenix/replication/transport/session_options.hpp>
 
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <optional>
+#include <span>
 #include <string>
 
 namespace phoenix::replication {
@@ -47,7 +51,7 @@ public:
     /// Handles a frame, which is valid during the call. An exception ends the session, and what() is sent to the peer.
     virtual void received(session& from, const codec::received_frame& frame) = 0;
 
-    /// Called for each ping that arrives, and for each ping that the session sends.
+    /// Called for each ping that arrives, and for each ping that the session sends, except for probes.
     virtual void ping_received(const session& /*from*/) noexcept {}
 
     virtual void ping_sent(const session& /*to*/) noexcept {}
@@ -110,14 +114,14 @@ public:
 
     void set_earlier(const traffic& earlier) noexcept { earlier_ = earlier; }
 
-    /// The latest round-trip time of a ping; zero if none was measured yet. A pong is ignored if a newer ping was sent.
-    [[nodiscard]] net::nanoseconds round_trip() const noexcept { return round_trip_; }
+    /// The round-trip time of the recent pings; zero if none was answered yet.
+    [[nodiscard]] net::nanoseconds round_trip() const noexcept { return round_trip_.estimate(); }
 
     [[nodiscard]] std::size_t queued_control_bytes() const noexcept { return control_.bytes; }
 
     /// Number of queued bytes in both lanes, before compression. Bytes that were passed to the transport do not count.
     [[nodiscard]] std::size_t queued_bytes() const noexcept {
-        return control_.bytes + bulk_.bytes + compressor_.waiting_bytes();
+        return control_.bytes + bulk_.bytes + compressor_.waiting_bytes() + fragmented_rest_.size();
     }
 
     /// The compression of the frames that this session has sent.
@@ -127,8 +131,13 @@ public:
         return found;
     }
 
-    /// True while a frame waits for room in the transport.
-    [[nodiscard]] bool is_blocked() const noexcept { return is_blocked_; }
+    /// True while a frame waits for room in the transport, or on a path that is known to be full.
+    [[nodiscard]] bool is_blocked() const noexcept {
+        return is_blocked_ || (is_throttled_ && throttle_.is_congested());
+    }
+
+    /// True while bulk frames wait for the peer to read earlier ones.
+    [[nodiscard]] bool is_throttled() const noexcept { return is_throttled_; }
 
     /// True if nothing has arrived for two ping intervals, although a healthy peer answers each ping.
     [[nodiscard]] bool is_silent() const noexcept;
@@ -146,9 +155,18 @@ private:
     [[nodiscard]] net::task<> enforce_close_timeout();
 
     void update_choice();
-    [[nodiscard]] codec::frame next_output();
-    [[nodiscard]] codec::frame compress_block(codec::compression method);
-    void fill_block();
+    void send_ping(bool is_probe);
+    void receive_pong(std::uint64_t token);
+    [[nodiscard]] bool has_control() const noexcept;
+    [[nodiscard]] bool has_bulk() const noexcept;
+    /// Precondition: has_control().
+    [[nodiscard]] codec::frame next_control();
+    /// Precondition: has_bulk(), and not has_control().
+    [[nodiscard]] codec::frame next_bulk();
+    [[nodiscard]] codec::frame next_fragment();
+    [[nodiscard]] codec::frame compress_block(codec::lane lane);
+    /// Returns the frame that a fragment completes, if any. Returns other frames unchanged.
+    [[nodiscard]] std::optional<codec::received_frame> reassemble(const codec::received_frame& frame);
     [[nodiscard]] codec::received_frame expand(const codec::received_frame& frame);
     void handle(session_receiver& receiver, const codec::received_frame& frame);
     [[noreturn]] void throw_end() const;
@@ -175,6 +193,13 @@ private:
     queue bulk_;
     net::event has_output_;
 
+    bulk_throttle throttle_;
+    bool is_throttled_ = false;
+    /// The frame that is being sent in fragments, and its unsent bytes. Meanwhile, the compressor has no bulk data.
+    codec::frame fragmented_;
+    std::span<const std::byte> fragmented_rest_;
+    codec::frame_reader fragments_;
+
     bool shortens_;
     codec::frame_shortener shortener_;
     codec::frame_expander expander_;
@@ -196,11 +221,9 @@ private:
     std::uint64_t heard_bytes_ = 0;
     /// The total of unpacked bytes when read() last yielded to other tasks.
     std::uint64_t yielded_at_ = 0;
-    /// The number of sent pings. Each ping carries its own number as its token.
-    std::uint64_t pings_ = 0;
-    /// The time of the last ping.
+    /// The time of the last ping that was not a probe.
     net::monotonic_time pinged_{};
-    net::nanoseconds round_trip_{0};
+    round_trip_estimator round_trip_;
 };
 
 } // namespace phoenix::replication

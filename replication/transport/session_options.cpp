@@ -20,6 +20,9 @@ void session_options::validate() const {
     expect(close_timeout.count() > 0, "close_timeout", "more than zero");
     expect(control_bytes_max > 0, "control_bytes_max", "at least 1");
     expect(bulk_bytes_max > 0, "bulk_bytes_max", "at least 1");
+    expect(bulk_delay.count() == 0 ||
+               (bulk_delay >= std::chrono::milliseconds(1) && bulk_delay <= std::chrono::seconds(10)),
+           "bulk_delay", "zero, or from 1 ms to 10 s");
     expect(connect_deadline.count() > 0, "connect_deadline", "more than zero");
     expect(first_pause.count() > 0, "first_pause", "more than zero");
     expect(longest_pause >= first_pause, "longest_pause", "at least first_pause");

@@ -27,7 +27,8 @@ struct session_options {
 
     net::nanoseconds ping_interval = std::chrono::seconds(1);
 
-    /// A session ends if nothing arrives from the peer for this time. Must be more than `ping_interval`.
+    /// A session ends if nothing arrives from the peer for this time. Must be more than `ping_interval`. On a long
+    /// link, the session waits at least for the next ping and four round trips.
     net::nanoseconds silence_max = std::chrono::seconds(5);
 
     /// If this is not zero, it is the time within which a link recovers from a short outage, that is, one of less than
@@ -47,6 +48,10 @@ struct session_options {
     /// Maximum backlog of bulk frames, in addition to the windows of the protocols (protocol::bulk_window). A session
     /// with a larger backlog ends. This stops a peer that keeps sending requests, but does not read the answers.
     std::size_t bulk_bytes_max = 64UL * 1024 * 1024;
+
+    /// The time that bulk data should spend in queues where control frames cannot overtake it, such as those of sockets
+    /// and routers; 1 ms to 10 s. Further bulk data waits in the session. Zero turns this limit off.
+    net::nanoseconds bulk_delay = std::chrono::milliseconds(5);
 
     net::nanoseconds connect_deadline = std::chrono::seconds(5);
 

@@ -23,7 +23,9 @@ namespace {
 /// The layout of the kernel's `struct tcp_info` as of Linux 4.10. It is declared here because the C library's version
 /// lacks the last fields.
 struct tcp_figures {
-    std::array<std::byte, 120> others;
+    std::array<std::byte, 68> first;
+    std::uint32_t round_trip_us;
+    std::array<std::byte, 48> others;
     std::uint64_t acknowledged_bytes;
     std::array<std::byte, 16> more;
     std::uint32_t unsent_bytes;
@@ -137,7 +139,8 @@ std::optional<transport_progress> kernel_progress_of(const net::stream& socket) 
     return transport_progress{.delivered_bytes = found.acknowledged_bytes,
                               .waiting_bytes = found.unsent_bytes + socket.queued_bytes(),
                               .bytes_a_second = found.delivery_rate,
-                              .held_up_by_peer = std::chrono::microseconds(found.window_limited_us)};
+                              .held_up_by_peer = std::chrono::microseconds(found.window_limited_us),
+                              .round_trip = std::chrono::microseconds(found.round_trip_us)};
 }
 
 net::task<std::unique_ptr<transport>> connect_socket(net::endpoint peer, net::stream_options options) {

@@ -45,6 +45,8 @@ struct transport_progress {
     net::nanoseconds held_up_by_peer{0};
     /// Total time for which the writer had to wait. Measured by the session, not by the transport.
     net::nanoseconds write_time{0};
+    /// The round-trip time between the two kernels; 0 if unknown.
+    net::nanoseconds round_trip{0};
 };
 
 /// The facts that TLS has established about a connection.

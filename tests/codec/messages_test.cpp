@@ -263,6 +263,7 @@ BOOST_AUTO_TEST_CASE(a_message_larger_than_the_frame_limit_is_refused) {
 BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::hello) == 1);
     BOOST_TEST(static_cast<int>(frame_kind::pong) == 6);
+    BOOST_TEST(static_cast<int>(frame_kind::fragment) == 7);
     BOOST_TEST(static_cast<int>(frame_kind::ack) == 16);
     BOOST_TEST(static_cast<int>(frame_kind::transfer_cancel) == 26);
     BOOST_TEST(static_cast<int>(frame_kind::batch_ack) == 27);

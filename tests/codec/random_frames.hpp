@@ -712,7 +712,7 @@ inline raft_snapshot_ack some(random_frames& from) {
     case 4:
         return encode(some<ping>(from));
     case 5:
-        return encode(some<pong>(from));
+        return from.coin() ? encode(some<pong>(from)) : encode(fragment{from.bytes(from.below(100))});
     case 6:
         return encode(some<ack>(from));
     case 7:

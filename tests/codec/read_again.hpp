@@ -31,6 +31,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<ping>(payload, reading), writing);
     case frame_kind::pong:
         return encode(decode<pong>(payload, reading), writing);
+    case frame_kind::fragment:
+        return encode(decode<fragment>(payload, reading), writing);
     case frame_kind::ack:
         return encode(decode<ack>(payload, reading), writing);
     case frame_kind::batch: {

@@ -279,6 +279,14 @@ bool raft_cluster::has_healed(const link_traffic& before) const {
            });
 }
 
+net::nanoseconds raft_cluster::election_timeout() const {
+    net::nanoseconds longest = shape_.service.group.election_timeout;
+    for (const raft_safety::member each : running()) {
+        longest = std::max(longest, each->election_timeout());
+    }
+    return longest;
+}
+
 bool raft_cluster::has_leader() const {
     const std::vector<raft_safety::member>& all = running();
     return std::ranges::any_of(all, [&](raft_safety::member leader) {

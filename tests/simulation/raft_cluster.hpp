@@ -24,6 +24,10 @@ struct raft_shape {
     std::size_t nodes = 3;
     /// The size of a filler text that is stored with each write, to make snapshots large.
     std::size_t filler_bytes = 0;
+    /// The round-trip time of all links; zero for the short times of net::sim::plan::drawn_from().
+    net::nanoseconds round_trip{0};
+    /// The bandwidth of each link; 0 for no limit.
+    std::uint64_t bytes_per_second = 0;
     replication::raft::service_options service = {};
 };
 
@@ -77,6 +81,9 @@ public:
     /// True if all processes run, and each link has delivered data since `before`. The links are checked because a
     /// connection can stay silent for seconds after a fault, until TCP retransmits or the connection is replaced.
     [[nodiscard]] bool has_healed(const link_traffic& before) const;
+
+    /// The longest election timeout that is in force at any node.
+    [[nodiscard]] net::nanoseconds election_timeout() const;
 
     /// True if a majority follows one leader.
     [[nodiscard]] bool has_leader() const;

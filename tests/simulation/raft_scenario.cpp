@@ -1,8 +1,9 @@
 // A Raft group of 3, 5 or 7 nodes serves clients on every node. Meanwhile, networks, disks, processes and clocks fail,
-// the membership changes, and the leadership is transferred.
+// the membership changes, and the leadership is transferred. In some runs, the links are long or slow.
 #include "raft_cluster.hpp"
 #include "scenarios.hpp"
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <string>
@@ -37,12 +38,23 @@ constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", 
         options.group.append_bytes_max = 1; // one entry per message
         options.group.in_flight_messages_max = random.between(2, 16);
     }
+    if (random.below(3) == 0) {
+        shape.round_trip = std::chrono::milliseconds(random.between(40, 300));
+    }
+    if (random.below(3) == 0) {
+        shape.bytes_per_second = random.between(250'000, 4'000'000);
+    }
     return shape;
 }
 
 [[nodiscard]] net::sim::plan draw_plan(std::uint64_t seed, const raft_shape& shape) {
     net::sim::plan plan = net::sim::plan::drawn_from(seed, raft_faulty_time);
     plan.restart_after = 500ms;
+    plan.bytes_per_second = shape.bytes_per_second;
+    if (shape.round_trip > 0s) {
+        plan.latency = shape.round_trip / 2;
+        plan.faults.pauses = {.every = 3s, .shortest = 100ms, .longest = 1500ms};
+    }
     // No algorithm survives silent damage on all disks at once. See theme::changed_bytes.
     plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
     plan.faults.down_max = static_cast<std::uint32_t>(shape.nodes);
@@ -83,8 +95,14 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
         nodes.start_all();
         nodes.run_for(20ms);
     }
-    if (!nodes.run_until([&] { return nodes.has_leader(); }, 3 * shape.service.group.election_timeout)) {
+    // The faults may have lengthened the timeouts, and new links have not measured their round trips yet.
+    const net::nanoseconds timeout = std::max(nodes.election_timeout(), 4 * shape.round_trip);
+    if (!nodes.run_until([&] { return nodes.has_leader(); }, 3 * timeout)) {
         return "no leader within three election timeouts after all links worked again";
+    }
+    const net::nanoseconds usual = shape.service.group.election_timeout + 5 * shape.round_trip;
+    if (!nodes.run_until([&] { return nodes.election_timeout() <= usual; }, 5s)) {
+        return "the election timeouts are still long 5 s after the election";
     }
     const std::uint64_t before = nodes.clients().operations();
     if (!nodes.run_until([&] { return nodes.clients().operations() >= before + 100; }, 60s)) {
@@ -107,7 +125,7 @@ net::sim::outcome run_raft(const net::sim::run_options& options) {
         random.below(3) == 0 ? theme::changing_members : static_cast<theme>(random.below(has_disks ? 5 : 3));
     raft_cluster nodes(options.seed, options.adjusted(draw_plan(options.seed, shape)), shape,
                        options.journal);
-    nodes.run_until([&] { return nodes.is_complete(); }, 10s);
+    nodes.run_until([&] { return nodes.is_complete(); }, 10s + 50 * shape.round_trip);
     disturb(nodes, chosen, random);
     std::string wrong = recover(nodes, shape);
     if (!nodes.violation().empty()) {
@@ -120,6 +138,9 @@ net::sim::outcome run_raft(const net::sim::run_options& options) {
     net::sim::outcome found = net::sim::conclude(nodes.world(), std::move(wrong));
     found.about = std::to_string(shape.nodes) + " nodes" + (has_disks ? "" : " without disks") +
                   theme_texts.at(static_cast<std::size_t>(chosen));
+    if (shape.round_trip > 0s) {
+        found.about += ", a round trip of " + std::to_string(shape.round_trip / 1ms) + " ms";
+    }
     found.operations = nodes.clients().operations();
     return found;
 }

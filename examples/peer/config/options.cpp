@@ -127,6 +127,37 @@ net::task<> restore(std::string directory, std::string file) {
               << '\n';
 }
 
+/// A number format (number_options.hpp) that reads whole milliseconds into a count of nanoseconds.
+struct whole_milliseconds : whole_number {
+    void parse(const std::string& text, net::nanoseconds::rep& value) const {
+        whole_number::parse(text, value);
+        value *= 1'000'000;
+    }
+};
+
+void add_timeouts(CLI::App& app, peer_options& made) {
+    const auto add = [&app](const char* flag, net::nanoseconds& target, whole_number range,
+                            const char* help) {
+        bind_number(app, flag, target, help, whole_milliseconds{range})
+            ->default_str(std::to_string(target / std::chrono::milliseconds(1)));
+    };
+    add("--election-timeout", made.groups.group.election_timeout, {20, 60'000},
+        "Milliseconds without a Raft leader before an election; use the same value on all peers");
+    add("--election-timeout-max", made.groups.group.election_timeout_max, {0, 60'000},
+        "Milliseconds up to which that timeout grows with the round trip; 0 keeps it fixed");
+    add("--link-timeout", made.session.silence_max, {2'000, 3'600'000},
+        "Milliseconds for which a peer may be silent, or take to connect or to authenticate");
+    add("--bulk-delay", made.session.bulk_delay, {0, 10'000},
+        "Milliseconds of bulk data that may be queued ahead of Raft's messages; 0 for no limit");
+}
+
+/// Sets the options that follow from the flags of add_timeouts().
+void derive_intervals(peer_options& made) {
+    auto& raft = made.groups.group;
+    raft.heartbeat_interval = std::min(raft.heartbeat_interval, raft.election_timeout / 4);
+    made.session.connect_deadline = made.session.handshake_deadline = made.session.silence_max;
+}
+
 /// Adds --snapshot-compression, which accepts only the algorithms of this build. `algorithm` must outlive the parsing.
 CLI::Option* add_snapshot_compression(CLI::App& app, phoenix::codec::compression& algorithm) {
     using phoenix::codec::compression;
@@ -163,7 +194,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     options.members = {members.begin(), members.end()};
     options.admits_restrictive_nodes = admits_restrictive_nodes;
     options.software = "phoenix-peer " PHOENIX_VERSION_STRING;
-    options.session.compression = compression;
+    options.session = session;
     options.repair.interval = repair_interval;
     if (repairs_by_tree_only) {
         options.repair.method = phoenix::replication::repair_method::tree;
@@ -299,6 +330,7 @@ parsed_options parse_options(int argc, char** argv) {
                    "zlib, lz4, snappy or zstd")
         ->check(CLI::IsMember({"auto", "none", "zlib", "lz4", "snappy", "zstd"}))
         ->capture_default_str();
+    add_timeouts(app, made);
     bind_number(app, "--delta-buffer-bytes", made.delta_buffer_bytes,
                 "Maximum size of the changes that are kept to be sent to peers, at least 1048576; 0 for "
                 "the library's default")
@@ -416,7 +448,8 @@ parsed_options parse_options(int argc, char** argv) {
         }
         made.groups.snapshot_compression = made.snapshot_compression;
         made.clients.commits_writes = !made.data.empty() && made.durability == durability::disk;
-        made.compression = phoenix::replication::link_compression_of(compression).value();
+        derive_intervals(made);
+        made.session.compression = phoenix::replication::link_compression_of(compression).value();
         made.security = links.read(secret->count() > 0, "--secret-file");
         if (secret->count() > 0) {
             made.secrets = load_secrets("--secret-file", secret_file, made);

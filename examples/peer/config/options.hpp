@@ -44,7 +44,7 @@ struct peer_options {
     phoenix::replication::security_options security;
     phoenix::net::log_level log = phoenix::net::log_level::info;
     bool logs_json = false;
-    phoenix::replication::link_compression compression = phoenix::replication::link_compression::automatic;
+    phoenix::replication::session_options session;
     std::size_t delta_buffer_bytes = 0; ///< 0: the library's default
     std::size_t memory_max = 0;         ///< 0: no limit
     std::size_t updates_kept = 1000;

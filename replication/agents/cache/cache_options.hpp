@@ -9,11 +9,17 @@
 namespace phoenix::replication::agents {
 
 struct cache_options {
-    /// The longest lease that this node grants or uses: 10 ms to 1 h, and at least four round trips. An update waits
-    /// up to this long for a holder that does not answer.
+    /// The longest lease that this node grants or uses on short links: 10 ms to 1 h. An update waits up to one lease for
+    /// a holder that does not answer.
     net::nanoseconds lease = std::chrono::seconds(1);
 
-    /// The `lease` of this node's previous process, if it was longer. A new process waits until such leases have ended.
+    /// On long links, leases grow to six round trips to the farthest peer, but not beyond this limit; 0 to 1 h. If the
+    /// limit is not above `lease`, they are fixed. A new process waits this long before it owns keys, unless all members
+    /// tell it that their leases have not grown.
+    net::nanoseconds lease_max = std::chrono::seconds(3);
+
+    /// The longest lease of this node's previous process, if its options allowed longer ones. A new process waits until
+    /// such leases have ended.
     net::nanoseconds previous_lease{0};
 
     /// The fraction by which the rates of two nodes' monotonic clocks may differ: 0 to 0.5. A holder shortens each

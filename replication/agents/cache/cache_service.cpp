@@ -131,7 +131,7 @@ bool cache_service::refresh(const std::string& key) {
 }
 
 net::nanoseconds cache_service::lease() const noexcept {
-    return parts_->shared.options.lease;
+    return parts_->shared.lease;
 }
 
 node_id cache_service::owner_of(std::string_view key) const noexcept {
@@ -191,8 +191,9 @@ void cache_service::parts::observe_node() {
 }
 
 void cache_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    parts_->shared.links.try_emplace(link, detail::cache_link{peer.replica});
-    parts_->shared.send(link, codec::cache_promise{codec::promise_step::hello});
+    parts_->shared.links.try_emplace(link, detail::cache_link{peer.replica, peer.round_trip});
+    parts_->shared.send(link, codec::cache_promise{codec::promise_step::hello, 0,
+                                                   parts_->authority.grown_lease(parts_->shared.now())});
 }
 
 void cache_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
@@ -226,6 +227,7 @@ void cache_service::parts::receive_promise(net::monotonic_time now, link_id link
     switch (message.step) {
     case codec::promise_step::hello:
         from.has_cache = true;
+        from.has_grown_leases = message.duration.count() > 0;
         break;
     case codec::promise_step::ask:
         authority.receive_ask(now, link, message, is_replaced(from.peer));
@@ -289,6 +291,7 @@ void cache_options::validate() const {
     constexpr options_check expect("cache_options");
     constexpr std::size_t overhead = detail::cache_store::bytes_of(codec::cache_key_bytes_max, 0);
     expect(lease >= 10ms && lease <= 1h, "lease", "from 10 ms to 1 h");
+    expect(lease_max >= 0s && lease_max <= 1h, "lease_max", "from 0 to 1 h");
     expect(previous_lease >= 0s && previous_lease <= 1h, "previous_lease", "from 0 to 1 h");
     expect(clock_drift >= 0 && clock_drift <= 0.5, "clock_drift", "from 0 to 0.5");
     expect(entries_max > 0, "entries_max", "at least 1");

@@ -76,7 +76,7 @@ public:
     /// Returns false if the owner cannot be asked now.
     bool refresh(const std::string& key);
 
-    /// Returns cache_options::lease.
+    /// Returns the current length of a lease. It follows the round trip: see cache_options::lease_max.
     [[nodiscard]] net::nanoseconds lease() const noexcept;
 
     /// Returns the id of the key's owner, according to this node's member list; 0 before the node runs.

@@ -412,6 +412,13 @@ void consensus::snapshot_ended(const snapshot_task& task) noexcept {
     }
 }
 
+void consensus::set_round_trip(net::nanoseconds round_trip) noexcept {
+    // An election takes two round trips, and the random part of the timeout must be longer than one.
+    options_.election_timeout =
+        std::max(timer_.promise(), std::min(4 * round_trip, options_.election_timeout_max));
+    timer_.set_timeout(options_.election_timeout);
+}
+
 void consensus::lost(net::monotonic_time now, const member_id& peer) {
     if (leading_) {
         leading_->lost(now, peer);
@@ -655,7 +662,7 @@ void consensus::lead(net::monotonic_time now) {
     role_ = raft::role::leader;
     contradicted_.reset();
     set_leader(self());
-    leading_.emplace(log_, options_, out_, cause_, now);
+    leading_.emplace(log_, options_, out_, cause_, timer_.promise(), now);
 }
 
 void consensus::follow(net::monotonic_time now, term present, const member_id& leader) {
@@ -696,6 +703,8 @@ void raft_options::validate() const {
     expect(heartbeat_interval >= std::chrono::milliseconds(1), "heartbeat_interval", "at least 1 ms");
     expect(election_timeout >= 2 * heartbeat_interval, "election_timeout",
            "at least twice heartbeat_interval");
+    expect(election_timeout_max >= zero && election_timeout_max <= std::chrono::hours(1),
+           "election_timeout_max", "from 0 to 1 h");
     expect(disk_timeout > zero, "disk_timeout", "more than zero");
     expect(clock_drift_percent < 100, "clock_drift_percent", "less than 100");
     expect(append_bytes_max > 0, "append_bytes_max", "at least 1");

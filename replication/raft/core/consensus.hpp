@@ -124,6 +124,9 @@ public:
     /// Reports that the transfer of a snapshot to a member has ended, successfully or not.
     void snapshot_ended(const snapshot_task& task) noexcept;
 
+    /// Adapts the election timeout to the round-trip time to the farthest voter.
+    void set_round_trip(net::nanoseconds round_trip) noexcept;
+
     /// Reports that the connection to a member was lost.
     void lost(net::monotonic_time now, const member_id& peer);
 
@@ -145,6 +148,9 @@ public:
     [[nodiscard]] raft::role role() const noexcept { return role_; }
 
     [[nodiscard]] const vote_record& vote() const noexcept { return out_.vote(); }
+
+    /// The election timeout that is in force.
+    [[nodiscard]] net::nanoseconds election_timeout() const noexcept { return options_.election_timeout; }
 
     /// The leader of the current term, if this member knows it.
     [[nodiscard]] const member_id& leader() const noexcept { return leader_; }
@@ -215,7 +221,8 @@ private:
     void wake(net::monotonic_time now) noexcept;
     void check() const noexcept;
 
-    const raft_options options_;
+    /// `election_timeout` follows the round trip.
+    raft_options options_;
     entry_log log_;
     outbox out_;
     election_timer timer_;

@@ -13,13 +13,22 @@ public:
     /// Acts as if a leader was heard from at `now`. Just before a restart, this member may have promised not to elect
     /// another leader.
     election_timer(net::nanoseconds timeout, std::uint64_t seed, net::monotonic_time now) noexcept
-        : timeout_(timeout), random_(seed), heard_at_(now) {}
+        : promise_(timeout), timeout_(timeout), random_(seed), heard_at_(now) {}
+
+    /// Changes the timeout, also for the current wait.
+    void set_timeout(net::nanoseconds timeout) noexcept {
+        due_ += timeout - timeout_;
+        timeout_ = timeout;
+    }
+
+    /// The length of a promise: the initial timeout. It is fixed, since the leader and the next process must know it.
+    [[nodiscard]] net::nanoseconds promise() const noexcept { return promise_; }
 
     void hear_leader(net::monotonic_time now) noexcept { heard_at_ = now; }
 
     /// True while a leader may rely on this member not to elect another one.
     [[nodiscard]] bool has_promised(net::monotonic_time now) const noexcept {
-        return now - heard_at_ < timeout_;
+        return now - heard_at_ < promise_;
     }
 
     /// The time since a leader was last heard from, or since the start.
@@ -58,6 +67,7 @@ private:
         return mixed ^ mixed >> 31;
     }
 
+    net::nanoseconds promise_;
     net::nanoseconds timeout_;
     std::uint64_t random_;
     net::monotonic_time heard_at_;

@@ -6,11 +6,11 @@
 namespace phoenix::replication::raft {
 
 leadership::leadership(entry_log& log, const raft_options& options, outbox& out, election_cause cause,
-                       net::monotonic_time now)
+                       net::nanoseconds promise, net::monotonic_time now)
     : log_(log), options_(options), out_(out), began_(now), time_before_(log.last_time()),
-      first_(log.last().next()),
-      rounds_(options.election_timeout / 100 * (100 - options.clock_drift_percent)), heartbeat_due_(now),
-      worked_at_(now), awake_since_(now), preference_due_(net::later(now, 10 * options.election_timeout)) {
+      first_(log.last().next()), rounds_(promise / 100 * (100 - options.clock_drift_percent)),
+      heartbeat_due_(now), worked_at_(now), awake_since_(now),
+      preference_due_(net::later(now, 10 * options.election_timeout)) {
     add_peers(first_);
     crdt::byte_writer data;
     data.write_byte(static_cast<std::uint8_t>(cause));

@@ -24,9 +24,9 @@ namespace phoenix::replication::raft {
 class leadership {
 public:
     /// Begins the term `out.vote().term` by appending a `no_op` entry. `log`, `options` and `out` must outlive this
-    /// object.
+    /// object. `promise` is the time for which a member that has heard from the leader elects no other.
     leadership(entry_log& log, const raft_options& options, outbox& out, election_cause cause,
-               net::monotonic_time now);
+               net::nanoseconds promise, net::monotonic_time now);
 
     // --- Requests. `from` is the member that receives the answer, if one is needed.
 

@@ -13,6 +13,9 @@ struct raft_options {
     /// A follower starts an election if it has not heard from the leader for this long, plus a random delay of up to
     /// half this time. A leader steps down if it has not heard from a quorum for this long.
     net::nanoseconds election_timeout = std::chrono::milliseconds(200);
+    /// On long links, the election timeout grows to four round trips to the farthest voter, but not beyond this limit;
+    /// 0 to 1 h. If the limit is not above `election_timeout`, the timeout is fixed. Leases never grow.
+    net::nanoseconds election_timeout_max = std::chrono::seconds(5);
     /// A leader whose disk has not completed a write for this long hands over to another member.
     net::nanoseconds disk_timeout = std::chrono::seconds(1);
 

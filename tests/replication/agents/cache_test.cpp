@@ -45,8 +45,9 @@ public:
     template <class Result>
     using pending = std::shared_ptr<std::optional<Result>>;
 
-    explicit cache_lab(std::uint64_t nodes = 3, const cache_options& options = {}, std::uint64_t seed = 1)
-        : world(seed), initial_members_(nodes) {
+    explicit cache_lab(std::uint64_t nodes = 3, const cache_options& options = {}, std::uint64_t seed = 1,
+                       const net::sim::plan& network = {})
+        : world(seed, network), initial_members_(nodes) {
         while (members_.size() < nodes) {
             add(node_id(members_.size() + 1), options);
         }
@@ -354,6 +355,25 @@ BOOST_AUTO_TEST_CASE(a_restarted_owner_outwaits_the_leases_that_it_forgot) {
     BOOST_TEST(lab.put(1, key, "new", 0s, 10s) == "ok");
     BOOST_TEST(lab.find(3, key) == "miss");
     BOOST_TEST(lab.put_if(3, key, version, "newer") == "conflict");
+}
+
+BOOST_AUTO_TEST_CASE(leases_grow_with_the_round_trip_and_a_restarted_owner_outwaits_them) {
+    net::sim::plan network;
+    network.latency = 150ms;
+    cache_lab lab(3, {.lease = 100ms, .lease_max = 10s}, 1, network);
+    lab.settle();
+    const std::string key = lab.key_of(1);
+    BOOST_TEST_REQUIRE(lab.put(1, key, "old") == "ok");
+    lab.world.run_for(5s);
+    BOOST_TEST(cached_text(lab.finish(lab.begin(3, lab[3].get(key, 1s)))) == "old");
+    BOOST_TEST(lab.find(3, key) == "old");
+
+    lab.world.kill(lab.machine(1));
+    lab.world.run_for(1ms);
+    lab.world.start(lab.machine(1));
+    lab.world.run_for(1ms);
+    BOOST_TEST(lab.put(1, key, "new", 0s, 10s).starts_with("rejected"));
+    BOOST_TEST(lab.put(1, key, "new", 0s, 10s) == "ok");
 }
 
 BOOST_AUTO_TEST_CASE(a_removed_owner_serves_nothing_and_returns_empty) {

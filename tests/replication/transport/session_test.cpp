@@ -99,6 +99,32 @@ net::task<> ping(net::loop& here) {
     co_await one.stop();
 }
 
+net::task<> reassemble(net::loop& here) {
+    const codec::frame whole = bulk("in two halves");
+    const codec::frame first = codec::encode(codec::fragment{whole.bytes().first(20)});
+    const codec::frame second = codec::encode(codec::fragment{whole.bytes().subspan(20)});
+    std::vector<std::byte> too_long(whole.bytes().begin(), whole.bytes().end());
+    too_long.emplace_back();
+    const std::vector<std::vector<codec::frame>> violations{
+        {first, whole},
+        {codec::encode(codec::fragment{too_long})},
+        {codec::encode(codec::fragment{first.bytes()})},
+        {codec::encode(codec::fragment{control("a").bytes()})}};
+    for (const std::vector<codec::frame>& violation : violations) {
+        lone_session one(here);
+        for (const codec::frame& each : {first, control("between"), second}) {
+            BOOST_TEST(one.peer().try_write(each));
+        }
+        for (const codec::frame& each : violation) {
+            BOOST_TEST(one.peer().try_write(each));
+        }
+        const codec::frame sent = co_await one.next_sent();
+        check_bye(sent, close_reason::protocol_violation, "fragment");
+        BOOST_TEST((one.received_texts == std::vector<std::string>{"between", "in two halves"}));
+        co_await one.stop();
+    }
+}
+
 net::task<> stay_silent(net::loop& here) {
     session_options options;
     options.silence_max = 5s;
@@ -268,6 +294,10 @@ BOOST_AUTO_TEST_CASE(control_frames_and_bulk_frames_reach_the_receiver) {
 
 BOOST_AUTO_TEST_CASE(pings_are_answered_and_measure_the_round_trip) {
     run_simulated(&ping);
+}
+
+BOOST_AUTO_TEST_CASE(fragments_must_add_up_to_one_bulk_frame) {
+    run_simulated(&reassemble);
 }
 
 BOOST_AUTO_TEST_CASE(a_silent_peer_ends_the_session) {

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -18,6 +19,8 @@ constexpr int renewals_per_promise = 4;
 constexpr int retries_per_lease = 16;
 /// A node without own entries keeps its authority for this many leases after an update.
 constexpr int idle_leases = 4;
+/// A promise is up to two round trips old when it backs a lease, and that lease needs another one to reach its holder.
+constexpr int round_trips_per_lease = 6;
 
 } // namespace
 
@@ -25,6 +28,7 @@ void authority::change_view(net::monotonic_time now, std::uint64_t view) {
     if (view != 0 && !std::exchange(has_had_view_, true)) {
         // The previous process may still run. Its peers have backed it until they heard of this one, during the load.
         obligations_end_ = now + std::max(shared_.options.lease, shared_.options.previous_lease);
+        inherited_end_ = now + shared_.options.lease_max;
     }
     shared_.store.flush();
     view_ = view;
@@ -61,12 +65,12 @@ void authority::flush_if_lapsed(net::monotonic_time now) noexcept {
 }
 
 void authority::request(net::monotonic_time now) noexcept {
-    requested_until_ = now + idle_leases * shared_.options.lease;
+    requested_until_ = now + idle_leases * shared_.lease;
 }
 
 net::monotonic_time authority::back_lease(net::monotonic_time now, net::nanoseconds wanted) noexcept {
     PHOENIX_ASSERT(is_held(now), "only an owner with authority grants leases");
-    const net::monotonic_time end = std::min(end_, now + std::min(wanted, shared_.options.lease));
+    const net::monotonic_time end = std::min(end_, now + std::min(wanted, shared_.lease));
     obligations_end_ = std::max(obligations_end_, end);
     return end;
 }
@@ -75,11 +79,11 @@ void authority::receive_ask(net::monotonic_time now, link_id link, const codec::
                             bool is_replaced) {
     const crdt::replica_id asker = shared_.links.at(link).peer;
     codec::cache_promise answer{codec::promise_step::answer, ask.view};
-    if (view_ != 0 && ask.view == view_ && now >= grace_end_ && !is_replaced &&
+    if (view_ != 0 && ask.view == view_ && is_free(now) && !is_replaced &&
         std::ranges::binary_search(shared_.members, asker.node)) {
         given_promise& given = given_[asker.node];
         if (given.incarnation == asker.incarnation || now >= given.end) {
-            answer.duration = std::min(ask.duration, shared_.options.lease);
+            answer.duration = std::min(ask.duration, shared_.lease);
             given = {asker.incarnation, std::max(given.end, now + answer.duration)};
             obligations_end_ = std::max(obligations_end_, given.end);
         }
@@ -93,9 +97,9 @@ void authority::receive_answer(net::monotonic_time now, link_id link, const code
     if (!asked) {
         throw_error(errc::protocol_violation, "expected a cache_promise that answers an ask, found no ask");
     }
-    const net::nanoseconds duration = std::min(answer.duration, shared_.options.lease);
+    const net::nanoseconds duration = std::min(answer.duration, shared_.lease);
     if (answer.view != view_ || duration == net::nanoseconds(0)) {
-        from.next_ask = now + shared_.options.lease / retries_per_lease;
+        from.next_ask = now + shared_.lease / retries_per_lease;
         return;
     }
     // The new promise must not hide a gap after the previous ones.
@@ -106,7 +110,59 @@ void authority::receive_answer(net::monotonic_time now, link_id link, const code
     from.next_ask = *asked + duration / renewals_per_promise;
 }
 
+net::nanoseconds authority::grown_lease(net::monotonic_time now) const noexcept {
+    const bool has_grown = shared_.lease > shared_.options.lease || now < grown_until_;
+    return has_grown ? shared_.options.lease_max : net::nanoseconds(0);
+}
+
+void authority::follow_round_trip(net::monotonic_time now) {
+    const cache_options& options = shared_.options;
+    round_trip_due_ = now + options.lease / retries_per_lease;
+    if (shared_.lease > options.lease) {
+        grown_until_ = now + options.lease_max;
+    }
+    net::nanoseconds longest{0};
+    for (const auto& [id, link] : shared_.links) {
+        if (link.has_cache && link.round_trip) {
+            longest = std::max(longest, link.round_trip());
+        }
+    }
+    const net::nanoseconds wanted =
+        std::max(options.lease, std::min(round_trips_per_lease * longest, options.lease_max));
+    // A new process has been told the present length, and its predecessor may still give promises.
+    if (wanted <= shared_.lease || !has_rival_peers()) {
+        shared_.lease = wanted;
+    }
+    if (now < inherited_end_ && !may_inherit_grown_leases()) {
+        inherited_end_ = now;
+    }
+}
+
+bool authority::has_rival_peers() const {
+    std::set<node_id> nodes;
+    for (const auto& [id, link] : shared_.links) {
+        nodes.insert(link.peer.node);
+    }
+    return nodes.size() < shared_.links.size();
+}
+
+bool authority::may_inherit_grown_leases() const {
+    std::set<node_id> cleared{shared_.self.node};
+    for (const auto& [id, link] : shared_.links) {
+        if (link.has_grown_leases) {
+            return true;
+        }
+        if (link.has_cache) {
+            cleared.insert(link.peer.node);
+        }
+    }
+    return !std::ranges::includes(cleared, shared_.members);
+}
+
 net::monotonic_time authority::tick(net::monotonic_time now) {
+    if (now >= round_trip_due_) {
+        follow_round_trip(now);
+    }
     flush_if_lapsed(now);
     const bool has_entries = shared_.store.has_own_entries();
     if (view_ == 0 || (!has_entries && now >= requested_until_)) {
@@ -121,7 +177,7 @@ net::monotonic_time authority::tick(net::monotonic_time now) {
         if (now < link.next_ask) {
             next = std::min(next, link.next_ask);
         } else {
-            shared_.send(id, codec::cache_promise{codec::promise_step::ask, view_, shared_.options.lease});
+            shared_.send(id, codec::cache_promise{codec::promise_step::ask, view_, shared_.lease});
             link.asked = now;
         }
     }

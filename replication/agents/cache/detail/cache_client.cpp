@@ -97,7 +97,7 @@ std::shared_ptr<cache_client::shared_get> cache_client::share_get(const std::str
     open->number = ++requests_sent_;
     open->sent = shared_.now();
     gets_.emplace(std::pair(*link, key), open);
-    const codec::cache_request request{.key = key, .wait = shared_.options.lease};
+    const codec::cache_request request{.key = key, .wait = shared_.lease};
     shared_.calls->start<codec::cache_reply>(*link, shared_.method(), request, net::nanoseconds::max(),
                                              std::bind_front(&cache_client::finish_get, this, *link, key));
     return open;
@@ -111,7 +111,7 @@ void cache_client::finish_get(link_id link, const std::string& key, result<codec
     }
     // The copy is stored here, and not by the caller, because the next frame may already revoke it.
     const codec::cache_reply& answer = open->reply.emplace(std::move(reply.value));
-    const net::monotonic_time end = shared_.end_of(open->sent, std::min(answer.lease, shared_.options.lease));
+    const net::monotonic_time end = shared_.end_of(open->sent, std::min(answer.lease, shared_.lease));
     if (answer.version != 0 && shared_.now() < end &&
         answer.value.size() <= shared_.options.value_bytes_max) {
         shared_.store.insert(key, {{answer.version, answer.value}, end, false});

@@ -14,6 +14,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -25,8 +26,12 @@ namespace phoenix::replication::agents::detail {
 
 struct cache_link {
     crdt::replica_id peer;
+    /// See link_peer::round_trip.
+    std::function<net::nanoseconds()> round_trip = {};
     /// True once the peer has sent its hello.
     bool has_cache = false;
+    /// True if, at the time of its hello, the peer may have relied on leases that had grown with the round trip.
+    bool has_grown_leases = false;
     /// The time of the unanswered ask for a promise.
     std::optional<net::monotonic_time> asked = {};
     net::monotonic_time next_ask = {};
@@ -70,6 +75,8 @@ struct cache_context {
 
     net::loop& loop;
     const cache_options options;
+    /// The longest lease that this node grants or uses now. Only the authority changes it.
+    net::nanoseconds lease = options.lease;
     cache_store store;
     std::map<link_id, cache_link> links;
     /// Null until the service is added to a node.

@@ -94,7 +94,7 @@ void group_driver::receive(node_id node, const codec::raft_survey& received) {
 void group_driver::look_for_leader(net::monotonic_time now) {
     service_context& context = group_.context();
     const entry_log& log = group_.core().log();
-    const net::monotonic_time next = net::later(now, 2 * context.options.group.election_timeout);
+    const net::monotonic_time next = net::later(now, 2 * group_.election_timeout());
     if (group_.core().leader() ||
         (!log.members().has(context.self) && log.committed() >= log.members_since())) {
         leader_search_due_ = net::no_deadline;

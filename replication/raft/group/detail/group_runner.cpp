@@ -157,7 +157,10 @@ net::task<> group_runner::hand_over() {
         const leadership* const leading = each.second->core().leading();
         return leading != nullptr && !leading->peers().empty();
     };
-    const net::monotonic_time deadline = net::later(context_.loop.now(), 2 * options.election_timeout);
+    net::monotonic_time deadline = context_.loop.now();
+    for (const auto& [id, each] : groups_) {
+        deadline = std::max(deadline, net::later(context_.loop.now(), 2 * each->election_timeout()));
+    }
     do {
         for (const auto& [id, each] : groups_) {
             each->prepare_stop();

@@ -39,7 +39,8 @@ void hosted_group::start(group_host& host, saved_state before) {
     version_raised_at_ = {};
     version_proposed_ = {};
     was_member_ = false;
-    core_.emplace(context_.self, std::move(before), options_, context_.loop.random(), started_at_);
+    core_.emplace(context_.self, std::move(before), context_.options.group, context_.loop.random(),
+                  started_at_);
     logged_until_ = core_->log().last();
     set_restoring(core_->log().snapshot().index != log_index());
 }
@@ -139,7 +140,25 @@ bool hosted_group::can_submit() const noexcept {
     return core_->leader() && members.has(core_->self()) && (!is_joining || core_->leading() != nullptr);
 }
 
+void hosted_group::follow_round_trip() {
+    if (context_.loop.now() < round_trip_due_) {
+        return;
+    }
+    round_trip_due_ = net::later(context_.loop.now(), options_.heartbeat_interval);
+    // A member that is being added knows its leader before it knows the voters.
+    net::nanoseconds longest = context_.links.round_trip_to(core_->leader().node);
+    const configuration& members = core_->log().members();
+    for (const std::vector<member>* voters : {&members.voters, &members.old_voters}) {
+        for (const member& each : *voters) {
+            longest = std::max(longest, context_.links.round_trip_to(each.id.node));
+        }
+    }
+    core_->set_round_trip(longest);
+    options_.election_timeout = core_->election_timeout();
+}
+
 output& hosted_group::tick() {
+    follow_round_trip();
     const net::monotonic_time now = context_.loop.now();
     notice_leader();
     if (state_.version() < state_.versions().latest && core_->leading() != nullptr) [[unlikely]] {

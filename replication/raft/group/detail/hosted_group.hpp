@@ -69,6 +69,9 @@ public:
 
     [[nodiscard]] service_context& context() const noexcept { return context_; }
 
+    /// The election timeout that is in force. It follows the round trip.
+    [[nodiscard]] net::nanoseconds election_timeout() const noexcept { return options_.election_timeout; }
+
     [[nodiscard]] leader_feed& leaders() noexcept { return leaders_; }
 
     // --- Starting and stopping.
@@ -242,9 +245,12 @@ private:
     void end_requests(const std::string& why);
     [[nodiscard]] bool hears(const member_id& who) const;
     [[noreturn]] void throw_unavailable(const std::string& action, const std::string& why) const;
+    void follow_round_trip();
 
     service_context& context_;
-    const raft_options& options_;
+    /// `election_timeout` is that of the core.
+    raft_options options_;
+    net::monotonic_time round_trip_due_;
     const std::string name_;
     const std::uint64_t id_;
 

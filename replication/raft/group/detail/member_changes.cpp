@@ -60,7 +60,7 @@ public:
         const service_context& context = group_.context();
         if (why || context.loop.now() >= retry_at_) {
             group_.request_change(std::move(wanted), refused_);
-            retry_at_ = net::later(context.loop.now(), context.options.group.election_timeout);
+            retry_at_ = net::later(context.loop.now(), group_.election_timeout());
         }
         return "the leader has not made the change: " + group_.diagnose();
     }
@@ -212,7 +212,8 @@ private:
 
 /// Logs a failure, so that one node cannot hold up the changes of the others.
 [[nodiscard]] net::task<> attempt_change(hosted_group* group, member_change change) {
-    constexpr net::nanoseconds timeout = std::chrono::seconds(2);
+    const net::nanoseconds timeout =
+        std::max<net::nanoseconds>(std::chrono::seconds(2), 4 * group->election_timeout());
     const bool votes = change.kind == member_kind::voter;
     net::task<> request = change.kind ? add_to_group(group, change.node, votes, change.priority, timeout)
                                       : remove_from_group(group, change.node, timeout);
@@ -420,8 +421,8 @@ net::task<> transfer_leadership(hosted_group* group, node_id node, net::nanoseco
         }
         return "the node did not take over";
     };
-    co_await group->wait_while(
-        asking, action, std::min(deadline - context.loop.now(), 4 * context.options.group.election_timeout));
+    co_await group->wait_while(asking, action,
+                               std::min(deadline - context.loop.now(), 4 * group->election_timeout()));
 }
 
 void recover_alone(hosted_group& group) {

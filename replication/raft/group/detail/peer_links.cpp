@@ -44,6 +44,11 @@ bool peer_links::reaches(const member_id& who) const noexcept {
     return greeting != nullptr && greeting->disk == who.disk;
 }
 
+net::nanoseconds peer_links::round_trip_to(node_id node) const {
+    const std::optional<std::size_t> index = index_of(node);
+    return index && peers_[*index].round_trip ? peers_[*index].round_trip() : net::nanoseconds(0);
+}
+
 std::vector<node_id> peer_links::aliases_in(const configuration& members) const {
     std::vector<node_id> nodes;
     for (const member& listed : members.all()) {

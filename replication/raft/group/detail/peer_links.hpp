@@ -25,7 +25,9 @@ public:
     explicit peer_links(std::function<void()> request_tick) noexcept
         : request_tick_(std::move(request_tick)) {}
 
-    void add(link_id link, const link_peer& to) { peers_.push_back({link, to.replica, to.backlog}); }
+    void add(link_id link, const link_peer& to) {
+        peers_.push_back({link, to.replica, to.backlog, to.round_trip});
+    }
 
     /// Removes a link, and returns its node. Returns nullopt if the link is unknown.
     std::optional<node_id> remove(link_id link) noexcept;
@@ -41,6 +43,9 @@ public:
 
     /// True if the node of `who` is linked, and has announced the disk id of `who`.
     [[nodiscard]] bool reaches(const member_id& who) const noexcept;
+
+    /// Returns zero if the node is not linked.
+    [[nodiscard]] net::nanoseconds round_trip_to(node_id node) const;
 
     /// See group_status::aliases.
     [[nodiscard]] std::vector<node_id> aliases_in(const configuration& members) const;
@@ -76,6 +81,7 @@ private:
         link_id link;
         crdt::replica_id process;
         std::function<std::size_t()> backlog;
+        std::function<net::nanoseconds()> round_trip;
         codec::raft_hello theirs = {};
         /// The last greeting that was sent.
         codec::raft_hello ours = {};

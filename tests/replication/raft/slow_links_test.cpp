@@ -1,0 +1,82 @@
+// Raft groups on links that are long, or full of other data.
+#include <phoenix/net/sim/random.hpp>
+#include <phoenix/replication/node_status.hpp>
+
+#include "service_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <vector>
+
+namespace phoenix::replication::raft::testing {
+
+BOOST_AUTO_TEST_SUITE(raft_on_slow_links)
+
+BOOST_AUTO_TEST_CASE(raft_beside_bulk) {
+    // Each frame takes a second on the link, and does not compress.
+    net::sim::random_source random(1, "bulk");
+    std::vector<std::byte> data(1'000'000);
+    std::ranges::generate(data, [&] { return static_cast<std::byte>(random.below(256)); });
+    const codec::frame large = codec::frame::of(codec::first_application_kind, codec::lane::bulk, data);
+    for (const auto& [latency, compression] :
+         {std::pair(1ms, link_compression::none), std::pair(1ms, link_compression::zlib),
+          std::pair(75ms, link_compression::automatic)}) {
+        service_lab here(
+            {.nodes = 2, .is_bootstrapped = false, .latency = latency, .bytes_per_second = data.size()});
+        here.at(1).node_settings.session.compression = compression;
+        here.restart(1);
+        here.all.run_for(2s);
+        here.bootstrap();
+        here.write(2, "tea");
+        const term before = here.status(2).term;
+        for (int count = 0; count < 5; ++count) {
+            here.at(1).running->forger.send(2, large);
+        }
+        net::nanoseconds longest{0};
+        for (const net::nanoseconds end = here.all.elapsed() + 4s; here.all.elapsed() < end;) {
+            longest = std::max(longest, here.time_of([&] { here.write(2, "tea"); }));
+        }
+        BOOST_TEST(longest / 1ms < 200 + 6 * latency / 1ms);
+        BOOST_TEST((here.status(2).term == before));
+        BOOST_TEST(here.at(2).running->self.status().links.at(0).received_bytes > 3'400'000U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(raft_far_apart) {
+    service_lab here({.is_bootstrapped = false, .latency = 150ms});
+    here.all.run_for(2s);
+    here.bootstrap();
+    const term before = here.status(1).term;
+    here.write(2, "tea", 5);
+    here.all.run_for(5s); // the group falls quiet
+    here.write(3, "milk", 5);
+    BOOST_TEST((here.status(1).term == before));
+    here.kill(1);
+    BOOST_TEST(here.time_of([&] { here.write(2, "sugar"); }) / 1ms < 4000);
+}
+
+BOOST_AUTO_TEST_CASE(the_election_timeout_stays_within_its_limits) {
+    for (const auto& [limit, expected] : {std::pair(0ms, 200), std::pair(300ms, 300)}) {
+        service_lab here(
+            {.adjust = [most =
+                            limit](service_options& options) { options.group.election_timeout_max = most; },
+             .latency = 50ms});
+        BOOST_TEST(here.group(1).core()->election_timeout() / 1ms == expected);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_lease_does_not_grow_with_the_election_timeout) {
+    service_lab here(
+        {.adjust = [](service_options& options) { options.group.uses_leases = true; }, .latency = 60ms});
+    here.await(1, here.group(1).transfer(2));
+    here.write(2, "tea");
+    here.all.isolate(here.machine(2));
+    here.all.run_for(200ms);
+    BOOST_TEST(here.status(2).is_leader());
+    BOOST_TEST(!here.await(2, here.group(2).catch_up(1ms)).is_ok());
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::raft::testing
