@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <limits>
 
 namespace phoenix::codec {
@@ -112,9 +113,17 @@ void ack_compactor::write_row(const peer_ack& row) {
 }
 
 detail::ack_slot* ack_compactor::write_identity(const identity& replica) {
-    if (const auto found = indexes_.find(replica); found != indexes_.end()) {
-        write(2 * found->second + 2);
-        return &slots_[found->second];
+    const auto identity_at = [this](std::uint16_t index) {
+        return slots_[index].replica;
+    };
+    auto found = sorted_.begin() + static_cast<std::ptrdiff_t>(next_);
+    if (found == sorted_.end() || identity_at(*found) != replica) {
+        found = std::ranges::lower_bound(sorted_, replica, {}, identity_at);
+    }
+    if (found != sorted_.end() && identity_at(*found) == replica) {
+        next_ = static_cast<std::size_t>(found - sorted_.begin()) + 1;
+        write(2 * std::uint64_t{*found} + 2);
+        return &slots_[*found];
     }
     const bool has_room = slots_.size() < ack_slots_max;
     write(has_room ? 2 * slots_.size() + 1 : 0);
@@ -124,7 +133,7 @@ detail::ack_slot* ack_compactor::write_identity(const identity& replica) {
         return nullptr;
     }
     slots_.push_back({replica});
-    indexes_.emplace(replica, slots_.size() - 1);
+    sorted_.insert(found, static_cast<std::uint16_t>(slots_.size() - 1));
     return &slots_.back();
 }
 

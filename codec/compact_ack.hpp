@@ -18,7 +18,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <span>
 #include <vector>
 
@@ -53,8 +52,10 @@ private:
     void write(std::uint64_t number);
 
     std::vector<detail::ack_slot> slots_;
-    /// The index in `slots_` of each identity.
-    std::map<identity, std::size_t> indexes_;
+    /// The indexes of `slots_`, in the order of their identities.
+    std::vector<std::uint16_t> sorted_;
+    /// The position in `sorted_` after the last identity. Vectors are ascending, so the next one is often there.
+    std::size_t next_ = 0;
     /// Kept between calls, so that its memory is reused.
     std::vector<std::byte> payload_;
 };

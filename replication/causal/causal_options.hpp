@@ -35,7 +35,8 @@ struct causal_options {
     net::nanoseconds load_timeout = std::chrono::seconds(3);
     /// Shortest time between two progress reports on a link.
     net::nanoseconds report_interval = std::chrono::milliseconds(20);
-    /// Time to wait before fetching a missing operation, if its origin is linked and may still push it.
+    /// Time to wait before fetching a missing operation, if its origin is linked and may still push it. The wait begins
+    /// again while earlier operations arrive. It doubles, up to `fetch_timeout`, if a fetch has only overtaken a push.
     net::nanoseconds fetch_delay = std::chrono::milliseconds(50);
     /// Time after which another peer is asked if a fetch has no answer.
     net::nanoseconds fetch_timeout = std::chrono::seconds(1);

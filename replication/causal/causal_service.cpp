@@ -10,6 +10,7 @@
 #include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/core/pacing.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
 #include <fmt/format.h>
@@ -35,6 +36,8 @@ struct causal_service::parts {
     detail::operation_fetcher fetcher{shared, order};
     /// The time at which loading stops waiting for a peer that has loaded.
     net::monotonic_time load_deadline = net::no_deadline;
+    /// Paces the search for stable operations, which reads the vectors of all members.
+    round_pacer stability_rounds;
     /// The operations that this node had delivered when it began to leave.
     crdt::version_vector to_hand_over;
     /// Counts all causes of work, other than time and the node itself.
@@ -186,7 +189,7 @@ void causal_service::receive(net::monotonic_time now, link_id link, const codec:
     is_busy_ = true;
     const scope_exit idle([this] { is_busy_ = false; });
     if (frame.kind() == codec::frame_kind::causal_report) {
-        parts_->reports.receive(link, codec::decode<codec::causal_report>(frame.payload(), {}));
+        parts_->reports.receive(now, link, codec::decode<codec::causal_report>(frame.payload(), {}));
     } else if (!parts_->shared.links.at(link).report) {
         throw_error(errc::protocol_violation,
                     "expected a causal_report first, found " + std::string(codec::to_string(frame.kind())));
@@ -215,7 +218,9 @@ void causal_service::tick(net::monotonic_time now, protocol_output& out) {
     advance_loading(now, out);
     advance_queue(now);
     if (parts_->order.stable() != delivered()) {
-        if (const auto stable = parts_->stability.find_stable(delivered())) {
+        if (!parts_->stability_rounds.try_begin(now, parts_->shared.links.size())) {
+            parts_->shared.wake_at(parts_->stability_rounds.next());
+        } else if (const auto stable = parts_->stability.find_stable(delivered())) {
             parts_->order.stabilize(*stable);
         }
     }

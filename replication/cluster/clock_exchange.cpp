@@ -2,12 +2,12 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/pacing.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
-#include <set>
 #include <utility>
 
 namespace phoenix::replication {
@@ -132,10 +132,11 @@ std::optional<std::uint64_t> clock_exchange::corrected_start(net::monotonic_time
 // --- Verdicts.
 
 clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) const {
-    std::set<node_id> first_hand{cluster_->members().self()};
+    std::vector<node_id> first_hand{cluster_->members().self()};
     for (const auto& [id, link] : links_) {
-        first_hand.insert(link.peer.node);
+        first_hand.push_back(link.peer.node);
     }
+    std::ranges::sort(first_hand);
     const member_list& members = cluster_->members();
     vote_map votes;
     for (const auto& [id, link] : links_) {
@@ -143,8 +144,14 @@ clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) 
             continue;
         }
         const microseconds age = whole_microseconds(now - link.read_at);
+        auto linked = first_hand.begin();
         for (const codec::clock_reading& each : link.readings) {
             const bool is_direct = each.node == link.peer.node;
+            // The readings are ascending, too.
+            linked = std::find_if(linked, first_hand.end(), [&](node_id node) { return node >= each.node; });
+            if (!is_direct && linked != first_hand.end() && *linked == each.node) {
+                continue;
+            }
             clock_vote vote{lead_of(each.time_us, at(now)) + age, each.standing};
             vote.error = microseconds(each.error_us) + link.error;
             vote.hops = is_direct ? 1 : std::max<std::size_t>(each.hops, 1) + 1;
@@ -152,9 +159,9 @@ clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) 
                 vote.restored = lead_of(each.restored_us, at(now)) + age;
             }
             // The reading of a departed node circulates until its path is longer than any path without a cycle.
-            const bool is_relayed_member =
-                !first_hand.contains(node_id(each.node)) && members.is_listed(node_id(each.node)) &&
-                members.rows().contains(node_id(each.node)) && vote.hops < members.rows().size();
+            const bool is_relayed_member = !is_direct && members.is_listed(node_id(each.node)) &&
+                                           members.rows().contains(node_id(each.node)) &&
+                                           vote.hops < members.rows().size();
             if ((is_direct || is_relayed_member) && vote.error <= clock_tolerance) {
                 clock_vote& best = votes.try_emplace(each.node, vote).first->second;
                 best = vote.hops <= best.hops ? vote : best;
@@ -205,9 +212,13 @@ void clock_exchange::judge(net::monotonic_time now) {
     watch_wall_clock(now);
     judge_due_ = net::later(now, clock_verdict_interval);
     const vote_map votes = collect_votes(now);
+    voters_.clear();
     for (const auto& [node, vote] : votes) {
+        voters_.push_back(node_id(node));
         const auto [known, is_new] = announced_.try_emplace(node, vote.standing);
-        if (std::exchange(known->second, vote.standing) != vote.standing || is_new) {
+        const bool has_changed = std::exchange(known->second, vote.standing) != vote.standing || is_new;
+        // With many links, news of other nodes waits for the regular probes.
+        if (has_changed && !are_many_links(links_.size())) {
             announce(net::later(now, clock_change_delay), node_id(node));
         }
     }
@@ -317,18 +328,17 @@ std::span<const codec::frame_kind> clock_exchange::kinds() const noexcept {
     return all;
 }
 
-void clock_exchange::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
+void clock_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     links_.emplace(link, link_state{.peer = peer.replica});
-    send_due_ = now;
+    ++unanswered_;
+    ready_.insert(link);
 }
 
 void clock_exchange::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
-    links_.erase(link);
-}
-
-bool clock_exchange::awaits_answer() const noexcept {
-    return is_provisional() &&
-           std::ranges::any_of(links_, [](const auto& each) { return !each.second.has_answered; });
+    if (const auto gone = links_.extract(link); gone && !gone.mapped().has_answered) {
+        --unanswered_;
+    }
+    ready_.erase(link);
 }
 
 void clock_exchange::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
@@ -339,7 +349,7 @@ void clock_exchange::receive(net::monotonic_time now, link_id link, const codec:
     link_state& from = found->second;
     auto message = codec::decode<codec::clock_readings>(frame.payload(), frames_);
     watch_wall_clock(now);
-    send_due_ = now;
+    ready_.insert(link);
     if (message.asks != 0) {
         from.peer_probe = message.asks;
         if (message.answers == 0 && from.probe == 0) {
@@ -358,11 +368,29 @@ void clock_exchange::receive(net::monotonic_time now, link_id link, const codec:
     from.readings = std::move(message.rows);
     from.read_at = now - error;
     from.error = error;
-    judge_due_ = std::min(judge_due_, net::later(now, clock_change_delay));
-    if (!std::exchange(from.has_answered, true)) {
-        // The frames that follow have stamps, which are checked against the time.
-        judge(now);
+    const bool can_wait = are_many_links(links_.size()) && agrees(now, from);
+    if (!can_wait) {
+        judge_due_ = std::min(judge_due_, net::later(now, clock_change_delay));
     }
+    if (!std::exchange(from.has_answered, true)) {
+        --unanswered_;
+        if (!can_wait) {
+            // The frames that follow have stamps, which are checked against the time.
+            judge(now);
+        }
+    }
+}
+
+bool clock_exchange::agrees(net::monotonic_time now, const link_state& link) const noexcept {
+    return std::ranges::any_of(link.readings, [&](const codec::clock_reading& each) {
+        return each.node == link.peer.node &&
+               std::chrono::abs(lead_of(each.time_us, at(now))) <= clock_tolerance;
+    });
+}
+
+bool clock_exchange::may_need_relay(const link_state& link) const noexcept {
+    return !are_many_links(links_.size()) ||
+           std::ranges::any_of(voters_, [&](node_id node) { return needs_reading(link, node); });
 }
 
 bool clock_exchange::needs_reading(const link_state& link, node_id node) const noexcept {
@@ -398,31 +426,48 @@ clock_exchange::readings_for(net::monotonic_time now, const link_state& link, co
     return readings;
 }
 
-void clock_exchange::send_due_frames(net::monotonic_time now, protocol_output& out) {
-    // An unanswered probe is replaced only when its answer would come too late.
-    const auto next_probe = [](const link_state& link) {
-        return link.probe != 0 ? net::later(link.asked_at, clock_probe_interval) : link.due;
-    };
-    std::optional<vote_map> votes;
-    net::monotonic_time next = net::no_deadline;
-    for (auto& [id, link] : links_) {
-        codec::clock_readings message{.answers = std::exchange(link.peer_probe, 0)};
-        if (message.answers != 0) {
-            if (!votes) {
-                votes = collect_votes(now);
-            }
-            message.rows = readings_for(now, link, *votes);
+void clock_exchange::serve(net::monotonic_time now, link_id id, link_state& link,
+                           std::optional<vote_map>& votes, protocol_output& out) {
+    codec::clock_readings message{.answers = std::exchange(link.peer_probe, 0)};
+    if (message.answers != 0 && !may_need_relay(link)) {
+        message.rows = readings_for(now, link, {});
+    } else if (message.answers != 0) {
+        if (!votes) {
+            votes = collect_votes(now);
         }
-        if (next_probe(link) <= now) {
-            message.asks = link.probe = ++probes_;
-            link.asked_at = now;
-            link.due = net::later(now, clock_probe_interval);
-        }
-        if (message.asks != 0 || message.answers != 0) {
-            out.send(id, codec::encode(message, frames_));
-        }
-        next = std::min(next, next_probe(link));
+        message.rows = readings_for(now, link, *votes);
     }
+    if (link.next_probe() <= now) {
+        message.asks = link.probe = ++probes_;
+        link.asked_at = now;
+        link.due = rounded_up(net::later(now, clock_probe_interval), round_pause(links_.size()) / 4);
+    }
+    if (message.asks != 0 || message.answers != 0) {
+        out.send(id, codec::encode(message, frames_));
+    }
+}
+
+net::monotonic_time clock_exchange::link_state::next_probe() const noexcept {
+    // An unanswered probe is replaced only when its answer would come too late.
+    return probe != 0 ? net::later(asked_at, clock_probe_interval) : due;
+}
+
+void clock_exchange::send_due_frames(net::monotonic_time now, protocol_output& out) {
+    std::optional<vote_map> votes;
+    net::monotonic_time next = send_due_;
+    if (send_due_ <= now) {
+        next = net::no_deadline;
+        for (auto& [id, link] : links_) {
+            serve(now, id, link, votes, out);
+            next = std::min(next, link.next_probe());
+        }
+    }
+    for (const link_id id : ready_) {
+        link_state& link = links_.at(id);
+        serve(now, id, link, votes, out);
+        next = std::min(next, link.next_probe());
+    }
+    ready_.clear();
     send_due_ = next;
 }
 
@@ -433,7 +478,7 @@ void clock_exchange::tick(net::monotonic_time now, protocol_output& out) {
     if (judge_due_ <= now) {
         judge(now);
     }
-    if (send_due_ <= now) {
+    if (send_due_ <= now || !ready_.empty()) {
         send_due_frames(now, out);
     }
     for (protocol_output::log_record& each : warnings_) {

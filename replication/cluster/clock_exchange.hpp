@@ -25,6 +25,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
 namespace phoenix::replication {
@@ -86,7 +87,7 @@ public:
     void judge(net::monotonic_time now);
 
     /// True if the time is provisional, and a linked peer has yet to answer for the first time.
-    [[nodiscard]] bool awaits_answer() const noexcept;
+    [[nodiscard]] bool awaits_answer() const noexcept { return is_provisional() && unanswered_ > 0; }
 
     /// Returns the time at which this process started, if the wall clock has since proved to be far behind then.
     [[nodiscard]] std::optional<std::uint64_t> corrected_start(net::monotonic_time now) const;
@@ -122,6 +123,8 @@ private:
         std::vector<codec::clock_reading> readings = {};
         net::monotonic_time read_at = {};
         microseconds error{0};
+
+        [[nodiscard]] net::monotonic_time next_probe() const noexcept;
     };
 
     [[nodiscard]] bool is_provisional() const noexcept {
@@ -145,6 +148,13 @@ private:
     void announce(net::monotonic_time due, node_id node) noexcept;
     [[nodiscard]] std::vector<codec::clock_reading>
     readings_for(net::monotonic_time now, const link_state& link, const vote_map& votes) const;
+    /// False if the peer needs no reading but that of this node.
+    [[nodiscard]] bool may_need_relay(const link_state& link) const noexcept;
+    /// True if the peer's last answer says that it has about the same time as this node.
+    [[nodiscard]] bool agrees(net::monotonic_time now, const link_state& link) const noexcept;
+    /// Sends the link's answer and probe, if they are due. Fills `votes` if it needs them.
+    void serve(net::monotonic_time now, link_id id, link_state& link, std::optional<vote_map>& votes,
+               protocol_output& out);
     void send_due_frames(net::monotonic_time now, protocol_output& out);
 
     const membership* cluster_ = nullptr;
@@ -183,11 +193,17 @@ private:
     std::optional<std::array<std::uint64_t, 3>> quorum_revision_;
 
     std::map<link_id, link_state> links_;
+    /// The links in `links_` that have come up or received a frame since the last tick.
+    std::set<link_id> ready_;
+    /// The number of links without `has_answered`.
+    std::size_t unanswered_ = 0;
+    /// The other nodes that had a vote in the last verdict.
+    std::vector<node_id> voters_;
     /// The standing of each member when its reading was last announced to the peers.
     std::map<std::uint64_t, codec::clock_standing> announced_;
     std::uint64_t probes_ = 0;
     net::monotonic_time judge_due_ = {};
-    /// No link needs a frame before this time.
+    /// No link outside `ready_` needs a frame before this time.
     net::monotonic_time send_due_ = net::no_deadline;
     net::monotonic_time warning_due_;
     std::vector<protocol_output::log_record> warnings_;

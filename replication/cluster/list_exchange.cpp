@@ -252,6 +252,7 @@ void list_exchange::tick(net::monotonic_time now, protocol_output& out) {
                 out.fail(id, e.what(), true);
             }
         }
+        check();
     }
     if (is_leaving_ && !has_other_voter(latest_, self_)) {
         cancel_leaving(out);
@@ -269,7 +270,6 @@ void list_exchange::tick(net::monotonic_time now, protocol_output& out) {
         }
     }
     send_requests(out);
-    check();
 }
 
 void list_exchange::serve(link_id id, link_state& link, protocol_output& out) {

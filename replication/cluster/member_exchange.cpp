@@ -130,15 +130,22 @@ void member_exchange::link_up(net::monotonic_time /*now*/, link_id link, const l
     }
     check_rows({&peer.capabilities, 1});
     links_[link] = {peer.replica.node, 0, peer.replica.incarnation};
+    new_links_.insert(link);
     merge(peer.capabilities);
 }
 
 void member_exchange::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
     links_.erase(link);
+    new_links_.erase(link);
 }
 
 void member_exchange::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
     auto message = codec::decode<codec::members>(frame.payload(), frames_);
+    // In a full mesh, each row arrives from every peer.
+    std::erase_if(message.rows, [this](const codec::member& row) {
+        const auto known = members_.rows().find(node_id(row.node));
+        return known != members_.rows().end() && known->second == row;
+    });
     check_rows(message.rows);
     link_state& from = links_.at(link);
     for (codec::member& each : message.rows) {
@@ -147,7 +154,12 @@ void member_exchange::receive(net::monotonic_time /*now*/, link_id link, const c
         }
         discount(from, each);
     }
-    apply(message.rows);
+    if (from.changes_sent == 0) {
+        new_links_.insert(link);
+    }
+    if (!message.rows.empty()) {
+        apply(message.rows);
+    }
     if (!message.formats.empty()) {
         members_.formats().merge(message.formats, fmt::format("node {}", from.node));
     }
@@ -192,14 +204,38 @@ void member_exchange::restore(const codec::member& row) {
     merge(row);
 }
 
-void member_exchange::tick(net::monotonic_time /*now*/, protocol_output& out) {
-    for (auto& [id, link] : links_) {
-        if (link.changes_sent != members_.changes().count()) {
-            send_changes(id, link, out);
+void member_exchange::tick(net::monotonic_time now, protocol_output& out) {
+    is_collecting_ = changes_sent_ != members_.changes().count();
+    if (formats_sent_ != members_.formats().changes() ||
+        (is_collecting_ && rounds_.try_begin(now, links_.size()))) {
+        for (auto& [id, link] : links_) {
+            serve(id, link, out);
         }
-        if (link.formats_sent != members_.formats().changes()) {
-            send_formats(id, link, out);
+        changes_sent_ = members_.changes().count();
+        formats_sent_ = members_.formats().changes();
+        is_collecting_ = false;
+    }
+    for (const link_id id : new_links_) {
+        serve(id, links_.at(id), out);
+    }
+    new_links_.clear();
+}
+
+void member_exchange::send_withheld(link_id link, protocol_output& out) {
+    // A new link waits for tick(), since the frame that admits its peer must come first.
+    if (is_collecting_ && !new_links_.contains(link)) {
+        if (const auto found = links_.find(link); found != links_.end()) {
+            serve(link, found->second, out);
         }
+    }
+}
+
+void member_exchange::serve(link_id link, link_state& to, protocol_output& out) {
+    if (to.changes_sent != members_.changes().count()) {
+        send_changes(link, to, out);
+    }
+    if (to.formats_sent != members_.formats().changes()) {
+        send_formats(link, to, out);
     }
 }
 

@@ -3,18 +3,21 @@
 //   member_exchange exchange(members, limits, nodes_max, [] { ... });     // called when the list has changed
 //   self.add(exchange);
 //
-// Each peer receives the whole list first, and then the changes. Not thread-safe.
+// Each peer receives the whole list first, and then the changes. A node with many links collects changes
+// (core/pacing.hpp), but they still precede all later frames of other protocols. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/cluster/member_list.hpp>
+#include <phoenix/replication/core/pacing.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <span>
 
 namespace phoenix::replication {
@@ -32,6 +35,13 @@ public:
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
     void tick(net::monotonic_time now, protocol_output& out) override;
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override {
+        return is_collecting_ ? rounds_.next() : net::no_deadline;
+    }
+
+    /// Sends the changes that tick() has withheld from a link. Call it before any other frame is sent on that link.
+    void send_withheld(link_id link, protocol_output& out);
     /// The whole list is sent at once, because it must arrive before the first ack.
     [[nodiscard]] std::uint64_t control_window() const noexcept override;
 
@@ -63,6 +73,7 @@ private:
         std::uint64_t formats_sent = 0;
     };
 
+    void serve(link_id link, link_state& to, protocol_output& out);
     void send_changes(link_id link, link_state& to, protocol_output& out);
     void send_formats(link_id link, link_state& to, protocol_output& out);
     /// Checks rows from a peer. A wrong limit could stop all writes, since all members write within the lowest limits.
@@ -80,6 +91,14 @@ private:
     std::size_t nodes_max_;
     std::function<void()> changed_;
     std::map<link_id, link_state> links_;
+    /// The links in `links_` that need the whole list.
+    std::set<link_id> new_links_;
+    round_pacer rounds_;
+    /// The numbers of changes that all other links have received.
+    std::uint64_t changes_sent_ = 0;
+    std::uint64_t formats_sent_ = 0;
+    /// True if changes wait for the next round.
+    bool is_collecting_ = false;
 };
 
 } // namespace phoenix::replication

@@ -30,8 +30,10 @@ public:
             recent_.back().count = count_;
             return;
         }
-        std::erase_if(recent_, [&](const change& each) { return each.key == changed; });
-        if (recent_.size() == kept) {
+        if (const auto earlier = std::ranges::find(recent_, changed, &change::key);
+            earlier != recent_.end()) {
+            recent_.erase(earlier);
+        } else if (recent_.size() == kept) {
             forgotten_ = recent_.front().count;
             recent_.erase(recent_.begin());
         }

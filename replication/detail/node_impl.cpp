@@ -11,6 +11,7 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/detail/node_metrics.hpp>
 #include <phoenix/replication/transport/mac.hpp>
 #include <phoenix/replication/transport/rpc_service.hpp>
@@ -107,6 +108,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
         metrics_.add_collector([this](telemetry::metric_writer& out) { write_metrics(out); }));
     members_.set_incarnation_check(std::bind_front(&ack_guard::check_incarnation, &shard_.guard()));
     add(members_);
+    protocols_.set_preamble(std::bind_front(&member_exchange::send_withheld, &members_));
     // Added before the shard, so that a peer's time arrives before the ack that ends loading.
     add(clocks_);
     for (protocol* const each : shard_.protocols()) {
@@ -152,7 +154,15 @@ void node_impl::add(service& added) {
 
 void node_impl::members_changed() {
     shard_.members_changed();
-    targets_changed();
+    have_targets_changed_ = true;
+    work_.set();
+}
+
+const std::vector<target_status>& node_impl::targets() const {
+    if (!targets_) {
+        targets_ = mesh_.targets();
+    }
+    return *targets_;
 }
 
 // --- Running and stopping.
@@ -251,7 +261,8 @@ void node_impl::tick() {
 
 named_peers node_impl::expected_peers() const {
     named_peers named;
-    for (const target_status& each : mesh_.targets()) {
+    named.reserve(targets().size());
+    for (const target_status& each : targets()) {
         if (!each.is_self && !each.is_spare) {
             named.push_back({each.node, each.is_linked && !is_held_back(each.node)});
         }
@@ -311,8 +322,19 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
     check_fenced();
 }
 
+bool node_impl::counts_pongs(const session& from) const noexcept {
+    // The member list has a row for each node that is linked to the peer.
+    return from.side() == handshake::side::dialer && are_many_links(list_.rows().size());
+}
+
+void node_impl::pong_received(const session& from) noexcept {
+    if (counts_pongs(from)) {
+        detector_.heartbeat_received(loop_.now(), from.peer().replica);
+    }
+}
+
 void node_impl::ping_received(const session& from) noexcept {
-    if (!from.peer().is_admin_client()) {
+    if (!from.peer().is_admin_client() && !counts_pongs(from)) {
         detector_.heartbeat_received(loop_.now(), from.peer().replica);
     }
 }
@@ -327,7 +349,7 @@ bool node_impl::expects_peers() const {
     // An address may have been meant for a peer even if it leads back to this node: the network can misdirect a
     // connection that leaves the machine, and DNS can give this node's address for the names of others.
     std::set<std::string> host_names;
-    for (const target_status& each : mesh_.targets()) {
+    for (const target_status& each : targets()) {
         if (!each.is_local && !each.is_spare) {
             return true;
         }
@@ -341,7 +363,7 @@ bool node_impl::expects_peers() const {
 std::size_t node_impl::named_nodes() const {
     std::set<node_id> known;
     std::size_t unknown = 0;
-    for (const target_status& each : mesh_.targets()) {
+    for (const target_status& each : targets()) {
         if (each.is_self || each.is_spare) {
             continue;
         }
@@ -395,6 +417,7 @@ void node_impl::trace(const session& from, const codec::received_frame& frame) {
 }
 
 void node_impl::session_up(session& added) {
+    const scope_exit changed([this] { targets_.reset(); });
     if (added.peer().is_admin_client()) {
         protocols_.link_up(loop_.now(), added);
         return;
@@ -417,6 +440,7 @@ void node_impl::session_up(session& added) {
 }
 
 void node_impl::session_down(session& gone, const std::string& why) noexcept {
+    targets_.reset();
     if (held_back_.erase(protocol_host::link_of(gone)) == 0 && !gone.peer().is_admin_client()) {
         record_peer(gone.peer().replica, false, why);
         detector_.link_down(loop_.now(), gone.peer().replica);
@@ -594,7 +618,7 @@ bool node_impl::remove_member(node_id node, departure kind) {
 
 void node_impl::mark_named_members() {
     const auto& rows = list_.rows();
-    for (const target_status& each : mesh_.targets()) {
+    for (const target_status& each : targets()) {
         if (const auto row = rows.find(each.node); row != rows.end() && !row->second.is_named) {
             members_.merge({.node = each.node, .is_named = true});
         }
@@ -625,7 +649,7 @@ void node_impl::adopt(const codec::raft_member_list& list) {
 }
 
 bool node_impl::is_held_back(node_id node) const noexcept {
-    const session* const found = mesh_.find(node);
+    const session* const found = held_back_.empty() ? nullptr : mesh_.find(node);
     return found != nullptr && held_back_.contains(protocol_host::link_of(*found));
 }
 
@@ -659,7 +683,7 @@ bool node_impl::needs_open_peer() const {
                                    [&](const auto& link) { return link.second.peer == origin.replica; });
     };
     return std::ranges::all_of(shard_.delta().joined(), is_self_or_linked) &&
-           std::ranges::any_of(mesh_.targets(), &target_status::is_missing);
+           std::ranges::any_of(targets(), &target_status::is_missing);
 }
 
 void node_impl::open_link(link_id link) {

@@ -12,6 +12,7 @@
 #include <phoenix/replication/cluster/identity_watch.hpp>
 #include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/cluster_lag.hpp>
+#include <phoenix/replication/core/pacing.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
 #include <phoenix/replication/detail/upgrade_coordinator.hpp>
 #include <phoenix/replication/keyspace/domain_settings.hpp>
@@ -120,6 +121,8 @@ private:
     /// Returns the settings for the shards of placement.
     [[nodiscard]] placement::domain_settings domain_settings_of(const node_options& options);
     void members_changed();
+    /// Returns mesh::targets(), which is too slow for each turn. Valid until a target or a session changes.
+    [[nodiscard]] const std::vector<target_status>& targets() const;
     /// Sets codec::member::is_named for the members that have answered at a dialled address.
     void mark_named_members();
     void write_metrics(telemetry::metric_writer& out);
@@ -128,6 +131,12 @@ private:
     void received(session& from, const codec::received_frame& frame) override;
     void ping_received(const session& from) noexcept override;
     void ping_sent(const session& to) noexcept override;
+    void pong_received(const session& from) noexcept override;
+
+    [[nodiscard]] bool has_many_links() const noexcept override { return are_many_links(mesh_.peers()); }
+
+    /// True if the peer may leave out pings, so that its pongs are the heartbeats.
+    [[nodiscard]] bool counts_pongs(const session& from) const noexcept;
 
     [[nodiscard]] std::uint64_t highest_incarnation(node_id node) const override {
         return shard_.highest_incarnation(node);
@@ -148,6 +157,7 @@ private:
     [[nodiscard]] bool is_established() const noexcept;
 
     void targets_changed() noexcept override {
+        targets_.reset();
         have_targets_changed_ = true;
         work_.set();
     }
@@ -233,6 +243,7 @@ private:
     const placement::domain_settings domains_;
     /// Empty without recording_options::path.
     std::optional<frame_recorder> recorder_;
+    mutable std::optional<std::vector<target_status>> targets_;
     mesh mesh_;
     failure_detector detector_;
     /// Shared with the handles of presence.hpp.

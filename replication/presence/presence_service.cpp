@@ -7,6 +7,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/core/pacing.hpp>
 
 #include <fmt/format.h>
 
@@ -372,7 +373,10 @@ void presence_service::link_up(net::monotonic_time /*now*/, link_id link, const 
     for (const auto& [id, owner] : owners_) {
         schedule_row(added, id);
     }
-    has_work_ = has_link_changes_ = true;
+    ++topology_;
+    has_work_ = true;
+    // With many links, the other peers learn of this one with the next heartbeat.
+    has_link_changes_ = has_link_changes_ || !are_many_links(links_.size());
 }
 
 void presence_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
@@ -396,7 +400,7 @@ void presence_service::receive(net::monotonic_time now, link_id link, const code
                         std::string(codec::to_string(frame.kind())));
     }
     link_state& from = found->second;
-    has_work_ = true;
+    has_work_ = has_work_ || !is_used_ || frame.kind() != codec::frame_kind::presence_owners;
     // A list of neighbours does not show that an entry exists. Peers send it until they stop.
     is_used_ = is_used_ || frame.kind() != codec::frame_kind::presence_neighbours;
     if (frame.kind() == codec::frame_kind::presence_owners) {
@@ -406,6 +410,7 @@ void presence_service::receive(net::monotonic_time now, link_id link, const code
         }
     } else if (frame.kind() == codec::frame_kind::presence_neighbours) {
         from.neighbours = codec::decode<codec::presence_neighbours>(frame.payload(), frames_).processes;
+        ++topology_;
         for (const auto& [id, owner] : owners_) {
             schedule_row(from, id);
         }
@@ -435,6 +440,9 @@ void presence_service::receive_row(net::monotonic_time now, link_id link, const 
     if (owner == nullptr || owner->has_left) {
         return;
     }
+    // Most rows only postpone the deadline of a copy that is up to date.
+    has_work_ = has_work_ || has_left || !owner->is_shown || !owner->entries.is_complete() ||
+                std::max(row.version, row.offered_version) > owner->entries.version();
     owner->version = std::max(owner->version, row.version);
     if (has_left) {
         drop_entries(id, *owner);
@@ -455,7 +463,7 @@ void presence_service::receive_row(net::monotonic_time now, link_id link, const 
         if (!std::exchange(owner->is_alive, true)) {
             owner->version_to_show = std::max<std::uint64_t>(owner->version, 1);
         }
-        spread(id, link);
+        relay_heartbeat(id, *owner, link);
     }
 }
 
@@ -587,10 +595,23 @@ void presence_service::spread(const crdt::replica_id& id, std::optional<link_id>
     }
 }
 
+void presence_service::relay_heartbeat(const crdt::replica_id& id, owner_state& owner, link_id from) {
+    if (owner.unrelayed_in == topology_ ||
+        std::ranges::all_of(links_, [&](const auto& each) { return hears_directly(each.second, id); })) {
+        owner.unrelayed_in = topology_;
+        return;
+    }
+    spread(id, from);
+    // With many links, the rows of all owners share a frame at this node's next heartbeat.
+    has_work_ = has_work_ || !are_many_links(links_.size());
+}
+
+bool presence_service::hears_directly(const link_state& link, const crdt::replica_id& id) noexcept {
+    return link.peer.replica == id || std::ranges::binary_search(link.neighbours, to_wire(id));
+}
+
 void presence_service::schedule_row(link_state& to, const crdt::replica_id& id) const {
-    const bool hears_directly =
-        to.peer.replica == id || std::ranges::binary_search(to.neighbours, to_wire(id));
-    if (id == self_ || !hears_directly || owners_.at(id).has_left) {
+    if (id == self_ || !hears_directly(to, id) || owners_.at(id).has_left) {
         to.rows_due.insert(id);
     }
 }

@@ -83,6 +83,8 @@ private:
         /// The first and the last arrival of an unbroken series of rows that are behind this state.
         net::monotonic_time doubted_since = net::no_deadline;
         net::monotonic_time doubted_last = net::monotonic_time::min();
+        /// The value of `topology_` when no peer needed this owner's heartbeats from this node.
+        std::uint64_t unrelayed_in = 0;
         /// Invariant: a shown owner is alive, and an owner that has left is not.
         bool is_alive = false;
         bool is_shown = false;
@@ -153,6 +155,8 @@ private:
     [[nodiscard]] owner_state* find_or_add(const crdt::replica_id& id);
     /// Schedules an owner's row for all peers that need it, apart from `except`.
     void spread(const crdt::replica_id& id, std::optional<link_id> except = {});
+    void relay_heartbeat(const crdt::replica_id& id, owner_state& owner, link_id from);
+    [[nodiscard]] static bool hears_directly(const link_state& link, const crdt::replica_id& id) noexcept;
     void schedule_row(link_state& to, const crdt::replica_id& id) const;
     void update_neighbours(net::monotonic_time now);
     void fetch(net::monotonic_time now, const crdt::replica_id& id, owner_state& owner, protocol_output& out);
@@ -183,6 +187,8 @@ private:
     net::monotonic_time next_tick_ = net::no_deadline;
     /// The value of member_list::arrivals() at the last observe_members().
     std::uint64_t arrivals_ = 0;
+    /// Increases with each new link, and with each list of neighbours from a peer.
+    std::uint64_t topology_ = 1;
     std::uint64_t fetches_ = 0;
     std::uint64_t resets_ = 0;
     std::uint64_t timeouts_ = 0;

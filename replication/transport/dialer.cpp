@@ -3,6 +3,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/core/pacing.hpp>
 #include <phoenix/replication/transport/backoff.hpp>
 
 #include <fmt/format.h>
@@ -83,8 +84,7 @@ net::task<dial_result> dialer::connect_in_hurry() {
 
 void dialer::apply(const dial_result& result) {
     const bool has_changed = result.is_self != last_.is_self || result.is_local != last_.is_local ||
-                             result.failure != last_.failure ||
-                             (result.peer != peer_ && result.peer.node != 0);
+                             result.failure != last_.failure || result.peer != last_.peer;
     log(result);
     last_ = result;
     if (last_.is_self) {
@@ -98,7 +98,7 @@ void dialer::apply(const dial_result& result) {
 }
 
 void dialer::log(const dial_result& result) {
-    const std::string address = address_.to_string();
+    const std::string& address = address_text_;
     const std::string where = name_ == address ? address : fmt::format("{} ({})", name_, address);
     if (result.is_self) {
         loop_.log(last_.is_self ? net::log_level::debug : net::log_level::info, session_component,
@@ -130,20 +130,35 @@ bool dialer::is_linked() const noexcept {
 }
 
 net::task<> dialer::while_linked(net::nanoseconds recheck) {
-    co_await sessions_.while_only_route(peer_, address_.to_string());
+    co_await sessions_.while_only_route(peer_, address_text_);
+    const bool is_missing = co_await until_missing(recheck);
+    const bool is_doubtful = recheck < first_recheck || sessions_.has_several_addresses(peer_.node);
+    if (!is_missing && !is_doubtful && are_many_links(sessions_.peers())) {
+        // Half of the addresses in a full mesh are checked, at a handshake each. These must not all come at once.
+        const net::nanoseconds interval =
+            std::min<net::nanoseconds>(options_.recheck_interval, std::chrono::hours(24));
+        const net::nanoseconds delay =
+            interval / 1000 * static_cast<std::int64_t>(1000 + loop_.random() % 4000);
+        [[maybe_unused]] const bool has_ended = co_await until_missing(delay);
+    }
+}
+
+net::task<bool> dialer::until_missing(net::nanoseconds timeout) {
     try {
-        co_await net::with_deadline(sessions_.until_missing(peer_), recheck);
+        co_await net::with_deadline(sessions_.until_missing(peer_), timeout);
+        co_return true;
     } catch (const std::system_error& e) {
         if (e.code() != net::errc::timed_out) {
             throw;
         }
     }
+    co_return false;
 }
 
 target_status dialer::status() const {
     target_status now;
     now.name = name_;
-    now.address = address_.to_string();
+    now.address = address_text_;
     now.node = peer_.node;
     now.is_self = last_.is_self;
     now.is_local = last_.is_local;

@@ -80,12 +80,15 @@ private:
     void log(const dial_result& result);
     [[nodiscard]] bool is_linked() const noexcept;
     /// Waits until the session with the peer ends. Once the peer is also reached in another way, waits at most
-    /// `recheck`, since this address may belong to a different node.
+    /// `recheck`, since this address may belong to a different node. A node with many links may wait longer.
     [[nodiscard]] net::task<> while_linked(net::nanoseconds recheck);
+    /// Returns false if the peer is still linked, or its link still cut, after `timeout`.
+    [[nodiscard]] net::task<bool> until_missing(net::nanoseconds timeout);
 
     net::loop& loop_;
     const std::string name_;
     const net::endpoint address_;
+    const std::string address_text_ = address_.to_string();
     session_table& sessions_;
     session_connector& connector_;
     const session_options& options_;

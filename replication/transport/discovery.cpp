@@ -170,7 +170,10 @@ net::task<> discovery::resolve_targets(net::scope& children, entry& service) {
         }
     }
     for (entry& each : service.targets) {
-        each.is_withdrawn = listed.erase(each.name) == 0;
+        const bool is_withdrawn = listed.erase(each.name) == 0;
+        if (std::exchange(each.is_withdrawn, is_withdrawn) != is_withdrawn) {
+            connector_.targets_changed();
+        }
     }
     if (records.size() > addresses_max || service.targets.size() + listed.size() > addresses_max) {
         warn_of_too_many(service);

@@ -67,6 +67,9 @@ public:
     /// most `refusal_list::size_max` nodes. Either side may have refused the other.
     [[nodiscard]] std::vector<refusal_status> refusals() const { return state_.refusals.all(); }
 
+    /// The number of sessions with other nodes.
+    [[nodiscard]] std::size_t peers() const noexcept { return state_.sessions.peers(); }
+
     /// See handshaker::mismatches().
     [[nodiscard]] const std::map<node_id, std::string>& mismatches() const noexcept {
         return handshaker_.mismatches();

@@ -73,7 +73,7 @@ void protocol_host::link_up(net::monotonic_time now, session& added, bool is_hel
                 each.self->link_up(now, link, peer);
             }
         }
-        links_.emplace(link, &added);
+        links_.emplace(link, hosted_link{&added});
     } catch (...) {
         for (const hosted& each : protocols_) {
             each.self->link_down(now, link);
@@ -102,7 +102,9 @@ void protocol_host::open(net::monotonic_time now, session& held) {
 
 void protocol_host::link_down(net::monotonic_time now, const session& gone) noexcept {
     const link_id link = link_of(gone);
-    if (links_.erase(link) > 0) {
+    if (const auto found = links_.find(link); found != links_.end()) {
+        std::erase(written_, &found->second);
+        links_.erase(found);
         for (const hosted& each : protocols_) {
             each.self->link_down(now, link);
         }
@@ -135,37 +137,57 @@ void protocol_host::receive(net::monotonic_time now, const session& from, const 
     }
 }
 
+template <class Work>
+void protocol_host::run_guarded(net::monotonic_time now, hosted& owner, Work work) {
+    try {
+        work();
+    } catch (const std::exception& e) {
+        owner.retry = net::later(now, retry_pause);
+        ++owner.failures;
+        loop_.log(net::log_level::error, node_component, "protocol_failed",
+                  std::string("a protocol failed, and is called again within a second: ") + e.what(),
+                  {{"node", node_}, {"reason", e.what()}});
+    }
+}
+
 bool protocol_host::tick(net::monotonic_time now, const closer& close) {
     bool has_sent = false;
     for (hosted& each : protocols_) {
         each.retry = net::no_deadline;
-        try {
-            each.self->tick(now, out_);
-        } catch (const std::exception& e) {
-            each.retry = net::later(now, retry_pause);
-            ++each.failures;
-            loop_.log(net::log_level::error, node_component, "protocol_failed",
-                      std::string("a protocol failed, and is called again within a second: ") + e.what(),
-                      {{"node", node_}, {"reason", e.what()}});
-        }
+        run_guarded(now, each, [&] { each.self->tick(now, out_); });
         if (out_.empty()) {
             continue;
         }
         has_sent = has_sent || std::ranges::any_of(out_.frames, [](const protocol_output::outgoing& sent) {
                        return !is_acknowledgement(sent.frame.kind());
                    });
+        if (preamble_ && &each != &protocols_.front()) {
+            send_preambles(now);
+        }
         flush(close, each.sent);
         out_.clear();
     }
     return has_sent;
 }
 
-void protocol_host::flush(const closer& close, traffic& sent) {
-    for (protocol_output::outgoing& each : out_.frames) {
-        session* const to = find(each.link);
-        if (to == nullptr) {
+void protocol_host::send_preambles(net::monotonic_time now) {
+    protocol_output withheld;
+    run_guarded(now, protocols_.front(), [&] {
+        for (const protocol_output::outgoing& each : out_.frames) {
+            preamble_(each.link, withheld);
+        }
+    });
+    send(withheld, protocols_.front().sent);
+}
+
+void protocol_host::send(protocol_output& out, traffic& sent) {
+    for (protocol_output::outgoing& each : out.frames) {
+        const auto found = links_.find(each.link);
+        if (found == links_.end()) {
             continue;
         }
+        hosted_link& link = found->second;
+        session* const to = link.to;
         const std::uint32_t bytes = each.frame.header().length;
         const std::uint32_t bytes_max = to->peer().capabilities.frame_bytes_max;
         if (bytes_max != 0 && bytes > bytes_max) {
@@ -179,7 +201,15 @@ void protocol_host::flush(const closer& close, traffic& sent) {
         }
         sent.add({1, each.frame.bytes().size()});
         to->send(std::move(each.frame));
+        if (!link.is_written) {
+            written_.push_back(&link);
+            link.is_written = true;
+        }
     }
+}
+
+void protocol_host::flush(const closer& close, traffic& sent) {
+    send(out_, sent);
     for (const protocol_output::log_record& each : out_.records) {
         log(each);
     }
@@ -229,7 +259,11 @@ std::string protocol_host::leaving_obstacle() const {
 }
 
 bool protocol_host::has_unsent() const noexcept {
-    return std::ranges::any_of(links_, [](const auto& each) { return each.second->has_unsent(); });
+    while (!written_.empty() && !written_.back()->to->has_unsent()) {
+        written_.back()->is_written = false;
+        written_.pop_back();
+    }
+    return !written_.empty();
 }
 
 void protocol_host::write_metrics(telemetry::metric_writer& out) const {
@@ -264,7 +298,7 @@ void protocol_host::write_metrics(telemetry::metric_writer& out) const {
 
 session* protocol_host::find(link_id link) const noexcept {
     const auto found = links_.find(link);
-    return found != links_.end() ? found->second : nullptr;
+    return found != links_.end() ? found->second.to : nullptr;
 }
 
 } // namespace phoenix::replication::detail

@@ -23,6 +23,7 @@
 #include <map>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication::detail {
@@ -45,6 +46,12 @@ public:
     /// Adds a protocol, which must outlive the host. Throws errc::invalid_options if one of its frame kinds
     /// is in use already, or would be refused by peers.
     void add(protocol& added);
+
+    /// Lets the protocol that was added first withhold frames. Before a frame of another protocol is sent on a link,
+    /// `send_withheld` produces the frames that must precede it.
+    void set_preamble(std::function<void(link_id link, protocol_output& out)> send_withheld) noexcept {
+        preamble_ = std::move(send_withheld);
+    }
 
     /// Adds a session to all protocols. If one of them throws, removes the session from every protocol and rethrows.
     /// If `is_held_back` is true, only the protocols that serve non-members get the session until open() is called.
@@ -77,7 +84,7 @@ public:
     /// Returns the first protocol::leaving_obstacle() that is not empty, if any.
     [[nodiscard]] std::string leaving_obstacle() const;
 
-    /// True if some outgoing frames have not been handed to the kernel yet.
+    /// True if some frames of the protocols have not been handed to the kernel yet.
     [[nodiscard]] bool has_unsent() const noexcept;
 
     /// Returns null if the link is not up.
@@ -110,6 +117,17 @@ private:
         std::uint64_t failures = 0;
     };
 
+    struct hosted_link {
+        session* to;
+        /// True while `written_` contains this link.
+        bool is_written = false;
+    };
+
+    /// Calls `work`. If it throws, logs that as a failure of `owner`, and schedules a retry.
+    template <class Work>
+    void run_guarded(net::monotonic_time now, hosted& owner, Work work);
+    void send_preambles(net::monotonic_time now);
+    void send(protocol_output& out, traffic& sent);
     void flush(const closer& close, traffic& sent);
     void log(const protocol_output::log_record& record);
 
@@ -118,7 +136,10 @@ private:
     std::vector<hosted> protocols_;
     std::array<protocol*, 256> by_kind_{};
     std::array<traffic, 256> received_by_kind_{};
-    std::map<link_id, session*> links_;
+    std::map<link_id, hosted_link> links_;
+    /// The elements of `links_` that may have unsent frames.
+    mutable std::vector<hosted_link*> written_;
+    std::function<void(link_id, protocol_output&)> preamble_;
     /// The output of one protocol in tick(). Kept between the calls only to reuse its memory.
     protocol_output out_;
 };

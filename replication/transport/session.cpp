@@ -7,6 +7,7 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/pacing.hpp>
 
 #include <fmt/format.h>
 
@@ -30,6 +31,9 @@ constexpr std::size_t part_bytes_a_turn = 512 * 1024;
 [[nodiscard]] bool is_object_part(codec::frame_kind kind) noexcept {
     return kind == codec::frame_kind::batch_part || kind == codec::frame_kind::transfer_part;
 }
+
+/// A session that leaves out pings still sends one in this many, to measure the round trip.
+constexpr std::uint64_t pings_per_measurement = 8;
 
 /// Minimum size of a sample that shows how well a method compresses.
 constexpr std::size_t sample_bytes_min = 16 * 1024;
@@ -204,8 +208,10 @@ void session::handle(session_receiver& receiver, const codec::received_frame& fr
     }
     if (frame.kind() == codec::frame_kind::ping) {
         send(codec::encode(codec::pong{codec::decode<codec::ping>(frame.payload(), {}).token}));
+        has_answered_ = true;
         receiver.ping_received(*this);
     } else if (frame.kind() == codec::frame_kind::pong) {
+        receiver.pong_received(*this);
         if (codec::decode<codec::pong>(frame.payload(), {}).token == pings_) {
             round_trip_ = loop_.now() - pinged_;
         }
@@ -329,7 +335,11 @@ net::task<> session::watch(session_receiver& receiver) {
         const bool is_hurried = recovery.count() > 0;
         const net::nanoseconds until_ping = options_.ping_interval - (loop_.now() - pinged_);
         const net::nanoseconds pause = is_hurried ? std::min(until_ping, recovery / 20) : until_ping;
-        co_await net::sleep_for(pause);
+        const net::nanoseconds period =
+            is_hurried ? std::min(options_.ping_interval, recovery / 5) : options_.ping_interval;
+        const net::monotonic_time due = rounded_up(
+            net::later(loop_.now(), pause), receiver.has_many_links() ? period / 25 : net::nanoseconds(0));
+        co_await net::sleep_until(due);
         const net::monotonic_time now = loop_.now();
         if (const std::uint64_t received = connection().received_bytes(); received != heard_bytes_) {
             heard_bytes_ = received;
@@ -345,7 +355,11 @@ net::task<> session::watch(session_receiver& receiver) {
         if (!is_hurried || now - pinged_ >= options_.ping_interval ||
             now - std::max(heard_, pinged_) >= recovery / 10) {
             pinged_ = now;
-            send(codec::encode(codec::ping{++pings_}));
+            const bool is_spare = std::exchange(has_answered_, false) && side_ == handshake::side::acceptor &&
+                                  receiver.has_many_links();
+            if (++pings_ % pings_per_measurement == 1 || !is_spare) {
+                send(codec::encode(codec::ping{pings_}));
+            }
             receiver.ping_sent(*this);
         }
     }

@@ -47,10 +47,15 @@ public:
     /// Handles a frame, which is valid during the call. An exception ends the session, and what() is sent to the peer.
     virtual void received(session& from, const codec::received_frame& frame) = 0;
 
-    /// Called for each ping that arrives, and for each ping that the session sends.
+    /// Called for each ping that arrives, and for each ping that the session sends or leaves out.
     virtual void ping_received(const session& /*from*/) noexcept {}
 
     virtual void ping_sent(const session& /*to*/) noexcept {}
+
+    virtual void pong_received(const session& /*from*/) noexcept {}
+
+    /// If this is true, sessions share their wake-ups, and accepted ones let their pongs stand in for most pings.
+    [[nodiscard]] virtual bool has_many_links() const noexcept { return false; }
 };
 
 class session {
@@ -194,6 +199,8 @@ private:
     /// The time of the last check that found new data, and the total of received bytes at that time.
     net::monotonic_time heard_{};
     std::uint64_t heard_bytes_ = 0;
+    /// True if a pong was sent since the last ping was due.
+    bool has_answered_ = false;
     /// The total of unpacked bytes when read() last yielded to other tasks.
     std::uint64_t yielded_at_ = 0;
     /// The number of sent pings. Each ping carries its own number as its token.

@@ -23,7 +23,7 @@ struct session_options {
     net::nanoseconds handshake_deadline = std::chrono::seconds(5);
 
     /// Maximum number of accepted connections whose handshakes are in progress. Accepting one more closes the oldest.
-    std::size_t unauthenticated_max = 64;
+    std::size_t unauthenticated_max = 128;
 
     net::nanoseconds ping_interval = std::chrono::seconds(1);
 
@@ -57,7 +57,8 @@ struct session_options {
 
     /// Longest interval at which an address is dialled again if it led to this node itself, or to a node that is also
     /// reached in another way. Whenever a different node answers, the interval restarts at `first_recheck`, or at
-    /// `first_pause` if the node that answered before is missing.
+    /// `first_pause` if the node that answered before is missing. A node with more than 16 links waits up to 5 times
+    /// this interval longer if the peer has answered at no other address.
     net::nanoseconds recheck_interval = std::chrono::minutes(1);
 
     /// Longest interval at which a name is resolved again while the peers at all its addresses are linked. The interval

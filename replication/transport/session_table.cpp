@@ -86,6 +86,7 @@ void session_table::insert(session& added) {
     const crdt::replica_id& peer = added.peer().replica;
     const bool is_new = sessions_.emplace(peer, &added).second;
     PHOENIX_ASSERT(is_new, "a node has at most one session with each process", peer.node, peer.incarnation);
+    peers_ += added.peer().is_admin_client() ? 0 : 1;
     check_invariants();
 }
 
@@ -110,6 +111,7 @@ bool session_table::erase(const session& gone, std::string why, std::optional<cl
         return false;
     }
     sessions_.erase(found);
+    peers_ -= gone.peer().is_admin_client() ? 0 : 1;
     known_node& node = nodes_[gone.peer().replica.node];
     node.last_end = std::move(why);
     add_session(node.past.ended, gone);
@@ -161,8 +163,17 @@ std::uint64_t session_table::heals(node_id node) const noexcept {
     return found != nodes_.end() ? found->second.heals : 0;
 }
 
+bool session_table::has_several_addresses(node_id node) const noexcept {
+    const auto found = nodes_.find(node);
+    return found != nodes_.end() && found->second.has_several_addresses;
+}
+
 net::task<> session_table::while_only_route(crdt::replica_id peer, std::string address) {
     known_node& known = nodes_[peer.node];
+    known.has_several_addresses =
+        known.incarnation == peer.incarnation && (known.has_several_addresses || known.address != address);
+    known.incarnation = peer.incarnation;
+    known.address = address;
     while (!known.has_second_route) {
         const session* const present = find(peer);
         if (present == nullptr || present->side() != handshake::side::dialer) {

@@ -60,6 +60,12 @@ public:
 
     [[nodiscard]] std::vector<session*> all() const;
 
+    /// The number of sessions, without those of clients and admin clients.
+    [[nodiscard]] std::size_t peers() const noexcept { return peers_; }
+
+    /// True if while_only_route() has recorded more than one address for the latest process of this node.
+    [[nodiscard]] bool has_several_addresses(node_id node) const noexcept;
+
     /// Throws handshake_refused if a connection to `peer` must not become a session. `side` is this node's side.
     void check(const crdt::replica_id& peer, handshake::side side) const;
 
@@ -100,6 +106,10 @@ private:
         history past;
         /// True if this node has dialled the present session, and a further address has led to the same peer.
         bool has_second_route = false;
+        /// The arguments of the last call of while_only_route().
+        std::uint64_t incarnation = 0;
+        std::string address;
+        bool has_several_addresses = false;
         net::event changed;
 
         /// Wakes the waiting tasks. Call when a session has ended, or a flag has changed.
@@ -117,6 +127,7 @@ private:
     /// Contains no session with a node whose link is cut.
     std::map<crdt::replica_id, session*> sessions_;
     std::map<node_id, known_node> nodes_;
+    std::size_t peers_ = 0;
     std::uint64_t ended_sessions_ = 0;
 };
 

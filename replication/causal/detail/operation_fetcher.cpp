@@ -34,6 +34,9 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, codec::ca
                                     to_string(peer), to_string(from_wire(each.origin))));
         }
         operation received{from_wire(each.origin), checked_vector(each.past), std::move(each.payload)};
+        if (!message.is_reply && &each == &message.operations.front()) {
+            record_push(now, from, received.id());
+        }
         // An operation that this process has never published is dropped. Its sender may only have relayed it.
         if (received.origin != shared_.self || contains(order_.delivered(), received.id())) {
             order_.receive(from, std::move(received));
@@ -80,6 +83,22 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, const cod
     }
 }
 
+void operation_fetcher::record_push(net::monotonic_time now, link_id from, const crdt::dot& pushed) {
+    if (pushed.counter <= links_[from].pushed) {
+        return;
+    }
+    links_[from].pushed = pushed.counter;
+    if (contains(order_.delivered(), pushed) && std::exchange(has_timed_out_, false) &&
+        push_timeout_ < shared_.options.fetch_timeout) {
+        push_timeout_ += std::min(push_timeout_, shared_.options.fetch_timeout - push_timeout_);
+    }
+    for (auto& [id, peer] : links_) {
+        if (peer.awaits_pushes && peer.wanted && contains(*peer.wanted, pushed)) {
+            peer.due = std::max(peer.due, net::later(now, push_timeout_));
+        }
+    }
+}
+
 void operation_fetcher::merge(net::monotonic_time now, const incoming_state& complete) {
     if (complete.covered.at(shared_.self) > order_.delivered().at(shared_.self)) {
         return fail(now, complete.from, "it covers operations that this process has never published");
@@ -104,6 +123,7 @@ void operation_fetcher::fail(net::monotonic_time now, link_id from, const std::s
 
 void operation_fetcher::link_down(link_id link) noexcept {
     links_.erase(link);
+    push_timeout_ = shared_.options.fetch_delay;
     if (asked_ == link) {
         asked_.reset();
     }
@@ -112,25 +132,29 @@ void operation_fetcher::link_down(link_id link) noexcept {
     }
 }
 
-void operation_fetcher::update_wanted(net::monotonic_time now, source& peer,
-                                      const crdt::version_vector& reported) const {
+void operation_fetcher::update_wanted(net::monotonic_time now, source& peer, const causal_link& link) const {
     const crdt::version_vector& delivered = order_.delivered();
-    if (peer.wanted && !peer.wanted->leq(delivered)) {
+    const crdt::version_vector& reported = link.report.value().delivered;
+    const bool is_new = std::exchange(peer.reports, link.reports) != link.reports;
+    if (peer.wanted && peer.wanted->leq(delivered)) {
+        peer.wanted.reset();
+    } else if (!is_new || (peer.wanted && !peer.awaits_pushes)) {
         return;
     }
-    peer.wanted.reset();
     for (const crdt::version_vector::entry each : reported) {
         if (each.counter <= delivered.at(each.replica)) {
             continue;
         }
         if (!peer.wanted) {
             peer.wanted = reported;
-            peer.due = net::later(now, shared_.options.fetch_delay);
+            peer.due = net::later(now, push_timeout_);
+            peer.awaits_pushes = true;
         }
         // A linked origin pushes its operations. Those of any other origin arrive only if they are fetched.
         if (std::ranges::none_of(shared_.links,
-                                 [&](const auto& link) { return link.second.peer == each.replica; })) {
-            peer.due = now;
+                                 [&](const auto& other) { return other.second.peer == each.replica; })) {
+            peer.due = std::min(peer.due, now);
+            peer.awaits_pushes = false;
         }
     }
 }
@@ -143,7 +167,7 @@ void operation_fetcher::tick(net::monotonic_time now, protocol_output& out) {
             continue;
         }
         source& peer = links_[id];
-        update_wanted(now, peer, link.report->delivered);
+        update_wanted(now, peer, link);
         lacks_any = lacks_any || peer.wanted;
         if (peer.wanted && !peer.is_asked && (!first || peer.due < links_[*first].due)) {
             first = id;
@@ -173,6 +197,7 @@ void operation_fetcher::ask(net::monotonic_time now, link_id link, std::uint64_t
                             protocol_output& out) {
     out.send(link, codec::encode(codec::causal_fetch{to_wire(order_.delivered()), state_offset}));
     links_[link].is_asked = true;
+    has_timed_out_ = std::exchange(links_[link].awaits_pushes, false) || has_timed_out_;
     asked_ = link;
     answer_deadline_ = net::later(now, shared_.options.fetch_timeout);
     ++shared_.counters.fetches;

@@ -39,6 +39,12 @@ private:
         net::monotonic_time due = {};
         /// True while a fetch is unanswered.
         bool is_asked = false;
+        /// True while the origins of all wanted operations are linked, and the peer was not asked for them.
+        bool awaits_pushes = false;
+        /// The value of causal_link::reports when the peer's report was last examined.
+        std::uint64_t reports = 0;
+        /// The number of the last operation that the peer has pushed.
+        std::uint64_t pushed = 0;
     };
 
     struct incoming_state {
@@ -51,7 +57,9 @@ private:
     };
 
     void take_answer(link_id from);
-    void update_wanted(net::monotonic_time now, source& peer, const crdt::version_vector& reported) const;
+    void update_wanted(net::monotonic_time now, source& peer, const causal_link& link) const;
+    /// Postpones the fetches of operations that follow the pushed one on the same link.
+    void record_push(net::monotonic_time now, link_id from, const crdt::dot& pushed);
     void ask(net::monotonic_time now, link_id link, std::uint64_t state_offset, protocol_output& out);
     void merge(net::monotonic_time now, const incoming_state& complete);
     void fail(net::monotonic_time now, link_id from, const std::string& reason);
@@ -63,6 +71,10 @@ private:
     std::optional<link_id> asked_;
     net::monotonic_time answer_deadline_ = {};
     std::optional<incoming_state> state_;
+    /// The time to wait for a push: causal_options::fetch_delay, or more if pushes have proved to be slower.
+    net::nanoseconds push_timeout_ = shared_.options.fetch_delay;
+    /// True if that time has run out since it was last raised.
+    bool has_timed_out_ = false;
     std::string failure_;
 };
 

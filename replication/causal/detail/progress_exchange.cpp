@@ -14,7 +14,7 @@ constexpr std::size_t backlog_bytes_max = 64UL * 1024;
 
 } // namespace
 
-void progress_exchange::receive(link_id from, const codec::causal_report& message) {
+void progress_exchange::receive(net::monotonic_time now, link_id from, const codec::causal_report& message) {
     causal_link& link = shared_.links.at(from);
     progress report{from_wire(message.about),
                     message.serial,
@@ -45,7 +45,24 @@ void progress_exchange::receive(link_id from, const codec::causal_report& messag
     if (report.is_open && !link.load_target) {
         link.load_target = report.delivered;
     }
+    if (!link.report || report.neighbours.size() > link.report->neighbours.size()) {
+        links_[from].relays_from = net::later(now, 2 * round_pause(shared_.links.size()));
+    }
     link.report = std::move(report);
+    ++link.reports;
+}
+
+void progress_exchange::mark_urgent(const crdt::version_vector& delivered) {
+    for (const auto& [origin, number] : delivered) {
+        if (origin == shared_.self || number <= own_.delivered.at(origin)) {
+            continue;
+        }
+        for (const auto& [id, link] : shared_.links) {
+            if (link.report && !std::ranges::binary_search(link.report->neighbours, origin.node)) {
+                links_[id].is_urgent = true;
+            }
+        }
+    }
 }
 
 void progress_exchange::update_own(const crdt::version_vector& delivered, bool is_open) {
@@ -60,6 +77,10 @@ void progress_exchange::update_own(const crdt::version_vector& delivered, bool i
     const std::uint64_t view = stability_.view();
     if (std::tie(shared_.self, view, is_open, delivered, neighbours) !=
         std::tie(own_.replica, own_.view, own_.is_open, own_.delivered, own_.neighbours)) {
+        mark_urgent(delivered);
+        for (auto& [id, sent] : links_) {
+            sent.is_urgent = sent.is_urgent || is_open != own_.is_open;
+        }
         own_ = {shared_.self, own_.serial + 1, view, is_open, delivered, std::move(neighbours)};
         ++changes_;
     }
@@ -68,15 +89,17 @@ void progress_exchange::update_own(const crdt::version_vector& delivered, bool i
 void progress_exchange::tick(net::monotonic_time now, const crdt::version_vector& delivered, bool is_open,
                              protocol_output& out) {
     update_own(delivered, is_open);
+    const net::nanoseconds pause = round_pause(shared_.links.size());
     for (const auto& [id, link] : shared_.links) {
         sent_reports& sent = links_[id];
         // The first report announces that this node takes part. A peer that does not answer gets no further ones.
         const bool is_first = sent.changes == 0;
-        if (!is_first && (!link.report || sent.changes == changes_)) {
+        if (!is_first && (!link.report || (sent.changes == changes_ && !sent.owes_relays))) {
             continue;
         }
-        if (now < sent.earliest) {
-            shared_.wake_at(sent.earliest);
+        if (const auto due = sent.is_urgent ? sent.earliest : std::max(sent.earliest, sent.paused_until);
+            now < due) {
+            shared_.wake_at(due);
             continue;
         }
         sent.earliest = net::later(now, shared_.options.report_interval);
@@ -84,12 +107,19 @@ void progress_exchange::tick(net::monotonic_time now, const crdt::version_vector
             shared_.wake_at(sent.earliest);
             continue;
         }
-        send_reports(id, link, out);
+        send_reports(now, id, link, out);
+        sent.is_urgent = false;
+        sent.paused_until = rounded_up(net::later(now, pause), pause / 8);
         sent.changes = changes_;
+        sent.owes_relays = now < sent.relays_from;
+        if (sent.owes_relays) {
+            shared_.wake_at(sent.relays_from);
+        }
     }
 }
 
-void progress_exchange::send_reports(link_id id, const causal_link& link, protocol_output& out) {
+void progress_exchange::send_reports(net::monotonic_time now, link_id id, const causal_link& link,
+                                     protocol_output& out) {
     sent_reports& sent = links_[id];
     const auto send = [&](const progress& report) {
         const std::pair version(report.replica, report.serial);
@@ -101,7 +131,7 @@ void progress_exchange::send_reports(link_id id, const causal_link& link, protoc
         }
     };
     send(own_);
-    if (!link.report) {
+    if (!link.report || now < sent.relays_from) {
         return;
     }
     for (const auto& [node, member] : stability_.members()) {

@@ -43,6 +43,8 @@ struct causal_link {
     std::optional<progress> report = {};
     /// The operations that the peer had in its first report after loading.
     std::optional<crdt::version_vector> load_target = {};
+    /// The number of reports that the peer has sent about itself.
+    std::uint64_t reports = 0;
 };
 
 struct shared_state {

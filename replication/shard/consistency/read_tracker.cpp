@@ -3,6 +3,7 @@
 #include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
+#include <vector>
 
 namespace phoenix::replication::detail {
 
@@ -68,10 +69,15 @@ void read_tracker::ask(poll& read, consistency_level wanted) {
         return;
     }
     // A barrier involves all nodes and their disks, so it is used only if the linked members are too few.
+    std::vector<crdt::replica_id> asked;
+    for (const auto& [id, link] : acks.links()) {
+        if (read.probes.contains(id)) {
+            asked.push_back(link.peer);
+        }
+    }
+    std::ranges::sort(asked);
     const auto is_asked = [&](const known_peer& peer) {
-        return std::ranges::any_of(acks.links(), [&](const auto& each) {
-            return each.second.peer == peer.replica && read.probes.contains(each.first);
-        });
+        return std::ranges::binary_search(asked, peer.replica);
     };
     const auto is_present = [](const known_peer& peer) {
         return !peer.is_retired;

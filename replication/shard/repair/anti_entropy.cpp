@@ -96,11 +96,8 @@ std::shared_ptr<state_index> anti_entropy::partial_index_for(const link_peer& pe
 void anti_entropy::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
     admin_links_.erase(link);
     admin_states_.dequeue(link);
-    const auto gone = links_.find(link);
-    if (gone != links_.end()) {
-        repaired_before_ += gone->second.repaired();
-        links_.erase(gone);
-    }
+    active_.erase(link);
+    links_.erase(link);
 }
 
 void anti_entropy::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
@@ -112,6 +109,7 @@ void anti_entropy::receive(net::monotonic_time now, link_id link, const codec::r
     if (found == links_.end()) {
         return;
     }
+    active_.insert(link);
     if (frame.kind() != codec::frame_kind::state_digest) {
         found->second.receive(frame);
         return;
@@ -247,6 +245,7 @@ bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
         digest_->checks_memory = plan_.checks_memory;
         for (auto& [id, link] : links_) {
             if (!plan_.partner || plan_.partner == link.peer().node) {
+                active_.insert(id);
                 link.begin_round(*digest_, out);
             }
         }
@@ -376,14 +375,15 @@ void anti_entropy::follow_up(net::monotonic_time now, protocol_output& out) {
     if (links_.empty() || is_busy()) {
         return;
     }
-    const bool differs = std::ranges::any_of(
-        links_, [](const auto& each) { return each.second.status().state == agreement::different; });
-    if (repaired() > verified_) {
+    const bool differs = follow_ups_ > 0 && std::ranges::any_of(links_, [](const auto& each) {
+                             return each.second.status().state == agreement::different;
+                         });
+    if (repaired_ > verified_) {
         out.log(net::log_level::info, "repaired",
-                fmt::format("repaired {} objects that differed from those of peers", repaired() - verified_),
-                {{"objects", repaired() - verified_}});
-        verified_ = repaired();
-    } else if (differs && follow_ups_ > 0 && extra_due_ == net::no_deadline) {
+                fmt::format("repaired {} objects that differed from those of peers", repaired_ - verified_),
+                {{"objects", repaired_ - verified_}});
+        verified_ = repaired_;
+    } else if (differs && extra_due_ == net::no_deadline) {
         --follow_ups_;
     } else {
         return;
@@ -393,22 +393,29 @@ void anti_entropy::follow_up(net::monotonic_time now, protocol_output& out) {
 }
 
 void anti_entropy::serve_links(net::monotonic_time now, protocol_output& out) {
-    const auto serve = [&](auto& each) {
-        auto& [id, link] = each;
+    // Returns true if the link needs another call, even without a frame.
+    const auto serve = [&](link_id id, auto& link) {
         try {
-            wake_at(link.serve(now, out));
+            const net::monotonic_time due = link.serve(now, out);
+            wake_at(due);
+            return due != net::no_deadline;
         } catch (const std::exception& e) {
             out.fail(id, e.what(), true);
+            return false;
         }
     };
-    if (digest_) {
-        std::ranges::for_each(links_, serve);
+    for (auto id = active_.begin(); digest_ && id != active_.end();) {
+        repair_link& link = links_.at(*id);
+        const std::uint64_t before = link.repaired();
+        const bool has_more = serve(*id, link) || link.is_busy();
+        repaired_ += link.repaired() - before;
+        id = has_more ? std::next(id) : active_.erase(id);
     }
     // Members do not wait for the partial index of a client, which may take seconds to build.
     bool has_hashed = false;
     for (auto& each : admin_links_) {
         if (!each.second.has_partial_index() || (!has_hashed && each.second.prepare(bytes_a_turn))) {
-            serve(each);
+            serve(each.first, each.second);
         } else {
             has_hashed = true;
             wake_at(now);
@@ -421,14 +428,6 @@ std::string anti_entropy::describe(field_element key_hash) const {
     return index ? fmt::format(" (key '{}')", objects_.at(*index).key()) : std::string();
 }
 
-std::uint64_t anti_entropy::repaired() const noexcept {
-    std::uint64_t sum = repaired_before_;
-    for (const auto& [id, link] : links_) {
-        sum += link.repaired();
-    }
-    return sum;
-}
-
 convergence_status anti_entropy::status() const {
     convergence_status all;
     all.objects = digest_ ? digest_->objects : 0;
@@ -439,7 +438,7 @@ convergence_status anti_entropy::status() const {
     }
     all.root = digest_ ? digest_->root : digest256();
     all.compared_us = digest_ ? digest_->round : 0;
-    all.repaired = repaired();
+    all.repaired = repaired_;
     return all;
 }
 

@@ -35,6 +35,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -78,7 +79,7 @@ public:
 
     /// True while this node searches for differences, or waits for copies of objects.
     [[nodiscard]] bool is_busy() const noexcept {
-        return std::ranges::any_of(links_, [](const auto& each) { return each.second.is_busy(); });
+        return std::ranges::any_of(active_, [this](link_id id) { return links_.at(id).is_busy(); });
     }
 
     [[nodiscard]] convergence_status status() const;
@@ -101,8 +102,6 @@ private:
 
     [[nodiscard]] bool is_open() const noexcept { return others_.phase() == codec::node_phase::open; }
 
-    /// Number of objects that were changed by repairs.
-    [[nodiscard]] std::uint64_t repaired() const noexcept;
     [[nodiscard]] std::uint64_t interval_us() const noexcept;
     /// Returns the period of a round. A period is a fixed number of intervals, and has one thorough round.
     [[nodiscard]] std::uint64_t period_of(std::uint64_t round) const noexcept;
@@ -144,6 +143,8 @@ private:
     /// The indexes for clients that lack some types, by the ids that they cover. The clients' links own them.
     std::map<std::vector<std::uint64_t>, std::weak_ptr<state_index>> partial_indexes_;
     std::map<link_id, repair_link> links_;
+    /// The links in `links_` that may have work. All busy ones are among them.
+    std::set<link_id> active_;
     std::map<link_id, admin_link> admin_links_;
     /// The id of the latest round, which is its cluster time in microseconds; 0 before the first round.
     std::uint64_t round_ = 0;
@@ -173,10 +174,10 @@ private:
     net::monotonic_time scrub_due_{};
     /// The index of the next object for scrub().
     std::size_t scrubbed_ = 0;
-    /// The value of repaired() when the last verification was scheduled.
+    /// The value of `repaired_` when the last verification was scheduled.
     std::uint64_t verified_ = 0;
-    /// Number of objects that were repaired through links that are now down.
-    std::uint64_t repaired_before_ = 0;
+    /// Number of objects that were changed by repairs.
+    std::uint64_t repaired_ = 0;
 };
 
 } // namespace phoenix::replication

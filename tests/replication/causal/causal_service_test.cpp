@@ -78,6 +78,56 @@ BOOST_FIXTURE_TEST_CASE(an_operation_that_is_fetched_and_then_pushed_is_delivere
     BOOST_TEST(cat.counted().duplicate == 1U);
 }
 
+BOOST_FIXTURE_TEST_CASE(the_operations_of_a_distant_origin_soon_arrive_only_once, trio) {
+    for (int word = 0; word < 20; ++word) {
+        between(ann, cat).is_held = true;
+        ann.say("tea?");
+        run_for(300ms);
+        between(ann, cat).is_held = false;
+        run_for(100ms);
+    }
+    BOOST_TEST(cat.counted().delivered == 20U);
+    BOOST_TEST(cat.counted().duplicate <= 3U);
+}
+
+BOOST_FIXTURE_TEST_CASE(nothing_is_fetched_while_the_backlog_of_an_origin_keeps_arriving, trio) {
+    between(ann, cat).holds_bulk = true;
+    for (int word = 0; word < 20; ++word) {
+        ann.say("tea?");
+        run_for(1ms);
+    }
+    for (const codec::frame& each : std::exchange(between(ann, cat).frames, {})) {
+        BOOST_TEST(inject(ann, cat, each) == "accepted");
+        run_for(30ms);
+    }
+    BOOST_TEST(cat.counted().delivered == 20U);
+    BOOST_TEST(cat.counted().fetches == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(with_many_links_only_peers_that_wait_get_each_report) {
+    causal_lab here;
+    lab_process& hub = here.start(1);
+    std::vector<lab_process*> others;
+    for (node_id node = 2; node <= 27; ++node) {
+        here.connect(hub, *others.emplace_back(&here.start(node)));
+    }
+    lab_process& origin = *others[0];
+    lab_process& linked = *others[1];
+    const lab_process& distant = *others[2];
+    here.connect(origin, linked);
+    here.run_for(2s);
+    for (std::uint64_t word = 1; word <= 6; ++word) {
+        const std::size_t before = here.between(hub, linked).frames_sent;
+        origin.say("tea?");
+        here.run_for(25ms);
+        BOOST_TEST(distant.counted().delivered == word);
+        BOOST_TEST((word == 1 || here.between(hub, linked).frames_sent == before));
+    }
+    here.run_for(1s);
+    BOOST_TEST(hub.is_all_stable());
+    BOOST_TEST(linked.is_all_stable());
+}
+
 BOOST_FIXTURE_TEST_CASE(an_operation_with_a_token_is_queued_and_holds_up_no_other, trio) {
     ann.say("tea?");
     BOOST_TEST((cat.say("yes", ann.service.delivered()) == errc::queued));

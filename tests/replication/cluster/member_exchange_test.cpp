@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <set>
 #include <system_error>
 #include <vector>
 
@@ -88,6 +89,32 @@ BOOST_AUTO_TEST_CASE(a_long_list_is_sent_in_pages_and_then_only_its_changes) {
     BOOST_TEST(first.exchange.remove_member(7));
     BOOST_TEST(first.send_to(second) == 1U);
     BOOST_TEST(!second.members.is_listed(7));
+}
+
+BOOST_AUTO_TEST_CASE(with_many_links_a_new_one_causes_no_frames_on_the_others_until_the_next_round) {
+    member_lab hub(1);
+    const auto links_served_at = [&](net::monotonic_time time) {
+        protocol_output out;
+        hub.exchange.tick(time, out);
+        std::set<link_id> served;
+        for (const protocol_output::outgoing& each : out.frames) {
+            served.insert(each.link);
+        }
+        return served.size();
+    };
+    for (node_id node = 2; node < 100; ++node) {
+        hub.link(node);
+    }
+    BOOST_TEST(links_served_at(now) == 98U);
+    hub.link(100);
+    BOOST_TEST(links_served_at(now) == 1U);
+
+    protocol_output ahead;
+    hub.exchange.send_withheld(link_id{2}, ahead);
+    BOOST_TEST(ahead.frames.size() == 1U);
+    BOOST_TEST_REQUIRE((hub.exchange.next_tick() <= now + std::chrono::seconds(2)));
+    BOOST_TEST(links_served_at(hub.exchange.next_tick()) == 97U);
+    BOOST_TEST((hub.exchange.next_tick() == net::no_deadline));
 }
 
 BOOST_AUTO_TEST_CASE(a_linked_node_cannot_be_forgotten) {

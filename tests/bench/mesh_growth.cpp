@@ -1,0 +1,150 @@
+// The cost of a full mesh as it grows: forming, writes, idling and a restart.
+//
+//   phoenix_bench_mesh_growth [--cpu N] [--round-trip MILLISECONDS] [--nodes N]...
+//
+// Prints one line of JSON for each measurement. The nodes have default options, and run in the simulator. So the CPU
+// times include the simulator but no kernel, and the bytes include no TCP headers.
+#include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/net/sim/world.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/node_status.hpp>
+
+#include "crdt/measure.hpp"
+#include "program_options.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdio>
+#include <exception>
+#include <functional>
+#include <stdexcept>
+#include <string>
+#include <vector>
+
+namespace {
+
+using namespace phoenix;
+using namespace std::chrono_literals;
+
+class full_mesh {
+public:
+    full_mesh(std::size_t size, const net::sim::plan& network)
+        : report_(std::to_string(size) + " nodes"), nodes_(size), world_(1, network) {
+        for (std::size_t index = 0; index < size; ++index) {
+            world_.add_node([this, index](net::sim::node& machine) { return serve(machine, index); });
+        }
+    }
+
+    void measure() {
+        constexpr int rounds = 10;
+        const auto size = static_cast<double>(nodes_.size());
+        report_cost("forming, for each node", size, [this] { settle(); });
+        write(1);
+        const double batches_before = batches_sent();
+        report_cost("a write, in all", rounds * size, [this] { write(rounds); });
+        settle();
+        report_.line("a write, for each receiver", "copies",
+                     (batches_sent() - batches_before) / (rounds * size * (size - 1)));
+        report_cost("an idle second, for each node", 5 * size, [this] { world_.run_for(5s); });
+        report_cost("3 s with a restart, in all", 1, [this] {
+            world_.kill(*world_.nodes().back());
+            world_.start(*world_.nodes().back());
+            settle();
+        });
+    }
+
+private:
+    [[nodiscard]] net::task<> serve(net::sim::node& machine, std::size_t index) {
+        replication::type_registry types;
+        types.add<crdt::pn_counter>("counter");
+        replication::node_options options;
+        options.id = node_id(index + 1);
+        options.cluster = "bench";
+        options.secret = "the secret of a simulated cluster";
+        options.listen = net::endpoint::any_v4(7000);
+        for (std::size_t other = 0; other < nodes_.size(); ++other) {
+            if (other != index) {
+                options.peers.push_back("10.0.0." + std::to_string(other + 1) + ":7000");
+            }
+        }
+        replication::node node(machine.here(), std::move(types), options);
+        nodes_[index] = &node;
+        co_await node.run();
+    }
+
+    void settle() {
+        world_.run_for(3s);
+        if (std::ranges::any_of(nodes_, &replication::node::is_loading)) {
+            throw std::runtime_error("expected all nodes to finish loading within 3 s");
+        }
+    }
+
+    /// In each round of 100 ms, each node increments a counter.
+    void write(int rounds) {
+        for (int round = 0; round < rounds; ++round) {
+            for (replication::node* const each : nodes_) {
+                each->objects().edit<crdt::pn_counter>("hits", [](auto counter) { counter.increment(); });
+                world_.run_for(100'000us / std::ssize(nodes_));
+            }
+        }
+    }
+
+    [[nodiscard]] double batches_sent() const {
+        std::uint64_t sum = 0;
+        for (const replication::node* const each : nodes_) {
+            sum += each->brief_status().delta.batches_sent;
+        }
+        return static_cast<double>(sum);
+    }
+
+    /// Prints the CPU time and the traffic of `work`, divided by `shares`.
+    void report_cost(const std::string& label, double shares, const std::function<void()>& work) {
+        const std::uint64_t bytes_before = world_.counted().bytes;
+        const double began_ns = crdt::bench::processor_time_ns();
+        work();
+        report_.line(label + ", CPU time", "ms",
+                     (crdt::bench::processor_time_ns() - began_ns) / 1e6 / shares);
+        report_.line(label + ", traffic", "B",
+                     static_cast<double>(world_.counted().bytes - bytes_before) / shares);
+    }
+
+    crdt::bench::report report_;
+    std::vector<replication::node*> nodes_;
+    net::sim::world world_;
+};
+
+} // namespace
+
+int main(int count, char** words) try {
+    std::vector<std::size_t> sizes;
+    net::sim::plan network;
+    network.tail_rate = network.short_rate = network.late_rate = 0;
+    const auto take = [&](std::string_view name, const std::string& value) {
+        if (name == "--cpu") {
+            bench::pin_to(std::stoi(value));
+            return true;
+        }
+        if (name == "--round-trip") {
+            network.latency += std::stoi(value) * 500us;
+            return network.latency > 0us;
+        }
+        return name == "--nodes" && sizes.emplace_back(std::stoul(value)) >= 2 && sizes.back() <= 250;
+    };
+    if (!bench::for_each_option(std::span(words, static_cast<std::size_t>(count)), take)) {
+        std::fprintf(
+            stderr,
+            "usage: phoenix_bench_mesh_growth [--cpu N] [--round-trip MILLISECONDS] [--nodes 2..250]...\n");
+        return 2;
+    }
+    if (sizes.empty()) {
+        sizes = {3, 10, 25, 50, 100};
+    }
+    for (const std::size_t size : sizes) {
+        full_mesh(size, network).measure();
+    }
+    return 0;
+} catch (const std::exception& error) {
+
+    std::fprintf(stderr, "phoenix_bench_mesh_growth: %s\n", error.what());
+    return 1;
+}
