@@ -18,7 +18,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
       objects_(given.types, self, options.store), delta_(objects_, members_.list(), options.delta),
       repair_(objects_, progress(), options.repair, options.delta.frames, options.repair_key,
               options.client_bytes_max / 2),
-      durable_(objects_.self(), delta_.acks(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
+      durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
       life_(delta_.acks(), options.life),
       gc_({objects_, delta_, barriers_, members_, options.gc, options.memory_max,
            [this] { return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()); },

@@ -51,10 +51,15 @@ public:
     /// Handles a frame, which is valid during the call. An exception ends the session, and what() is sent to the peer.
     virtual void received(session& from, const codec::received_frame& frame) = 0;
 
-    /// Called for each ping that arrives, and for each ping that the session sends, except for probes.
+    /// Called for each ping that arrives, and for each ping that the session sends or leaves out, except for probes.
     virtual void ping_received(const session& /*from*/) noexcept {}
 
     virtual void ping_sent(const session& /*to*/) noexcept {}
+
+    virtual void pong_received(const session& /*from*/) noexcept {}
+
+    /// If this is true, sessions share their wake-ups, and accepted ones let their pongs stand in for most pings.
+    [[nodiscard]] virtual bool has_many_links() const noexcept { return false; }
 };
 
 class session {
@@ -219,8 +224,12 @@ private:
     /// The time of the last check that found new data, and the total of received bytes at that time.
     net::monotonic_time heard_{};
     std::uint64_t heard_bytes_ = 0;
+    /// True if a pong was sent since the last ping was due.
+    bool has_answered_ = false;
     /// The total of unpacked bytes when read() last yielded to other tasks.
     std::uint64_t yielded_at_ = 0;
+    /// The number of pings that were due, without probes.
+    std::uint64_t pings_ = 0;
     /// The time of the last ping that was not a probe.
     net::monotonic_time pinged_{};
     round_trip_estimator round_trip_;
