@@ -73,6 +73,7 @@ enum class frame_kind : std::uint8_t {
     causal_operations = 151,
     causal_fetch = 152,
     causal_state = 153,
+    raft_relay = 154,
     sync_request = 156,
     clock_readings = 158,
     raft_member_list = 160,

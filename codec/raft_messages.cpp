@@ -154,4 +154,24 @@ raft_snapshot_ack raft_snapshot_ack::read(std::span<const std::byte> payload, co
     return {flat.group(), flat.to_disk(), flat.session(), flat.offset()};
 }
 
+frame encode(const raft_relay& message, const limits& bounds, lane on) {
+    message_builder out(raft_relay::kind, bounds, message.data.size());
+    out.set_lane(on);
+    return out.finish(wire::CreateRaftRelay(out.flat(), message.from, message.to,
+                                            static_cast<std::uint8_t>(message.action), message.number,
+                                            out.column(message.data)));
+}
+
+raft_relay raft_relay::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::RaftRelay>(kind, payload, bounds);
+    const relay_action found{flat.action()};
+    if (found < relay_action::probe || found > relay_action::close) [[unlikely]] {
+        refuse("raft_relay.action", "an action from 1 to 5", std::uint64_t{flat.action()});
+    }
+    if (flat.from_node() == flat.to_node()) [[unlikely]] {
+        refuse("raft_relay.to_node", "another node than the sender", flat.to_node());
+    }
+    return {flat.from_node(), flat.to_node(), found, flat.number(), bytes(flat.data())};
+}
+
 } // namespace phoenix::codec

@@ -154,11 +154,36 @@ struct raft_snapshot_ack {
     friend bool operator==(const raft_snapshot_ack&, const raft_snapshot_ack&) = default;
 };
 
+enum class relay_action : std::uint8_t {
+    probe = 1, ///< asks for an answer along the same path
+    answer = 2,
+    open = 3, ///< makes this path the route between the two nodes
+    data = 4,
+    close = 5,
+};
+
+/// A message between two nodes, which one other node may pass on.
+struct raft_relay {
+    static constexpr frame_kind kind = frame_kind::raft_relay;
+
+    /// Two different node ids.
+    std::uint64_t from = 0;
+    std::uint64_t to = 0;
+    relay_action action = relay_action::probe;
+    /// Chosen by the sender of a probe, and repeated in the answer.
+    std::uint64_t number = 0;
+    /// For relay_action::data: a whole frame with one of the other Raft messages. A view into the payload.
+    std::span<const std::byte> data = {};
+
+    [[nodiscard]] static raft_relay read(std::span<const std::byte> payload, const limits& bounds);
+};
+
 /// encode() throws errc::limit_exceeded if the message is larger than limits::frame_bytes_max.
 [[nodiscard]] frame encode(const raft_hello& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_survey& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_steps& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_snapshot& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_snapshot_ack& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const raft_relay& message, const limits& bounds = {}, lane on = lane::control);
 
 } // namespace phoenix::codec

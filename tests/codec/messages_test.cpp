@@ -275,6 +275,7 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
         named += to_string(static_cast<frame_kind>(number)).empty() ? 0 : 1;
     }
     BOOST_TEST(static_cast<int>(frame_kind::raft_snapshot_ack) == 140);
+    BOOST_TEST(static_cast<int>(frame_kind::raft_relay) == 154);
     BOOST_TEST(static_cast<int>(frame_kind::packed_batch) == 141);
     BOOST_TEST(static_cast<int>(frame_kind::packed_objects) == 142);
     BOOST_TEST(static_cast<int>(frame_kind::ack_request) == 143);

@@ -663,6 +663,13 @@ inline raft_snapshot_ack some(random_frames& from) {
     return {from.number(), from.number(), from.number(), from.number()};
 }
 
+[[nodiscard]] inline frame some_raft_relay(random_frames& from) {
+    const std::vector<std::byte> bytes = from.bytes(50);
+    const std::uint64_t sender = from.number();
+    return encode(
+        raft_relay{sender, sender + 1, static_cast<relay_action>(1 + from.below(5)), from.number(), bytes});
+}
+
 [[nodiscard]] inline frame some_copies(random_frames& from) {
     const std::vector<std::byte> bytes = from.bytes(30);
     const std::span<const std::byte> all = bytes;
@@ -754,7 +761,7 @@ inline raft_snapshot_ack some(random_frames& from) {
     case 25:
         return encode(some<raft_snapshot>(from));
     case 26:
-        return encode(some<raft_snapshot_ack>(from));
+        return from.coin() ? encode(some<raft_snapshot_ack>(from)) : some_raft_relay(from);
     case 27:
         return encode(some<ack_request>(from));
     case 28:

@@ -155,6 +155,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<object_request>(payload, reading), writing);
     case frame_kind::object_copies:
         return encode(decode<object_copies>(payload, reading), writing);
+    case frame_kind::raft_relay:
+        return encode(decode<raft_relay>(payload, reading), writing);
     case frame_kind::raft_survey:
         return encode(decode<raft_survey>(payload, reading), writing);
     case frame_kind::raft_hello:

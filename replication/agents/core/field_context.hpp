@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/scope.hpp>
 #include <phoenix/replication/agents/cache/cache_service.hpp>
 #include <phoenix/replication/agents/core/raft_fields.hpp>
 #include <phoenix/replication/agents/exchange/commit_exchange.hpp>
@@ -59,6 +60,8 @@ struct field_context {
     bool has_disk = false;
     /// Null until the service is attached.
     const format_catalog* formats = nullptr;
+    /// Owns the commits that several updates share. Null unless the service is running.
+    net::scope* shared_commits = nullptr;
 
     /// The open fields, by key. A slot removes itself when it is destroyed.
     std::map<std::string, std::weak_ptr<field_slot>, std::less<>> slots = {};

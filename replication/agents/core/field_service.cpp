@@ -4,9 +4,11 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
+#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/agents/core/value_register.hpp>
 #include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <fmt/format.h>
@@ -83,7 +85,14 @@ void field_service::attach(const node_context& node) {
 }
 
 net::task<> field_service::run() {
-    co_await net::when_all(watch_members(), confirm_moves(), watches_.run(), converter_.run());
+    return net::with_scope(&field_service::serve, this);
+}
+
+net::task<> field_service::serve(net::scope& children, field_service* self) {
+    self->context_.shared_commits = &children;
+    const scope_exit guard([self] { self->context_.shared_commits = nullptr; });
+    co_await net::when_all(self->watch_members(), self->confirm_moves(), self->watches_.run(),
+                           self->converter_.run());
 }
 
 // --- Slots.

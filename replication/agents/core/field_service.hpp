@@ -67,6 +67,7 @@ private:
     /// Returns null if the schema has no field for this key.
     [[nodiscard]] std::shared_ptr<field_slot> open_key(std::string_view key);
     [[nodiscard]] bool may_have_conflict(const stored_object& object) const;
+    [[nodiscard]] static net::task<> serve(net::scope& children, field_service* self);
     [[nodiscard]] net::task<> watch_members();
     [[nodiscard]] net::task<> excuse_former_members();
     void note_move(std::string_view key);

@@ -1,14 +1,16 @@
 #include <phoenix/replication/agents/core/raft_backend.hpp>
 
-#include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <fmt/format.h>
 
+#include <iterator>
 #include <set>
+#include <utility>
 
 namespace phoenix::replication::agents::detail {
 
@@ -17,21 +19,13 @@ namespace {
 constexpr std::chrono::milliseconds voters_poll(10);
 constexpr std::chrono::milliseconds turn_poll(1);
 
+/// Limits for the work of building a shared commit in one turn. Each update counts with the size of the whole state.
+constexpr std::size_t shared_updates_max = 256;
+constexpr std::size_t shared_bytes_max = raft::command_bytes_max;
+
 [[nodiscard]] std::size_t voters_in(const raft::group& group) noexcept {
     const raft::consensus* const core = group.core();
     return core != nullptr ? core->log().members().voters.size() : 0;
-}
-
-[[nodiscard]] net::task<net::semaphore::permit> wait_in_line(net::semaphore* line,
-                                                             net::monotonic_time deadline) {
-    try {
-        co_return co_await net::with_deadline(line->acquire(), deadline);
-    } catch (const std::system_error& e) {
-        if (e.code() != net::errc::timed_out) {
-            throw;
-        }
-        throw refusal(errc::busy, "earlier updates of this field have not ended in time");
-    }
 }
 
 /// Turns an error of `work` into a refusal. Cancellation propagates.
@@ -161,30 +155,29 @@ std::optional<encoded_state> raft_backend::with_late_changes(encoded_view agreed
     return joined;
 }
 
-std::vector<std::byte> raft_backend::write_command_for(field_operation* change) {
+std::vector<std::byte> raft_backend::write_command_for(field_operation* change,
+                                                       std::optional<encoded_state>& state) {
     const field_source source = cell_.raft_value();
-    std::optional<encoded_state> next = with_late_changes(source.bytes);
-    if (next && !cell_.is_marked()) {
-        cell_.join({}, cell_.epoch());
-    }
-    const encoded_view before = next ? encoded_view(*next) : source.bytes;
-    const raft_field* const found = context_.agreed.find(cell_.key());
-    stamp_ = found != nullptr ? found->stamp : crdt::timestamp();
+    encoded_view bytes = state ? encoded_view(*state) : source.bytes;
+    encoded_state next;
     if (change != nullptr) {
         // Each committed state is derived from the one before it, so all nodes can write as the same replica.
-        next = change->apply_to_raft(before, {0, cell_.epoch().number});
+        bytes = next = change->apply_to_raft(bytes, {0, cell_.epoch().number});
     }
-    encoded_view state = next ? encoded_view(*next) : source.bytes;
     const std::uint64_t type = context_.store.version_of(*field_.stored);
     encoded_value previous;
-    if (type != field_.stored->id() && !state.empty()) {
-        previous = field_.values.conversion->down_exactly(text_of(state));
-        state = view_of(previous);
+    if (type != field_.stored->id() && !bytes.empty()) {
+        previous = field_.values.conversion->down_exactly(text_of(bytes));
+        bytes = view_of(previous);
     }
     const std::chrono::microseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
-    return raft_fields::encode(write_command{cell_.key(), slot_.node(), cell_.epoch(), source.at.number,
-                                             static_cast<std::uint64_t>(ttl.count()), type, state, stamp_,
-                                             has_copies()});
+    std::vector<std::byte> command = raft_fields::encode(
+        write_command{cell_.key(), slot_.node(), cell_.epoch(), source.at.number,
+                      static_cast<std::uint64_t>(ttl.count()), type, bytes, stamp_, has_copies()});
+    if (change != nullptr) {
+        state = std::move(next);
+    }
+    return command;
 }
 
 void raft_backend::mark_cell() {
@@ -196,56 +189,138 @@ void raft_backend::mark_cell() {
     }
 }
 
-net::task<result<>> raft_backend::commit(field_operation* change, consistency_level wanted,
-                                         net::monotonic_time deadline) {
-    std::optional<net::semaphore::permit> turn = writing_.try_acquire();
-    if (!turn) {
-        turn = co_await wait_in_line(&writing_, deadline);
-    }
+net::task<> raft_backend::begin_commit(waiting_update* first) {
+    const auto shared = std::make_shared<shared_commit>();
+    std::optional<encoded_state> state;
     // The first attempt saves a round trip by assuming that this node's copy is up to date.
-    for (bool is_up_to_date = false;; is_up_to_date = true) {
-        if (may_lack_cell()) {
-            co_await catch_up(deadline);
-        } else if (!has_enough_voters()) {
-            co_await until_enough_voters(deadline);
+    try {
+        state = with_late_changes(cell_.raft_value().bytes);
+        if (state && !cell_.is_marked()) {
+            cell_.join({}, cell_.epoch());
         }
-        if (!is_current()) {
-            co_return result<>::rejected(errc::stale, "the field has moved");
+        const raft_field* const found = context_.agreed.find(cell_.key());
+        stamp_ = found != nullptr ? found->stamp : crdt::timestamp();
+        shared->command = write_command_for(first->change, state);
+    } catch (...) {
+        if (first->number <= caught_up_for_) {
+            throw;
         }
-        std::vector<std::byte> command;
+    }
+    if (shared->command.empty()) {
+        // The function has refused a value that may be outdated.
+        const std::uint64_t last = queue_.last_number;
+        co_await catch_up(first->deadline);
+        caught_up_for_ = last;
+        co_return;
+    }
+    first->join(shared);
+    if (context_.shared_commits != nullptr) {
+        add_successors(shared, std::move(state));
+    }
+    const net::nanoseconds timeout = context_.time_left(shared->deadline);
+    if (shared->updates.size() > 1) {
+        // The proposal must survive the cancellation of any one update.
+        context_.shared_commits->spawn(shared_commit::run(shared, context_.group, timeout));
+    } else {
+        auto sent = co_await context_.group.propose(std::move(shared->command), timeout);
+        shared->sent = std::move(sent);
+    }
+}
+
+void raft_backend::add_successors(const std::shared_ptr<shared_commit>& shared,
+                                  std::optional<encoded_state> state) {
+    std::size_t bytes = shared->command.size();
+    for (auto next = std::next(queue_.waiting.begin()); next != queue_.waiting.end(); ++next) {
+        waiting_update& update = **next;
+        bytes += shared->command.size();
+        if (bytes > shared_bytes_max || shared->updates.size() == shared_updates_max ||
+            context_.loop.now() >= update.deadline) {
+            return;
+        }
+        std::exception_ptr failure;
         try {
-            command = write_command_for(change);
+            std::vector<std::byte> command = write_command_for(update.change, state);
+            if (command.size() > raft::command_bytes_max) {
+                return; // this update will be rejected on its own
+            }
+            shared->command = std::move(command);
         } catch (...) {
-            if (is_up_to_date) {
-                throw;
+            failure = std::current_exception();
+        }
+        update.join(shared, std::move(failure));
+    }
+}
+
+net::task<bool> raft_backend::wait_in_line(waiting_update* own) {
+    net::event_timer timer(context_.loop, own->changed);
+    timer.set(own->deadline);
+    while (!own->can_proceed()) {
+        // A commit that times out at the same moment has the more precise outcome.
+        if (context_.loop.now() >= own->deadline &&
+            !(own->commit && own->commit->deadline == own->deadline)) {
+            co_return false;
+        }
+        own->changed.reset();
+        co_await own->changed.wait();
+    }
+    co_return true;
+}
+
+net::task<result<raft::log_index>> raft_backend::until_accepted(field_operation* change,
+                                                                net::monotonic_time deadline) {
+    waiting_update own(queue_, change, deadline);
+    for (;;) {
+        if (!own.can_proceed()) {
+            const bool is_in_time = co_await wait_in_line(&own);
+            if (!is_in_time && own.commit && !own.failure) {
+                co_return result<>::unknown(net::errc::timed_out,
+                                            "timed out: the update is not committed yet");
+            }
+            if (!is_in_time) {
+                throw refusal(errc::busy, "earlier updates of this field have not ended in time");
             }
         }
-        if (command.empty()) {
-            // The function has refused a value that may be outdated.
-            co_await catch_up(deadline);
+        if (!own.commit) {
+            if (may_lack_cell()) {
+                co_await catch_up(deadline);
+            } else if (!has_enough_voters()) {
+                co_await until_enough_voters(deadline);
+            }
+            if (!is_current()) {
+                co_return result<>::rejected(errc::stale, "the field has moved");
+            }
+            co_await begin_commit(&own);
             continue;
         }
-        auto sent = co_await context_.group.propose(std::move(command), context_.time_left(deadline));
+        const std::shared_ptr<shared_commit> ended = std::exchange(own.commit, nullptr);
+        const result<raft::receipt>& sent = *ended->sent;
         if (!sent) {
-            co_return sent;
+            co_return result<>{own.failure ? outcome::rejected : sent.outcome, sent.error, sent.reason};
         }
         const verdict found = raft_fields::verdict_of(sent);
         if (found == verdict::accepted) {
             mark_cell();
-            turn.reset();
-            if (wanted.is_local()) {
-                co_return result<>();
+            if (own.failure) {
+                std::rethrow_exception(own.failure);
             }
-            co_return co_await context_.commits.until_applied(sent.value.index, wanted,
-                                                              context_.time_left(deadline));
+            co_return result<raft::log_index>::ok(sent.value.index);
         }
         if (context_.loop.now() >= deadline) {
             throw refusal(errc::conflict, "other nodes kept changing the field");
         }
-        if (found != verdict::outdated) {
+        if (found != verdict::outdated && own.can_proceed()) {
             co_await net::sleep_for(turn_poll);
         }
     }
+}
+
+net::task<result<>> raft_backend::commit(field_operation* change, consistency_level wanted,
+                                         net::monotonic_time deadline) {
+    const result<raft::log_index> accepted = co_await until_accepted(change, deadline);
+    if (!accepted || wanted.is_local()) {
+        co_return accepted;
+    }
+    co_return co_await context_.commits.until_applied(accepted.value, wanted, context_.time_left(deadline));
 }
 
 net::task<> raft_backend::commit_late_changes(net::monotonic_time deadline) {

@@ -1,8 +1,8 @@
 // The tier `consensus`, which keeps the value in the fields' Raft group (raft_fields.hpp).
 #pragma once
 
-#include <phoenix/net/semaphore.hpp>
 #include <phoenix/replication/agents/core/tier_backend.hpp>
+#include <phoenix/replication/agents/core/update_queue.hpp>
 
 namespace phoenix::replication::agents::detail {
 
@@ -38,7 +38,19 @@ private:
     [[nodiscard]] bool may_lack_cell() const;
     void mark_cell();
     [[nodiscard]] std::optional<encoded_state> with_late_changes(encoded_view agreed);
-    [[nodiscard]] std::vector<std::byte> write_command_for(field_operation* change);
+    /// Applies `change`, if any, to `state`, and returns the command that stores the result. An absent state stands for
+    /// the group's. After an exception, `state` is unchanged.
+    [[nodiscard]] std::vector<std::byte> write_command_for(field_operation* change,
+                                                           std::optional<encoded_state>& state);
+    /// Proposes a command for the first waiting update and its successors, or else catches up for another attempt.
+    [[nodiscard]] net::task<> begin_commit(waiting_update* first);
+    /// Applies the successors of the first update to its result `state`, and adds them to its commit.
+    void add_successors(const std::shared_ptr<shared_commit>& shared, std::optional<encoded_state> state);
+    /// Waits until `own->can_proceed()`. Returns false if the time is up.
+    [[nodiscard]] net::task<bool> wait_in_line(waiting_update* own);
+    /// Repeats attempts until the group accepts one, and returns its index.
+    [[nodiscard]] net::task<result<raft::log_index>> until_accepted(field_operation* change,
+                                                                    net::monotonic_time deadline);
     /// Without `change`, commits only the late changes.
     [[nodiscard]] net::task<result<>> commit(field_operation* change, consistency_level wanted,
                                              net::monotonic_time deadline);
@@ -49,8 +61,9 @@ private:
     crdt::timestamp stamp_;
     /// The bytes to which the result of held() refers if it includes late changes.
     encoded_state joined_;
-    /// Lets one update at a time compete with other nodes.
-    net::semaphore writing_{1};
+    update_queue queue_;
+    /// This node has caught up with the group since the updates up to this number began.
+    std::uint64_t caught_up_for_ = 0;
 };
 
 } // namespace phoenix::replication::agents::detail

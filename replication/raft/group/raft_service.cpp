@@ -22,6 +22,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <functional>
 #include <optional>
 #include <system_error>
 #include <utility>
@@ -105,7 +106,10 @@ constexpr const char* stopped_reason = "the Raft service of this node has stoppe
 } // namespace
 
 raft_service::raft_service(net::loop& owner, node_id node, const service_settings& options)
-    : context_(std::make_unique<service_context>(owner, node, options, [this] { request_tick(); })) {}
+    : context_(std::make_unique<service_context>(owner, node, options, [this] { request_tick(); })) {
+    context_->routes.on_reset = std::bind_front(&raft_service::reset_peer, this);
+    context_->routes.on_frame = std::bind_front(&raft_service::dispatch, this);
+}
 
 raft_service::~raft_service() {
     PHOENIX_ASSERT(runner_ == nullptr, "a Raft service outlives its run()");
@@ -320,9 +324,9 @@ void raft_service::attach(const node_context& node) {
 }
 
 std::span<const codec::frame_kind> raft_service::kinds() const noexcept {
-    static constexpr std::array all{codec::frame_kind::raft_hello, codec::frame_kind::raft_steps,
+    static constexpr std::array all{codec::frame_kind::raft_hello,    codec::frame_kind::raft_steps,
                                     codec::frame_kind::raft_snapshot, codec::frame_kind::raft_snapshot_ack,
-                                    codec::frame_kind::raft_survey};
+                                    codec::frame_kind::raft_survey,   codec::frame_kind::raft_relay};
     return all;
 }
 
@@ -336,43 +340,58 @@ void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link
         unfit_peers_.emplace(link, peer);
         return;
     }
+    context_->routes.link_up(node);
     context_->links.add(link, peer);
-    if (is_running()) {
-        runner_->reset_peer(node); // the link may replace a link to an earlier process of that node
-    }
+    reset_peer(node); // the link may replace a link to an earlier process of that node
 }
 
 void raft_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
     context_->cluster.link_down(link);
     unfit_peers_.erase(link);
-    const std::optional<node_id> node = context_->links.remove(link);
-    if (node && is_running()) {
-        runner_->reset_peer(*node);
+    if (const std::optional<node_id> node = context_->links.node_of(link)) {
+        context_->routes.link_down(*node);
+        context_->links.remove(link);
+        if (!context_->links.relay_of(*node)) {
+            reset_peer(*node);
+        }
+    }
+}
+
+void raft_service::reset_peer(node_id node) {
+    if (is_running()) {
+        runner_->reset_peer(node);
     }
 }
 
 void raft_service::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
     const std::optional<node_id> node = context_->links.node_of(link);
-    const codec::limits bounds;
     if (!node) {
         return;
     }
     if (frame.kind() == codec::frame_kind::raft_hello) {
-        const auto greeting = codec::decode<codec::raft_hello>(frame, bounds);
-        context_->links.set_greeting(link, greeting);
-        if (is_running()) {
-            runner_->receive(*node, greeting);
-        }
-    } else if (!is_running()) {
-        answer_while_dormant(*node, frame);
+        context_->links.set_greeting(link, codec::decode<codec::raft_hello>(frame, codec::limits()));
+    }
+    if (frame.kind() != codec::frame_kind::raft_relay) {
+        dispatch(*node, frame);
+    } else if (is_wanted_.is_set()) {
+        context_->routes.receive(link, frame);
+    }
+}
+
+void raft_service::dispatch(node_id node, const codec::received_frame& frame) {
+    const codec::limits bounds;
+    if (!is_running()) {
+        answer_while_dormant(node, frame);
+    } else if (frame.kind() == codec::frame_kind::raft_hello) {
+        runner_->receive(node, codec::decode<codec::raft_hello>(frame, bounds));
     } else if (frame.kind() == codec::frame_kind::raft_steps) {
-        runner_->receive(*node, codec::decode<codec::raft_steps>(frame, bounds));
+        runner_->receive(node, codec::decode<codec::raft_steps>(frame, bounds));
     } else if (frame.kind() == codec::frame_kind::raft_survey) {
-        runner_->receive(*node, codec::decode<codec::raft_survey>(frame, bounds));
+        runner_->receive(node, codec::decode<codec::raft_survey>(frame, bounds));
     } else if (frame.kind() == codec::frame_kind::raft_snapshot) {
-        runner_->receive(*node, codec::decode<codec::raft_snapshot>(frame, bounds));
-    } else {
-        runner_->receive(*node, codec::decode<codec::raft_snapshot_ack>(frame, bounds));
+        runner_->receive(node, codec::decode<codec::raft_snapshot>(frame, bounds));
+    } else if (frame.kind() == codec::frame_kind::raft_snapshot_ack) {
+        runner_->receive(node, codec::decode<codec::raft_snapshot_ack>(frame, bounds));
     }
 }
 

@@ -87,6 +87,9 @@ private:
     void attach(const node_context& node) override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
+    /// Handles a frame that came over a link or a route.
+    void dispatch(node_id node, const codec::received_frame& frame);
+    void reset_peer(node_id node);
     void announce_leaving();
 
     /// Waits until a group is open, or until a peer's question has made the service find data on disk.

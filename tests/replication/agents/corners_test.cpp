@@ -1,4 +1,5 @@
 // Corner cases of fields: full disks, lost replies, moves, the upkeep of the Raft group, and nodes that cannot run.
+#include <phoenix/net/deadline.hpp>
 #include <phoenix/replication/agents/core/raft_fields.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
@@ -60,7 +61,102 @@ struct worker_lab : state_lab<worker> {
     [[nodiscard]] agent<worker>& on(node_id id) { return (*this)[id]; }
 };
 
+/// Concurrent updates. The first one on a node is committed alone, while the others wait for it.
+struct sharing_lab : worker_lab {
+    using texts = std::vector<std::string>;
+
+    void begin(node_id id, net::task<result<>> update) {
+        outcomes.emplace_back();
+        machine(id).here().spawn(note(std::move(update), outcomes.size() - 1));
+    }
+
+    net::task<> note(net::task<result<>> update, std::size_t index) {
+        try {
+            const result<> ended = co_await std::move(update);
+            outcomes[index] = to_string(ended.outcome);
+        } catch (const std::exception&) {
+            outcomes[index] = "thrown";
+        }
+    }
+
+    void expect(const texts& expected) {
+        run_until([this] { return std::ranges::count(outcomes, "") == 0; });
+        BOOST_TEST(outcomes == expected, boost::test_tools::per_element());
+    }
+
+    /// Lets the first update of node 1 end, and holds up the next commit.
+    void stall_second_commit(net::nanoseconds time) {
+        run_until([this] { return !outcomes.front().empty(); });
+        for (const node_id id : {2, 3}) {
+            world.stall_disk(machine(id), time);
+        }
+    }
+
+    texts outcomes;
+};
+
+net::task<result<>> cancel_after(net::task<result<>> update, net::nanoseconds time) {
+    co_return co_await net::with_deadline(std::move(update), time);
+}
+
 BOOST_AUTO_TEST_SUITE(state_corners_test)
+
+BOOST_FIXTURE_TEST_SUITE(shared_commits, sharing_lab)
+
+BOOST_AUTO_TEST_CASE(hot_consensus_field) {
+    const std::uint64_t before = node(1).agents().group().applied().value;
+    for (int client = 0; client < 192; ++client) {
+        const node_id id = 1 + client % 3;
+        begin(id, on(id).sequence.update(add_one));
+    }
+    expect(texts(192, "ok"));
+    BOOST_TEST(value_of(1, on(1).sequence.read()) == 192);
+    BOOST_TEST(node(1).agents().group().applied().value - before < 30U);
+}
+
+BOOST_AUTO_TEST_CASE(updates_keep_their_order_and_their_own_exceptions) {
+    const auto take_one = [](int& stock) {
+        if (stock-- == 0) {
+            throw std::out_of_range("sold out");
+        }
+    };
+    begin(2, on(2).sequence.set(1));
+    begin(2, on(2).sequence.update(take_one));
+    begin(2, on(2).sequence.update(take_one));
+    begin(2, on(2).sequence.update(add_one));
+    expect({"ok", "ok", "thrown", "ok"});
+    BOOST_TEST(value_of(1, on(1).sequence.read()) == 1);
+}
+
+BOOST_AUTO_TEST_CASE(a_value_that_is_too_large_fails_alone) {
+    for (const std::size_t size : {1UL, 2UL, raft::command_bytes_max}) {
+        begin(1, on(1).lease.set(std::string(size, 'x')));
+    }
+    expect({"ok", "ok", "rejected"});
+    BOOST_TEST(value_of(2, on(2).lease.read()) == "xx");
+}
+
+BOOST_AUTO_TEST_CASE(a_caller_that_gives_up_does_not_harm_the_others) {
+    begin(1, on(1).sequence.update(add_one));
+    begin(1, cancel_after(on(1).sequence.update(add_one), 100ms));
+    begin(1, on(1).sequence.update(add_one, 200ms));
+    begin(1, on(1).sequence.update(add_one));
+    stall_second_commit(500ms);
+    world.run_for(10ms);
+    begin(1, on(1).sequence.update(add_one, 300ms));
+    expect({"ok", "thrown", "unknown", "ok", "rejected"});
+    BOOST_TEST(value_of(2, on(2).sequence.read()) == 4);
+}
+
+BOOST_AUTO_TEST_CASE(an_exception_about_an_uncommitted_value_is_not_passed_on) {
+    begin(1, on(1).sequence.set(1));
+    begin(1, on(1).sequence.set(2, 100ms));
+    begin(1, on(1).sequence.update([](int&) { throw std::out_of_range("not 1"); }, 100ms));
+    stall_second_commit(500ms);
+    expect({"ok", "unknown", "rejected"});
+}
+
+BOOST_AUTO_TEST_SUITE_END()
 
 BOOST_FIXTURE_TEST_SUITE(founded, worker_lab)
 

@@ -196,10 +196,12 @@ BOOST_AUTO_TEST_CASE(trap_resolve_without_fence) {
     here.write(2, "tea");
     // The proposal reaches the leader only after resolve() on node 3 has declared it rejected.
     here.all.clog(here.machine(2), here.machine(1));
+    here.all.clog(here.machine(2), here.machine(3));
     const result<receipt> open = here.propose(2, "milk");
     BOOST_TEST((open.outcome == outcome::unknown), open.reason);
     BOOST_TEST((here.await(3, here.group(3).resolve(open.value.id)).outcome == outcome::rejected));
     here.all.unclog(here.machine(2), here.machine(1));
+    here.all.unclog(here.machine(2), here.machine(3));
     here.all.run_for(3s);
     BOOST_TEST(here.has_converged());
 }
@@ -349,9 +351,11 @@ BOOST_AUTO_TEST_CASE(a_watch_omits_commands_that_were_settled_as_rejected) {
     const texts& seen = here.watch(3);
     here.write(2, "tea");
     here.all.clog(here.machine(2), here.machine(1));
+    here.all.clog(here.machine(2), here.machine(3));
     const result<receipt> open = here.propose(2, "milk");
     BOOST_TEST((here.await(3, here.group(3).resolve(open.value.id)).outcome == outcome::rejected));
     here.all.unclog(here.machine(2), here.machine(1));
+    here.all.unclog(here.machine(2), here.machine(3));
     here.write(2, "honey");
     BOOST_TEST(here.has_converged());
     BOOST_TEST(seen == here.written);

@@ -218,6 +218,9 @@ public:
     /// Like status(), but without the name, the events, the members and the followers.
     [[nodiscard]] group_status brief_status() const;
 
+    /// True for this member, and for one whose last message arrived within two election timeouts.
+    [[nodiscard]] bool hears(const member_id& who) const;
+
 private:
     void notice_leader();
     void take_answers();
@@ -240,7 +243,6 @@ private:
     /// Ends the requests that cannot succeed because too few nodes answer.
     void give_up_without_quorum();
     void end_requests(const std::string& why);
-    [[nodiscard]] bool hears(const member_id& who) const;
     [[noreturn]] void throw_unavailable(const std::string& action, const std::string& why) const;
 
     service_context& context_;

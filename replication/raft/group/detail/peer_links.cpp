@@ -11,10 +11,8 @@ std::optional<node_id> peer_links::node_of(link_id link) const noexcept {
     return found != peers_.end() ? std::optional(found->process.node) : std::nullopt;
 }
 
-std::optional<node_id> peer_links::remove(link_id link) noexcept {
-    const std::optional<node_id> node = node_of(link);
+void peer_links::remove(link_id link) noexcept {
     std::erase_if(peers_, [link](const peer& each) { return each.link == link; });
-    return node;
 }
 
 void peer_links::set_greeting(link_id link, const codec::raft_hello& greeting) noexcept {
@@ -22,12 +20,22 @@ void peer_links::set_greeting(link_id link, const codec::raft_hello& greeting) n
 }
 
 std::optional<std::size_t> peer_links::index_of(node_id node) const noexcept {
+    for (std::size_t at = 0; at < peers_.size(); ++at) {
+        if (peers_[at].process.node == node && peers_[at].route) {
+            return at;
+        }
+    }
+    return direct_index_of(node);
+}
+
+std::optional<std::size_t> peer_links::direct_index_of(node_id node) const noexcept {
     // Do not rely on the order of the links. If a process has exited and was replaced, the handshake with the old
     // process can still finish after the handshake with the new one.
     std::optional<std::size_t> best;
     for (std::size_t at = 0; at < peers_.size(); ++at) {
         const crdt::replica_id& process = peers_[at].process;
-        if (process.node == node && (!best || process.incarnation >= peers_[*best].process.incarnation)) {
+        if (process.node == node && !peers_[at].route &&
+            (!best || process.incarnation >= peers_[*best].process.incarnation)) {
             best = at;
         }
     }
@@ -91,6 +99,7 @@ void peer_links::send(node_id node, codec::frame frame) {
 
 void peer_links::flush(protocol_output& out) {
     for (peer& each : peers_) {
+        const std::size_t first = out.frames.size();
         if (each.ours != own_) {
             each.ours = own_;
             out.send(each.link, codec::encode(own_));
@@ -102,6 +111,14 @@ void peer_links::flush(protocol_output& out) {
             out.send(each.link, std::move(frame));
         }
         each.frames.clear();
+        for (std::size_t at = first; each.route && at < out.frames.size(); ++at) {
+            codec::frame& frame = out.frames[at].frame;
+            const codec::raft_relay envelope{.from = each.route->from,
+                                             .to = each.process.node,
+                                             .action = codec::relay_action::data,
+                                             .data = frame.bytes()};
+            frame = codec::encode(envelope, {}, frame.on());
+        }
     }
 }
 
@@ -109,7 +126,6 @@ void peer_links::flush_messages(peer& to, protocol_output& out) {
     // A member sees no message until the whole frame has arrived. On a slow link, large frames would therefore make it
     // time out and start an election.
     constexpr std::size_t frame_bytes_wanted = 64UL * 1024;
-    constexpr std::size_t backlog_max = 16UL * 1024 * 1024;
     std::size_t backlog = to.backlog ? to.backlog() : 0;
     codec::raft_steps steps;
     std::size_t bytes = 0;
@@ -130,6 +146,64 @@ void peer_links::flush_messages(peer& to, protocol_output& out) {
         out.send(to.link, codec::encode(steps));
     }
     to.messages.clear();
+}
+
+// --- Routes.
+
+void peer_links::add_route(node_id self, node_id node, node_id via) {
+    std::erase_if(peers_, [node](const peer& each) { return each.route && each.process.node == node; });
+    peer added = peers_[*direct_index_of(via)];
+    added.process = {node, 0};
+    added.theirs = added.ours = {};
+    added.messages.clear();
+    added.frames.clear();
+    added.route = relayed_path{self, via};
+    peers_.push_back(std::move(added));
+}
+
+void peer_links::remove_route(node_id node) noexcept {
+    std::erase_if(peers_, [node](const peer& each) { return each.route && each.process.node == node; });
+    if (const std::optional<std::size_t> index = direct_index_of(node)) {
+        peers_[*index].ours = {}; // a repeated greeting tells the node that frames may have been lost
+    }
+}
+
+void peer_links::set_route_greeting(node_id node, const codec::raft_hello& greeting) noexcept {
+    peers_[*index_of(node)].theirs = greeting;
+}
+
+std::optional<node_id> peer_links::relay_of(node_id node) const noexcept {
+    const std::optional<std::size_t> index = index_of(node);
+    return index && peers_[*index].route ? std::optional(peers_[*index].route->via) : std::nullopt;
+}
+
+std::vector<node_id> peer_links::routed_through(node_id via) const {
+    std::vector<node_id> nodes;
+    for (const peer& each : peers_) {
+        if (each.route && each.route->via == via) {
+            nodes.push_back(each.process.node);
+        }
+    }
+    return nodes;
+}
+
+bool peer_links::send_directly(node_id node, codec::frame frame) {
+    const std::optional<std::size_t> index = direct_index_of(node);
+    if (index) {
+        peers_[*index].frames.push_back(std::move(frame));
+        request_tick_();
+    }
+    return index.has_value();
+}
+
+bool peer_links::is_overloaded(node_id node) const {
+    const std::optional<std::size_t> index = direct_index_of(node);
+    return index && peers_[*index].backlog && peers_[*index].backlog() > backlog_max;
+}
+
+bool peer_links::leads_to_latest_process(link_id link) const noexcept {
+    const crdt::replica_id& process = std::ranges::find(peers_, link, &peer::link)->process;
+    return peers_[*direct_index_of(process.node)].process == process;
 }
 
 } // namespace phoenix::replication::raft

@@ -4,6 +4,8 @@
 // node has announced that member's directory id. All groups share the same frames. Each group limits its own data in
 // flight, but many groups together could overload a link. So messages with entries are dropped while the link's backlog
 // is large; Raft sends them again.
+//
+// A route through another node (relay_routes.hpp) counts as a link, and is used in place of the direct ones.
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
@@ -27,8 +29,7 @@ public:
 
     void add(link_id link, const link_peer& to) { peers_.push_back({link, to.replica, to.backlog}); }
 
-    /// Removes a link, and returns its node. Returns nullopt if the link is unknown.
-    std::optional<node_id> remove(link_id link) noexcept;
+    void remove(link_id link) noexcept;
 
     /// Returns nullopt if the link is unknown.
     [[nodiscard]] std::optional<node_id> node_of(link_id link) const noexcept;
@@ -65,11 +66,38 @@ public:
 
     void flush(protocol_output& out);
 
+    // --- Routes.
+
+    /// Replaces any other route to `node`. Precondition: `via` has a direct link.
+    void add_route(node_id self, node_id node, node_id via);
+    void remove_route(node_id node) noexcept;
+
+    /// Precondition: the node has a route.
+    void set_route_greeting(node_id node, const codec::raft_hello& greeting) noexcept;
+
+    /// Returns nullopt unless the node has a route.
+    [[nodiscard]] std::optional<node_id> relay_of(node_id node) const noexcept;
+    [[nodiscard]] std::vector<node_id> routed_through(node_id via) const;
+
+    /// Like send(), but uses no route. Returns false if the node has no direct link.
+    bool send_directly(node_id node, codec::frame frame);
+
+    /// True if the direct link to the node has too large a backlog for further entries.
+    [[nodiscard]] bool is_overloaded(node_id node) const;
+
+    /// Precondition: the link is known.
+    [[nodiscard]] bool leads_to_latest_process(link_id link) const noexcept;
+
 private:
     struct group_message {
         std::uint64_t group;
         std::uint64_t cluster_id;
         message content;
+    };
+
+    struct relayed_path {
+        node_id from;
+        node_id via;
     };
 
     struct peer {
@@ -81,11 +109,16 @@ private:
         codec::raft_hello ours = {};
         std::vector<group_message> messages = {};
         std::vector<codec::frame> frames = {};
+        /// Set for a route. `link` is then the link to the relay, which has an earlier entry of its own.
+        std::optional<relayed_path> route = {};
     };
 
     /// Returns the position in `peers_` of the link that is used for a node; nullopt if there is none.
     [[nodiscard]] std::optional<std::size_t> index_of(node_id node) const noexcept;
+    [[nodiscard]] std::optional<std::size_t> direct_index_of(node_id node) const noexcept;
     static void flush_messages(peer& to, protocol_output& out);
+
+    static constexpr std::size_t backlog_max = 16UL * 1024 * 1024;
 
     const std::function<void()> request_tick_;
     codec::raft_hello own_;

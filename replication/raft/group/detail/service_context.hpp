@@ -8,6 +8,7 @@
 #include <phoenix/replication/raft/core/ids.hpp>
 #include <phoenix/replication/raft/group/detail/cluster_view.hpp>
 #include <phoenix/replication/raft/group/detail/peer_links.hpp>
+#include <phoenix/replication/raft/group/detail/relay_routes.hpp>
 #include <phoenix/replication/raft/group/detail/service_settings.hpp>
 
 #include <algorithm>
@@ -36,6 +37,7 @@ public:
     /// See raft_service::set_scheduler().
     std::function<void(std::function<void()>)> defer;
     peer_links links;
+    relay_routes routes{loop, self.node, links, 2 * options.group.heartbeat_interval};
     cluster_view cluster;
     /// True if the directory has files that were set aside because of damage.
     bool has_damaged_files = false;
