@@ -19,7 +19,7 @@ net::sim::plan draw_wide_plan(net::sim::random_source& random) {
     net::sim::plan plan;
     plan.latency = std::chrono::microseconds(random.below(4) == 0 ? 100 : random.between(1'000, 140'000));
     plan.jitter = plan.latency / 14;
-    plan.bytes_per_second = random.below(3) == 0 ? 0 : random.between(150'000, 1'000'000);
+    plan.bytes_per_second = random.below(3) == 0 ? 0 : random.between(30'000, 300'000);
     return plan;
 }
 
@@ -34,7 +34,7 @@ cluster_shape draw_wide_shape(net::sim::random_source& random) {
             std::iota(shape.dials[index].begin(), shape.dials[index].end(), std::size_t{0});
         }
     }
-    shape.write_every = std::chrono::milliseconds(random.between(10, 100));
+    shape.write_every = std::chrono::milliseconds(random.between(5, 60));
     shape.keys = random.between(1, 3);
     shape.value_bytes = random.below(2) == 0 ? 20 : random.between(1'000, 6'000);
     return shape;

@@ -75,7 +75,6 @@ void backlog_watch::measure_some(net::monotonic_time now) {
         sum.index = objects.table().find_changed(sum.index, sum.since);
         if (sum.index == no_index) {
             sender_.skip(context_.joined.vector.entries());
-            transfer_.hasten();
             resume_due_ = net::later(now, context_.options.stall_max);
             threshold_ = 0;
             return measured_.reset();

@@ -28,7 +28,7 @@ class backlog_watch {
 public:
     /// All arguments must outlive the watch.
     backlog_watch(delta_context& context, const peer_link& to, batch_sender& sender,
-                  outgoing_transfer& transfer) noexcept
+                  const outgoing_transfer& transfer) noexcept
         : context_(context), to_(to), sender_(sender), transfer_(transfer) {}
 
     /// Returns the latest time for the next call.
@@ -52,7 +52,7 @@ private:
     delta_context& context_;
     const peer_link& to_;
     batch_sender& sender_;
-    outgoing_transfer& transfer_;
+    const outgoing_transfer& transfer_;
     std::optional<measurement> measured_;
     /// Until `retry_due_`, only a backlog above this size is measured.
     std::uint64_t threshold_ = 0;

@@ -45,12 +45,14 @@ net::monotonic_time outgoing_transfer::announce(net::monotonic_time now) {
         next_announcement_ = {};
         return objects_due_;
     }
-    if (next_announcement_ <= now) {
+    if (next_announcement_ <= now || (!announced_.empty() && announced_.leq(to_.has))) {
         // The announcement is repeated, since the peer's transfer from another node may have failed.
         next_announcement_ = net::later(now, context_.options.stall_max / 4);
         // A sample of the missing batches is enough: the peer only checks whether it still lacks any of them.
         constexpr std::size_t sample_max = 32;
-        context_.out.send(to_.id, codec::encode(codec::behind{missing_at_peer(sample_max)}, context_.lowest));
+        const codec::behind message{missing_at_peer(sample_max)};
+        announced_ = from_wire(message.has);
+        context_.out.send(to_.id, codec::encode(message, context_.lowest));
     }
     return next_announcement_;
 }

@@ -77,9 +77,6 @@ public:
     /// Periodically tells the peer to request a transfer, unless one is active. Returns the time for the next call.
     net::monotonic_time announce(net::monotonic_time now);
 
-    /// Makes the next announce() tell the peer at once.
-    void hasten() noexcept { next_announcement_ = {}; }
-
     /// Throws errc::protocol_violation if another transfer to the peer is active.
     void receive(net::monotonic_time now, const codec::transfer_request& message);
     void receive(net::monotonic_time now, const codec::transfer_ack& message);
@@ -123,6 +120,8 @@ private:
     net::monotonic_time began_{};
     std::uint64_t objects_expected_ = 0;
     net::monotonic_time next_announcement_{};
+    /// The batches in the last announcement. Once the peer has them, it no longer heeds that announcement.
+    crdt::version_vector announced_;
 };
 
 } // namespace phoenix::replication
