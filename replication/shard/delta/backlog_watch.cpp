@@ -21,7 +21,7 @@ net::monotonic_time backlog_watch::serve(net::monotonic_time now) {
         return net::no_deadline;
     }
     if (resume_due_ != net::no_deadline) [[unlikely]] {
-        if (now < resume_due_ && sender_.is_peer_behind() && can_transfer()) {
+        if (now < resume_due_ && sender_.is_skipping() && can_transfer()) {
             return resume_due_;
         }
         sender_.skip({});

@@ -35,6 +35,11 @@ std::uint64_t batch_sender::window_limit() const noexcept {
     return std::min(window_bytes_max_, std::max(send_window_bytes_min, rate_.recent_bytes()));
 }
 
+bool batch_sender::is_skipping() const noexcept {
+    return std::ranges::any_of(
+        unsent_, [this](const crdt::replica_id& origin) { return sent_.at(origin) < skipped_.at(origin); });
+}
+
 batch_log::tail batch_sender::backlog() const {
     batch_log::tail all{.oldest = net::no_deadline};
     for (const crdt::replica_id& origin : unsent_) {

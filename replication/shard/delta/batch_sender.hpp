@@ -61,6 +61,9 @@ public:
         recheck();
     }
 
+    /// True while the peer lacks skipped batches that this sender would otherwise send.
+    [[nodiscard]] bool is_skipping() const noexcept;
+
     /// Makes serve() request an ack as soon as it has sent all batches that are due.
     void request_ack() noexcept {
         is_ack_wanted_ = true;

@@ -320,6 +320,11 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         }
         lacks_objects_ = !context_.acks.is_complete(from);
         advance_vector(has);
+        // The sender and the origins wait for this ack.
+        context_.acks.schedule(now, from.peer);
+        for (const auto& [origin, number] : has) {
+            context_.acks.schedule(now, origin);
+        }
         // A peer that lacks this node's watermark may be stale, and should then send batches rather than objects. So
         // its `behind` frame is dropped. The peer repeats that frame if this node still needs a transfer.
         const crdt::version_vector marks = context_.marks.with_marks_of(from.id, {});

@@ -28,6 +28,11 @@ net::monotonic_time lag_watch::serve(net::monotonic_time now) {
     const batch_log& log = context_.joined.log;
     const std::uint64_t has = to_.has.at(self);
     const std::uint64_t made = context_.joined.vector.at(self);
+    const bool has_advanced = std::exchange(acknowledged_, has) != has;
+    progress_ = has_advanced ? now : progress_;
+    if (awaited_ && awaited_->leq(to_.has)) {
+        awaited_.reset();
+    }
     if (has >= made) {
         since_ = now;
         log_growth({}, 0);
@@ -35,17 +40,24 @@ net::monotonic_time lag_watch::serve(net::monotonic_time now) {
     }
     if (const logged_batch* const next = log.find(self, has + 1)) {
         since_ = std::max(since_, next->arrived);
-    } else if (std::exchange(acknowledged_, has) != has) {
+    } else if (has_advanced) {
         since_ = std::max(since_, log.evicted_after(self, has).value_or(now));
     }
     log_growth(now - since_, made - has);
-    if (limit.count() == 0 || has < made_before_) {
+    if (limit.count() == 0 || awaited_ || to_.lacks_watermark) {
+        return net::no_deadline;
+    }
+    const net::monotonic_time stalled =
+        net::later(std::max(progress_, since_), std::max(limit, context_.options.stall_max));
+    if (stalled <= now) {
+        // A peer that keeps its link but takes no batches must not stop the writers for ever.
+        awaited_ = context_.joined.vector.entries();
         return net::no_deadline;
     }
     const auto bytes = static_cast<double>(log.after(self, has).value_or(batch_log::tail()).bytes);
     is_above_limit_ =
         now - since_ >= limit || bytes > std::max(unthrottled_bytes, sender_.rate().bytes_in(limit));
-    return is_above_limit_ ? net::no_deadline : net::later(since_, limit);
+    return is_above_limit_ ? stalled : net::later(since_, limit);
 }
 
 void lag_watch::log_growth(net::nanoseconds lag, std::uint64_t batches) {

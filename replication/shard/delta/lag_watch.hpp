@@ -11,6 +11,7 @@
 #include <phoenix/replication/shard/delta/delta_context.hpp>
 
 #include <cstdint>
+#include <optional>
 
 namespace phoenix::replication {
 
@@ -18,9 +19,9 @@ class lag_watch {
 public:
     /// The first three arguments must outlive the watch.
     lag_watch(delta_context& context, const peer_link& to, const batch_sender& sender,
-              net::monotonic_time now) noexcept
-        : context_(context), to_(to), sender_(sender),
-          made_before_(context.joined.vector.at(context.objects.self())), since_(now) {}
+              net::monotonic_time now)
+        : context_(context), to_(to), sender_(sender), awaited_(context.joined.vector.entries()),
+          since_(now) {}
 
     /// Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
@@ -35,8 +36,10 @@ private:
     delta_context& context_;
     const peer_link& to_;
     const batch_sender& sender_;
-    /// The last batch that was made before the link came up. The limit applies once the peer has it.
-    std::uint64_t made_before_;
+    /// The limit applies once the peer has these batches: those from before the link, or before the peer stalled.
+    std::optional<crdt::version_vector> awaited_;
+    /// The last time at which the peer acknowledged a batch.
+    net::monotonic_time progress_{};
     /// The peer's last batch, and the time at which the next one was made. The time before the link came up is left out.
     std::uint64_t acknowledged_ = 0;
     net::monotonic_time since_;

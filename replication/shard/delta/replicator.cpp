@@ -443,7 +443,7 @@ void replicator::request_acks() noexcept {
 }
 
 bool replicator::has_uncounted_lag() const {
-    constexpr std::size_t uncounted_bytes_max = 16UL * 1024;
+    constexpr std::size_t uncounted_bytes_max = 4UL * 1024;
     if (options_.lag_max.count() == 0 || !own_.is_open()) {
         return false;
     }

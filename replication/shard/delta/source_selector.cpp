@@ -40,6 +40,7 @@ void source_selector::link_down(net::monotonic_time now, const peer_link& gone) 
     peers_.erase(gone.id);
     for (auto each = origins_.begin(); each != origins_.end();) {
         auto& [origin, state] = *each;
+        state.failed.erase(gone.id);
         if (origin == gone.peer) {
             state.returns_after.reset();
         }
@@ -141,11 +142,13 @@ void source_selector::examine(net::monotonic_time now, entry& origin) {
     const bool is_busy = (source.peer == id || source.has.at(id) >= state.wanted) &&
                          peers_.at(source.id).delivered > state.since;
     if (joined >= state.wanted || (is_busy && joined > state.joined)) {
+        state.failed.erase(source.id);
         return watch(now, origin);
     }
     set_timer(origin, net::later(now, std::max(patience(state) / 2, net::nanoseconds(1))));
     // The source may be sending a large batch, or the batches of other origins.
-    if (!is_busy || now - peers_.at(source.id).delivered > patience(state) + source.round_trip() ||
+    if (!is_busy || state.failed.contains(source.id) ||
+        now - peers_.at(source.id).delivered > patience(state) + source.round_trip() ||
         now - state.since > context_.options.stall_max) {
         judge(now, origin);
     }
@@ -159,11 +162,10 @@ void source_selector::judge(net::monotonic_time now, entry& origin) {
         watch(now, origin);
     };
     const std::uint64_t joined = context_.joined.vector.at(id);
-    peer_state& judged = peers_.at(source.id);
     const bool is_overdue = now - state.since >= context_.options.stall_max / 4;
     // Acks overtake batches, and one frame can take long on a slow link.
     const bool is_under_way = source.has.at(id) > joined;
-    if (is_under_way && !is_overdue && !judged.has_failed) {
+    if (is_under_way && !is_overdue && !has_failed(state, source)) {
         return;
     }
     if (!state.probes) {
@@ -180,7 +182,7 @@ void source_selector::judge(net::monotonic_time now, entry& origin) {
     trial& asked = *state.probes;
     if (!asked.rival->probes.is_answered(asked.rival_probe)) {
         if (now - asked.began > context_.options.stall_max / 4 + asked.rival->round_trip()) {
-            peers_.at(asked.rival->id).has_failed = true;
+            state.failed.insert(asked.rival->id);
             state.probes.reset();
         }
         return;
@@ -189,15 +191,16 @@ void source_selector::judge(net::monotonic_time now, entry& origin) {
     if (now < asked.deadline) {
         return;
     }
-    if (asked.rival->has.at(id) <= joined ||
-        (joined > state.joined && peers_.at(asked.rival->id).has_failed)) {
+    if (asked.rival->has.at(id) <= joined || (joined > state.joined && has_failed(state, *asked.rival))) {
         return watch(now, origin);
     }
     if (source.peer == id && !is_under_way && source.probes.is_answered(asked.source_probe)) {
         // The rival has reported batches that were never made.
         return acquit();
     }
-    judged.has_failed = judged.has_failed || is_under_way;
+    if (is_under_way) {
+        state.failed.insert(source.id);
+    }
     ++context_.counters.source_switches;
     state.switches = std::min(state.switches + 1, switches_counted_max);
     state.switched = now;
@@ -205,11 +208,15 @@ void source_selector::judge(net::monotonic_time now, entry& origin) {
     watch(now, origin);
 }
 
+bool source_selector::has_failed(const origin_state& origin, const peer_link& link) const {
+    return peers_.at(link.id).is_unable || origin.failed.contains(link.id);
+}
+
 peer_link* source_selector::find_rival(const entry& origin) {
     const peer_link& source = *origin.second.source;
     // Peers that have failed take turns, so that the one which can deliver is found in the end.
     const auto rank = [&](const peer_link& link) {
-        if (peers_.at(link.id).has_failed) {
+        if (has_failed(origin.second, link)) {
             return std::tuple(false, link.id > source.id, std::uint64_t{0}, false);
         }
         return std::tuple(true, !link.has_further_watermark && !link.lacks_watermark,

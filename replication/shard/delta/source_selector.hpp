@@ -42,7 +42,7 @@ public:
     void data_received(net::monotonic_time now, const peer_link& from) { peers_.at(from.id) = {now, false}; }
 
     /// Records that the peer offers a state transfer instead of some batches.
-    void behind_received(const peer_link& from) { peers_.at(from.id).has_failed = true; }
+    void behind_received(const peer_link& from) { peers_.at(from.id).is_unable = true; }
 
     /// Judges the sources that are in doubt, and sends the changed subscriptions. While `is_transferring`, no source is
     /// replaced, since the transfer probably brings the batches. Returns the latest time for the next call.
@@ -51,8 +51,8 @@ public:
 private:
     struct peer_state {
         net::monotonic_time delivered{};
-        /// True if the peer has kept batches or an answer back, and has delivered nothing since.
-        bool has_failed = false;
+        /// True if the peer has offered a transfer instead of batches, and has delivered nothing since.
+        bool is_unable = false;
     };
 
     /// The probes that were sent to a source and its rival.
@@ -75,6 +75,8 @@ private:
         std::uint64_t wanted = 0;
         net::monotonic_time since{};
         std::optional<trial> probes = {};
+        /// The peers that have kept back batches of this origin, or the answer to a probe.
+        std::set<link_id> failed = {};
         /// The number of recent switches, and the time of the last one.
         int switches = 0;
         net::monotonic_time switched{};
@@ -94,6 +96,7 @@ private:
     void judge(net::monotonic_time now, entry& origin);
     /// Returns the best peer that has missing batches, apart from the source; null if there is none.
     [[nodiscard]] peer_link* find_rival(const entry& origin);
+    [[nodiscard]] bool has_failed(const origin_state& origin, const peer_link& link) const;
     void set_source(entry& origin, peer_link* source);
     void send_subscriptions();
     /// Half of the delay before a switch.

@@ -4,6 +4,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/core/pacing.hpp>
 #include <phoenix/replication/shard/progress/ack_writer.hpp>
 
 #include <fmt/format.h>
@@ -140,10 +141,15 @@ void ack_exchange::announce_origin(net::monotonic_time now, const crdt::replica_
 }
 
 void ack_exchange::await(net::monotonic_time now, const crdt::version_vector& batches) {
-    if (pace().takes_turns() && !batches.empty()) {
-        awaited_.merge(batches);
-        awaited_until_ = net::later(now, pace().round());
-        poll_due_ = std::min(poll_due_, now);
+    if (!pace().takes_turns()) {
+        return;
+    }
+    for (const auto& [origin, number] : batches) {
+        if (origin != objects_.self() && number > awaited_.at(origin)) {
+            awaited_.advance(origin, number);
+            awaited_until_ = net::later(now, pace().round());
+            poll_due_ = poll_due_ == net::no_deadline ? now : poll_due_;
+        }
     }
 }
 
@@ -159,7 +165,6 @@ void ack_exchange::poll(net::monotonic_time now) noexcept {
     }
     poll_due_ = net::later(now, options_.interval);
     if (is_reported || awaited_until_ <= now) {
-        awaited_ = {};
         poll_due_ = net::no_deadline;
     }
 }
@@ -194,7 +199,7 @@ net::monotonic_time ack_exchange::next_due() const noexcept {
 net::monotonic_time ack_exchange::next_page(net::monotonic_time now) const noexcept {
     // Rounding lets the pages of several links share a tick.
     const net::monotonic_time due = net::later(now, options_.repeat_interval);
-    return pace().turn().count() > 0 ? due - due.time_since_epoch() % pace().turn() : due;
+    return rounded_up(due - pace().turn(), pace().turn());
 }
 
 bool ack_exchange::is_timed(const peer_link& to, net::monotonic_time now) const noexcept {

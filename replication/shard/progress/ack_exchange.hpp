@@ -294,7 +294,7 @@ private:
     crdt::replica_id last_in_turn_ = objects_.self();
     net::monotonic_time last_turn_{};
     net::monotonic_time turn_due_ = net::no_deadline;
-    /// The batches of await(). Polling ends after a round, since the peers' own turns then add little delay.
+    /// All batches that await() was given. Polling ends after a round, since the peers' own turns then add little delay.
     crdt::version_vector awaited_;
     net::monotonic_time awaited_until_{};
     net::monotonic_time poll_due_ = net::no_deadline;

@@ -135,6 +135,44 @@ BOOST_AUTO_TEST_CASE(a_batch_comes_from_another_peer_if_its_origin_falls_silent)
     BOOST_TEST(bench.set(2, "basket").contains("tea"));
 }
 
+// Galera issue 510: a node that was responsive, but applied nothing, stopped all writers.
+BOOST_AUTO_TEST_CASE(a_peer_that_takes_no_batches_holds_up_writers_only_for_a_while) {
+    delta_options options;
+    options.lag_max = 1s;
+    lab bench(2, options);
+    bench.connect_all();
+    bench.settle();
+    bench.hold(1, 0);
+    bench.receive(1, 0, codec::encode(codec::batch_subscription{{to_wire(bench.replica(0))}, true}));
+    add(bench, 0, "basket", "tea");
+    bench.settle();
+    BOOST_TEST(bench.machine(0).is_throttled());
+    bench.pass(options.stall_max);
+    BOOST_TEST(!bench.machine(0).is_throttled());
+}
+
+// Lodestar issue 5074: peers announced messages that they never delivered.
+BOOST_AUTO_TEST_CASE(busy_peers_that_report_batches_which_they_lack_do_not_keep_the_true_ones_away) {
+    lab bench(5);
+    bench.connect(3, 4);
+    for (const std::size_t peer : {1U, 2U, 3U}) {
+        bench.connect(0, peer);
+    }
+    bench.settle();
+    for (const std::size_t faulty : {1U, 2U}) {
+        const codec::peer_ack row{.about = to_wire(bench.replica(faulty)),
+                                  .has = {{to_wire(bench.replica(4)), 1000}}};
+        bench.receive(faulty, 0, codec::encode(codec::ack{{row}}));
+    }
+    add(bench, 4, "basket", "tea");
+    for (int step = 0; step < 300 && !bench.set(0, "basket").contains("tea"); ++step) {
+        bench.count(1, "hits", 1);
+        bench.count(2, "hits", 1);
+        bench.pass(100ms);
+    }
+    BOOST_TEST(bench.set(0, "basket").contains("tea"));
+}
+
 BOOST_AUTO_TEST_CASE(a_lost_report_is_repeated) {
     delta_options options;
     lab bench(2, options);

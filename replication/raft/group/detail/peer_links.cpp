@@ -53,8 +53,12 @@ bool peer_links::reaches(const member_id& who) const noexcept {
 }
 
 net::nanoseconds peer_links::round_trip_to(node_id node) const {
-    const std::optional<std::size_t> index = index_of(node);
-    return index && peers_[*index].round_trip ? peers_[*index].round_trip() : net::nanoseconds(0);
+    const auto measured = [this](std::optional<std::size_t> index) {
+        return index && peers_[*index].round_trip ? peers_[*index].round_trip() : net::nanoseconds(0);
+    };
+    // Only the first hop of a route is measured.
+    const net::nanoseconds direct = measured(direct_index_of(node));
+    return relay_of(node) ? std::max(direct, 2 * measured(index_of(node))) : direct;
 }
 
 std::vector<node_id> peer_links::aliases_in(const configuration& members) const {
