@@ -104,6 +104,9 @@ void unsent_changes::split_after(const crdt::version_vector& batches) {
 
 void unsent_changes::update_held(const crdt::replica_id& origin) {
     const ack_exchange& acks = context_.acks;
+    if (held_.at(origin) >= acks.joined().at(origin)) {
+        return;
+    }
     const std::uint64_t held = held_in_every_majority(acks.peers(), acks.members(), origin);
     held_.advance(origin, std::min(held, acks.joined().at(origin)));
 }
