@@ -37,6 +37,7 @@ void node::start() {
     }
     // Pauses and slow reading affected only the previous process.
     own.pauses.end_all();
+    own.blocked_until = {};
     own.slow_reader.end_all();
     ++own.starts;
     auto backend = std::make_unique<sim_driver>(around_, number_);
@@ -189,6 +190,12 @@ loop& node::here() noexcept {
 
 endpoint node::address() const noexcept {
     return sim_driver::address_of(number_, 0);
+}
+
+void node::block_for(nanoseconds time) {
+    monotonic_time& until = around_.at_machine(number_).blocked_until;
+    until = later(std::max(until, around_.now()), time);
+    around_.begin_spell(number_, &machine::pauses, until - around_.now());
 }
 
 void node::note(std::string_view text) const {

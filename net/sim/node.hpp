@@ -66,6 +66,10 @@ public:
     /// The message of the first exception that ended a task. Always empty if plan::restart_after is set.
     [[nodiscard]] const std::string& failure() const noexcept { return failure_; }
 
+    /// Simulates a computation or a blocking call of this length. Call it from code that runs on the node. The node's
+    /// monotonic clock advances at once, and its next turn waits until the rest of the world has caught up.
+    void block_for(nanoseconds time);
+
     /// Adds a note about this node to the world's journal, if there is one.
     void note(std::string_view text) const;
 

@@ -21,7 +21,7 @@ constexpr replication_error_row replication_errors[] = {
     {errc::invalid_options, "invalid options", std::errc::invalid_argument},
     {errc::unknown_type, "unknown type", std::errc::protocol_error},
     {errc::unknown_method, "unknown method"},
-    {errc::overloaded, "too many unanswered calls"},
+    {errc::overloaded, "too many requests are waiting"},
     {errc::handler_failed, "the handler failed"},
     {errc::protocol_violation, "protocol violation", std::errc::protocol_error},
     {errc::limit_exceeded, "limit exceeded"},

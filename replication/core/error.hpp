@@ -45,7 +45,7 @@ enum class errc : int {
     provisional_time, ///< an object seems to have expired, but the members have not confirmed this node's time
     members_absent, ///< absent members keep the node from freeing expired and removed data, so it refuses writes
     unknown_method, ///< the receiver of a call does not serve its method
-    overloaded,     ///< too many calls are unanswered
+    overloaded,     ///< too many calls, writes or commands are waiting
     handler_failed, ///< the handler of a call has thrown an exception, or has returned an error of its own
 };
 

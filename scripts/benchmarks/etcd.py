@@ -53,6 +53,7 @@ class Connection:
         self.received, self.unsent = b"", []
         self.began = {} # the start time of each request in flight, by stream
         self.answered = set() # streams that have a response, but no trailers yet
+        self.receive([]) # waits for the server's settings
 
     def send(self, requests):
         now = time.monotonic()
@@ -105,6 +106,25 @@ class Puts:
     client_cores: float # the client's CPU time divided by the elapsed time
 
 
+def drive(requests, connections):
+    """Sends the encoded requests, each as soon as a connection has room for it. Closes the connections."""
+    count, latencies_us = len(requests), []
+    with contextlib.ExitStack() as sockets, selectors.DefaultSelector() as selector:
+        for connection in connections:
+            selector.register(sockets.enter_context(connection.socket), selectors.EVENT_READ, connection)
+        began, cpu_before = time.monotonic(), time.process_time()
+        for connection in connections:
+            connection.send(requests)
+        while len(latencies_us) < count:
+            if not (ready := selector.select(30)):
+                raise ProgramFailed("the server has not replied for 30 s")
+            for key, _ in ready:
+                key.data.receive(latencies_us)
+                key.data.send(requests)
+        seconds = time.monotonic() - began
+        return Puts(count / seconds, sorted(latencies_us), (time.process_time() - cpu_before) / seconds)
+
+
 class Etcd:
     """Three members with default settings. Clients talk only to the leader."""
 
@@ -131,21 +151,5 @@ class Etcd:
     def put(self, entries, clients, connections):
         """Writes pairs of key and value. `clients` must be a multiple of `connections`. Encoding and connecting are not timed."""
         requests = [put_request(key, value) for key, value in entries]
-        count, latencies_us = len(requests), []
         leader = within(20, self.find_leader, "etcd to elect a leader")
-        with contextlib.ExitStack() as sockets, selectors.DefaultSelector() as selector:
-            opened = [Connection(leader, clients // connections) for _ in range(connections)]
-            for connection in opened:
-                selector.register(sockets.enter_context(connection.socket), selectors.EVENT_READ, connection)
-                connection.receive(latencies_us) # waits for the server's settings
-            began, cpu_before = time.monotonic(), time.process_time()
-            for connection in opened:
-                connection.send(requests)
-            while len(latencies_us) < count:
-                if not (ready := selector.select(30)):
-                    raise ProgramFailed("etcd has not replied for 30 s")
-                for key, _ in ready:
-                    key.data.receive(latencies_us)
-                    key.data.send(requests)
-            seconds = time.monotonic() - began
-            return Puts(count / seconds, sorted(latencies_us), (time.process_time() - cpu_before) / seconds)
+        return drive(requests, [Connection(leader, clients // connections) for _ in range(connections)])

@@ -3,8 +3,12 @@
 All contestants do the same work. Each client writes 256 random bytes to a random one of 100,000 existing keys, and waits
 until a majority has the write on disk and the leader has applied it. The contestants use the same disk, and take turns
 within a round. Phoenix is measured twice: embedded, with clients in the leader's process, and as phoenix-peer, whose
-clients use sockets as etcd's do. etcd is measured with several numbers of connections, and its best result counts."""
+clients use sockets as etcd's do. etcd is measured with several numbers of connections, and its best result counts.
 
+The suite `raft-sockets` compares only phoenix-peer and etcd. Both get the same writes from the same loop in this process,
+over the same number of connections, with the same number of requests in flight."""
+
+import collections
 import contextlib
 import random
 import resource
@@ -12,17 +16,19 @@ import shutil
 import statistics
 import subprocess
 import sys
+import time
 
 from benchmarks.durable import BARE_DISK
-from benchmarks.etcd import Etcd
+from benchmarks.etcd import Etcd, drive
 from benchmarks.programs import ProgramFailed, Programs, progress
 from benchmarks.resp import LOADER, PEER, write_random_values
 from benchmarks.result import Measured, of_ratios, of_values
-from peers.processes import Cluster, Failed, free_ports
+from peers.processes import Cluster, Failed, free_ports, within
 from peers.resp import ReplyError, encode
 
 PROGRAM = "phoenix_bench_raft"
 CLIENTS = (1, 16, 64, 256, 1024)
+SHAPES = ((1, 256), (8, 32), (256, 1)) # connections, and requests in flight on each
 KEYS, VALUE_BYTES = 100_000, 256 # as in tests/bench/phoenix_bench_raft.cpp
 PERCENTILES = {"p50": 0.5, "p99": 0.99, "p99.9": 0.999}
 
@@ -48,6 +54,32 @@ def run_etcd(etcd, clients, seconds):
             for connections in sorted({1, min(clients, 4), min(clients, 64)})}
 
 
+class PeerConnection:
+    """Keeps up to `depth` SETs in flight, like etcd.Connection."""
+    REPLY = b"+OK\r\n"
+
+    def __init__(self, peer, depth):
+        client = peer.client()
+        client("PING") # waits until the peer has accepted the connection
+        self.socket, self.depth, self.received = client.socket, depth, b""
+        self.socket.settimeout(None)
+        self.began = collections.deque()
+
+    def send(self, requests):
+        if count := min(len(requests), self.depth - len(self.began)):
+            self.began += [time.monotonic()] * count
+            self.socket.sendall(b"".join(requests.pop() for _ in range(count)))
+
+    def receive(self, latencies_us):
+        data = self.socket.recv(1 << 16)
+        self.received += data
+        count = len(self.received) // len(self.REPLY)
+        if not data or not self.received.startswith(self.REPLY * count):
+            raise ProgramFailed(f"phoenix-peer has refused a SET: {self.received.replace(self.REPLY, b'')[:200]!r}")
+        self.received = self.received[count * len(self.REPLY):]
+        latencies_us += ((time.monotonic() - self.began.popleft()) * 1e6 for _ in range(count))
+
+
 class Peers:
     """Three phoenix-peer processes that form a Raft group."""
 
@@ -56,24 +88,26 @@ class Peers:
         for place, port in enumerate(ports):
             cluster.add(place + 1, port, [other for other in ports if other != port], options=("--data", cluster.folder / f"peer{place}"))
         cluster.start()
-        self.leader, self.loader = cluster.peers[0], loader
-        with self.leader.client() as client:
+        self.peers, self.loader = cluster.peers, loader
+        with self.peers[0].client() as client:
             for words in (["FOUND"], ["ADD", 2], ["ADD", 3]):
                 client("PHOENIX.RAFT", *words)
 
-    def fill(self):
-        """Creates all keys. Uses many connections, since a peer commits the requests of one connection one by one."""
-        with contextlib.ExitStack() as stack:
-            clients = [stack.enter_context(self.leader.client()) for _ in range(250)]
-            for first in range(0, KEYS, len(clients)):
-                for number, client in enumerate(clients, first):
-                    client.socket.sendall(encode(("SET", *entry(number))))
-                for client in clients:
-                    client.reply()
+    def leader(self):
+        def leads(peer):
+            with peer.client() as client:
+                return "raft_role:leader" in client("INFO", "raft")
+
+        return within(20, lambda: next(filter(leads, self.peers), None), "the peers to elect a leader")
+
+    def put(self, entries, clients, connections):
+        """Like Etcd.put()."""
+        requests, leader = [encode(("SET", *each)) for each in entries], self.leader()
+        return drive(requests, [PeerConnection(leader, clients // connections) for _ in range(connections)])
 
     def run(self, clients, seconds):
         """Returns the rate of the committed SETs."""
-        return write_random_values([self.loader], self.leader.port, "SET raft:__rand_int__ __data__",
+        return write_random_values([self.loader], self.leader().port, "SET raft:__rand_int__ __data__",
                                    "-n", KEYS, "-l", VALUE_BYTES, "-P", clients, "-t", seconds)
 
 
@@ -152,7 +186,7 @@ def measure(_, given, find_programs):
             etcd, peers = Etcd(cluster), Peers(cluster, programs.folder / LOADER)
             progress("creating the keys")
             etcd.put(map(entry, range(KEYS)), clients=1024, connections=4)
-            peers.fill()
+            peers.put(map(entry, range(KEYS)), clients=1024, connections=4)
             for number in range(given.repeat):
                 progress(f"round {number + 1} of {given.repeat}")
                 rounds.append(run_round(number, programs, etcd, peers, client_counts, given.seconds))
@@ -165,4 +199,36 @@ def measure(_, given, find_programs):
         of_values("idle, 1000 groups", [idle], "% of a core", scene="idle", label="1000 groups", aim="<= 1")]
     for clients in client_counts:
         measured.results += compare(rounds, clients, etcd.name)
+    return measured
+
+
+def measure_sockets(_, given, find_programs):
+    tools()
+    keys, writes = KEYS // (50 if given.quick else 1), int(30_000 * given.seconds)
+    measured = Measured(rounds=f"{given.repeat}, each with {writes:,} random values of {VALUE_BYTES} bytes in a map of {keys:,} keys",
+                        note="A scene is the number of connections x the requests in flight on each. All processes share the processors.")
+    scenes = {name: shape for shape in SHAPES if (given.only or "") in (name := "%d x %d" % shape)}
+    runs = collections.defaultdict(list)
+    try:
+        with Cluster((find_programs() / PEER).resolve()) as cluster:
+            etcd, peers = Etcd(cluster), Peers(cluster, None)
+            progress("creating the keys")
+            for server in (etcd, peers):
+                server.put(map(entry, range(keys)), clients=1024, connections=4)
+            for number in range(given.repeat):
+                progress(f"round {number + 1} of {given.repeat}")
+                for scene, (connections, depth) in scenes.items():
+                    entries = [entry(key) for key in random.choices(range(keys), k=writes)]
+                    for server in (etcd, peers)[::-1 if number % 2 else 1]:
+                        runs[scene, server].append(server.put(entries, connections * depth, connections))
+    except (ProgramFailed, Failed, ReplyError, OSError, subprocess.SubprocessError) as failure:
+        measured.failures.append(str(failure))
+        return measured
+    figures = (("rate", "commits/s", ">= 10", lambda run: run.rate),
+               ("p99", "us", "", lambda run: run.latencies_us[int(writes * 0.99)]),
+               ("client's CPU time for a write", "us", "", lambda run: 1e6 * run.client_cores / run.rate))
+    for scene in scenes:
+        for label, unit, aim, value in figures:
+            ours, theirs = ([value(run) for run in runs[scene, server]] for server in (peers, etcd))
+            measured.results.append(of_ratios(f"{scene}: {label} / etcd", ours, unit, etcd.name, theirs, scene=scene, label=label, aim=aim))
     return measured

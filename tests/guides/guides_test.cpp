@@ -283,6 +283,16 @@ net::task<> use_state_machine(node& node) {
     const std::uint64_t sold = machine->next;
     BOOST_TEST(first % count == 0U);
     BOOST_TEST(sold >= first + count);
+
+    raft::pipeline orders = tickets.pipeline();
+    for (const std::uint32_t seats : {10U, 20U, 30U}) {
+        orders.push(crdt::encode(seats));
+    }
+    while (!orders.empty()) {
+        const result<raft::receipt> booked = co_await orders.next();
+        booked.throw_if_failed();
+    }
+    BOOST_TEST(machine->next >= sold + 60);
 }
 
 std::string up(bool is_on) {

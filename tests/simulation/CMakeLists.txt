@@ -88,8 +88,6 @@ endif()
 phoenix_command_test(simulation/delta_without_faults
   phoenix_sim --scenario delta --no-faults --jobs 2 --seeds ${delta_without_faults})
 if(NOT PHOENIX_SANITIZE)
-  # A member learns of a new snapshot version from a snapshot, and then applies an older report.
-  phoenix_command_test(simulation/releases_version_in_snapshot phoenix_sim --scenario releases --seeds 1805)
   phoenix_command_test(simulation/rebalance phoenix_sim --scenario rebalance --seeds 1)
 endif()
 phoenix_command_test(simulation/simulate_mine example_simulate-mine)

@@ -130,7 +130,7 @@ struct client_state {
     bool allows_stale_reads = false;
     /// True from a refused SELECT until SELECT 0 or RESET. The client may believe that it uses another database.
     bool has_wrong_database = false;
-    /// A block of requests on "raft:" keys. It is kept here from EXEC until raft_frontend::answer() takes it.
+    /// A block of requests on "raft:" keys. It is kept here from EXEC until raft_connection takes it.
     std::unique_ptr<transaction> raft_block;
     /// A command that has paused, and the offset of its reply in the reply buffer.
     steps under_way;
@@ -161,7 +161,7 @@ struct outcome {
         /// The caller waits until this node has reached client_state::awaited, or until `at_most` has passed.
         reach,
         sync,     ///< the caller fetches all keys of `peer`, and replies with their number
-        agree,    ///< the caller passes the request to raft_frontend::answer()
+        agree,    ///< the caller passes the request to raft_connection or raft_frontend
         visit,    ///< the caller passes the request to answer_conflicts()
         acl_file, ///< the caller passes the request to answer_acl_file()
         login,    ///< the caller waits for login_throttle::delay, then passes the request to answer_login()

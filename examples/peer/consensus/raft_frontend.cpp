@@ -16,37 +16,6 @@ namespace resp {
 
 namespace {
 
-/// Redis Cluster uses this error code when it has no quorum, so clients know that they should retry.
-[[nodiscard]] std::string unavailable(const std::string& why) {
-    return "CLUSTERDOWN " + why;
-}
-
-[[nodiscard]] std::string token_of(const raft::operation_id& id) {
-    return fmt::format("{}-{}", id.session, id.number);
-}
-
-void reply_outcome(const replication::result<raft::receipt>& found, reply_writer& reply) {
-    switch (found.outcome) {
-    case replication::outcome::ok:
-    case replication::outcome::unconfirmed:
-        reply.raw({reinterpret_cast<const char*>(found.value.reply.data()), found.value.reply.size()});
-        return;
-    case replication::outcome::rejected:
-        reply.error(unavailable("the command was not applied: " + found.reason));
-        return;
-    case replication::outcome::unknown:
-        if (found.error == replication::errc::outcome_expired) {
-            reply.error("UNKNOWN the command may have been applied, and this can no longer be settled: " +
-                        found.reason);
-            return;
-        }
-        reply.error(fmt::format("UNKNOWN the command may have been applied, or may still be: {}. "
-                                "PHOENIX.RAFT RESOLVE {} settles this",
-                                found.reason, token_of(found.value.id)));
-        return;
-    }
-}
-
 [[nodiscard]] node_id node_argument(std::string_view text) {
     const std::int64_t node = integer_argument(text);
     if (node <= 0) {
@@ -103,94 +72,22 @@ using named_number = std::pair<std::string_view, std::uint64_t>;
 
 } // namespace
 
-raft_request raft_frontend::new_request(const reply_writer& reply) const {
-    return {reply.protocol(), static_cast<std::int64_t>(node_.cluster_time() / 1000)};
-}
-
-net::task<> raft_frontend::answer(client_state& client, std::span<const std::string_view> request,
-                                  reply_writer& reply) {
+net::task<> raft_frontend::answer(std::span<const std::string_view> request, reply_writer& reply) {
     const std::size_t begin = reply.size();
     try {
-        const command& what = *find_command(request[0]);
-        if (what.name == "phoenix.raft" && !is_revision_request(request)) {
+        if (equals_nocase(request[0], "phoenix.raft")) {
             co_await administer(request, reply);
-        } else if (what.name == "phoenix.members") {
-            co_await answer_members(members_, node_, group_, request, reply);
-        } else if (what.name == "watch") {
-            co_await watch(client, request, reply);
-        } else if (what.name == "exec" || what.has(command_flag::write)) {
-            raft_request wanted = new_request(reply);
-            wanted.is_block = what.name == "exec";
-            if (wanted.is_block) {
-                wanted.watched = std::exchange(client.watched, {});
-                const std::unique_ptr<transaction> block = std::move(client.raft_block);
-                block->for_each([&](std::span<const std::string_view> each) { wanted.add(each); });
-            } else {
-                wanted.add(request);
-            }
-            const replication::result<raft::receipt> found = co_await propose(wanted);
-            reply_outcome(found, reply);
         } else {
-            co_await read(request, client.allows_stale_reads, reply);
+            co_await answer_members(members_, node_, group_, request, reply);
         }
     } catch (...) {
         reply_failure(reply, begin, [&](const std::system_error& e) {
             // CLUSTERDOWN promises that nothing was applied. A membership change may still complete, so reply with ERR.
             const bool is_down =
                 e.code() == replication::errc::unavailable && !equals_nocase(request[0], "phoenix.raft");
-            return is_down ? unavailable(e.what()) : "ERR " + std::string(e.what());
+            return is_down ? cluster_down(e.what()) : "ERR " + std::string(e.what());
         });
     }
-}
-
-net::task<> raft_frontend::read(std::span<const std::string_view> request, bool may_be_stale,
-                                reply_writer& reply) {
-    if (may_be_stale) {
-        co_await group_.allow_stale_read();
-    } else {
-        co_await replication::or_throw(group_.catch_up());
-    }
-    raft_request wanted = new_request(reply);
-    // A local read uses the time of the last log entry, which can be a second old. TTL and PTTL would then overstate
-    // how long a lock remains valid, so these commands are proposed as new log entries.
-    const bool needs_time = equals_nocase(request[0], "ttl") || equals_nocase(request[0], "pttl");
-    const raft_value* const timed = needs_time && !may_be_stale ? keys_.find(request[1]) : nullptr;
-    if (timed == nullptr || !timed->expiry) {
-        run_raft({keys_, request, wanted.since_1970, reply});
-        co_return;
-    }
-    wanted.add(request);
-    const replication::result<raft::receipt> found = co_await propose(wanted);
-    if (!found.is_ok()) {
-        refuse(unavailable(found.reason));
-    }
-    reply_outcome(found, reply);
-}
-
-net::task<replication::result<raft::receipt>> raft_frontend::propose(const raft_request& wanted) {
-    std::vector<std::byte> command = wanted.encode();
-    // Check the size here. If the group rejected the command, the reply would be CLUSTERDOWN, and clients would retry.
-    if (command.size() > raft::command_bytes_max) {
-        refuse(fmt::format(
-            "ERR expected at most {} bytes in a command or MULTI block that uses raft:* keys, found {}",
-            raft::command_bytes_max, command.size()));
-    }
-    return group_.propose(std::move(command));
-}
-
-net::task<> raft_frontend::watch(client_state& client, std::span<const std::string_view> request,
-                                 reply_writer& reply) {
-    // A client may send its MULTI block without waiting for the reply to WATCH. That block must not run if catch_up()
-    // fails, so the keys first get a version that never matches.
-    for (const std::string_view key : request.subspan(1)) {
-        client.watched.try_emplace(std::string(key), unknown_version);
-    }
-    co_await replication::or_throw(group_.catch_up());
-    for (const std::string_view key : request.subspan(1)) {
-        key_version& seen = client.watched.find(key)->second;
-        seen = seen == unknown_version ? keys_.version(key) : seen;
-    }
-    reply.ok();
 }
 
 // --- PHOENIX.RAFT

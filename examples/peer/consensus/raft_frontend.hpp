@@ -1,4 +1,4 @@
-// Answers requests on keys that begin with "raft:", and the commands PHOENIX.RAFT and PHOENIX.MEMBERS.
+// Gives connections access to the keys that begin with "raft:", and answers PHOENIX.RAFT and PHOENIX.MEMBERS.
 //
 // Clients may use any peer. Writes are passed to the leader of the peers' Raft group. Before a read, this peer catches
 // up with all committed writes, unless the client has sent READONLY.
@@ -10,8 +10,10 @@
 #include <phoenix/replication/raft/group/group.hpp>
 
 #include <peer/commands/executor.hpp>
+#include <peer/consensus/raft_connection.hpp>
 #include <peer/consensus/raft_keys.hpp>
 
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -27,9 +29,13 @@ public:
                   replication::member_service* members)
         : node_(node), group_(group), keys_(keys), backups_(std::move(backups)), members_(members) {}
 
-    /// Writes the reply. `request` must stay valid until the task ends.
-    [[nodiscard]] net::task<> answer(client_state& client, std::span<const std::string_view> request,
-                                     reply_writer& reply);
+    /// `client` must outlive the result.
+    [[nodiscard]] std::unique_ptr<raft_connection> connect(client_state& client) {
+        return std::make_unique<raft_connection>(node_, group_, keys_, client);
+    }
+
+    /// Writes the reply to an administrative command. `request` must stay valid until the task ends.
+    [[nodiscard]] net::task<> answer(std::span<const std::string_view> request, reply_writer& reply);
 
     /// Returns the lines of INFO about the group.
     [[nodiscard]] std::string describe() const;
@@ -38,17 +44,11 @@ public:
     [[nodiscard]] bool is_outside_list() const;
 
 private:
-    [[nodiscard]] net::task<> read(std::span<const std::string_view> request, bool may_be_stale,
-                                   reply_writer& reply);
-    [[nodiscard]] net::task<replication::result<raft::receipt>> propose(const raft_request& wanted);
-    [[nodiscard]] net::task<> watch(client_state& client, std::span<const std::string_view> request,
-                                    reply_writer& reply);
     [[nodiscard]] net::task<> administer(std::span<const std::string_view> request, reply_writer& reply);
     [[nodiscard]] net::task<> add_member(std::span<const std::string_view> request);
     [[nodiscard]] net::task<> resolve(std::string_view token, reply_writer& reply);
     [[nodiscard]] std::string backup_path(std::string_view name) const;
     void reply_status(reply_writer& reply) const;
-    [[nodiscard]] raft_request new_request(const reply_writer& reply) const;
 
     const replication::node& node_;
     raft::group group_;

@@ -29,6 +29,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <system_error>
@@ -215,8 +216,29 @@ private:
     net::task<bool> answer(const outcome& asked);
     /// Adds this client's incomplete request to the memory total. Returns false if the total exceeds its limit.
     bool count_request();
-    /// Answers a request on keys that begin with "raft:".
+    /// Answers or proposes a request that needs the Raft group.
     net::task<> agree();
+
+    [[nodiscard]] bool owes_raft_replies() const noexcept {
+        return raft_ != nullptr && raft_->owes_replies();
+    }
+
+    /// The writer for the reply to the current request.
+    [[nodiscard]] reply_writer& next_reply() noexcept {
+        return owes_raft_replies() ? raft_->deferred() : reply_;
+    }
+
+    [[nodiscard]] bool can_overlap(request_parser::outcome next) const {
+        return next == request_parser::outcome::request && raft_->can_overlap(requests_.arguments());
+    }
+
+    /// Writes all replies that wait for the Raft group, unless a request arrives first that can join their commit.
+    /// Updates `next`, the parser's last result. Returns false if the connection must be closed.
+    net::task<bool> finish_proposals(request_parser::outcome& next);
+    /// Passes input to the parser.
+    void feed(std::span<const std::byte> data);
+    /// Reads once, and keeps a copy of the input. Returns false at its end.
+    net::task<bool> read_ahead();
     net::task<> answer_sync(node_id peer);
     /// These answer a WAIT or WAITAOF, and a PHOENIX.REACH. They return false if the client has left.
     net::task<bool> wait_for_copies(const outcome& asked);
@@ -271,6 +293,8 @@ private:
     client_state state_;
     request_parser requests_;
     reply_writer reply_;
+    /// Null until the client uses a key that begins with "raft:".
+    std::unique_ptr<raft_connection> raft_;
     std::size_t request_bytes_ = 0;
     std::size_t slice_ = 0;
     std::uint64_t sent_bytes_ = 0; ///< bytes of the backlog that were sent
@@ -307,8 +331,7 @@ net::task<> connection::talk(net::scope& senders) {
         if (requests_.held_bytes() >= long_request_bytes) [[unlikely]] {
             co_await wait_for_share(data.size());
         }
-        state_.heard = all_.run.peers().uptime();
-        requests_.feed({reinterpret_cast<const char*>(data.data()), data.size()});
+        feed(data);
         const bool goes_on = co_await execute();
         if (!goes_on) {
             break;
@@ -325,6 +348,23 @@ net::task<> connection::talk(net::scope& senders) {
     requests_ = request_parser(all_.options.requests);
     count_request();
     co_await close();
+}
+
+void connection::feed(std::span<const std::byte> data) {
+    state_.heard = all_.run.peers().uptime();
+    requests_.feed({reinterpret_cast<const char*>(data.data()), data.size()});
+    if (raft_ != nullptr) {
+        raft_->require_catch_up();
+    }
+}
+
+net::task<bool> connection::read_ahead() {
+    const auto data = co_await peer_.read_some();
+    if (!data.empty()) {
+        feed(data);
+        requests_.hold();
+    }
+    co_return !data.empty();
 }
 
 net::task<std::span<const std::byte>> connection::read_refused() {
@@ -352,7 +392,13 @@ net::task<bool> connection::execute() {
         if (state_.login.has_changed && !apply_login()) [[unlikely]] {
             co_return false;
         }
-        const request_parser::outcome next = requests_.next();
+        request_parser::outcome next = requests_.next();
+        if (owes_raft_replies() && !can_overlap(next)) [[unlikely]] {
+            const bool goes_on = co_await finish_proposals(next);
+            if (!goes_on) {
+                co_return false;
+            }
+        }
         if (next == request_parser::outcome::more) {
             if (!count_request()) [[unlikely]] {
                 reply_.error("ERR closing the connection: too many large requests arrive at the same time");
@@ -377,7 +423,10 @@ net::task<bool> connection::execute() {
         }
         slice_ += requests_.arguments().size();
         all_.run.prefetch(requests_.fresh());
-        outcome done = all_.run.execute(state_, requests_.arguments(), reply_);
+        outcome done = all_.run.execute(state_, requests_.arguments(), next_reply());
+        if (raft_ != nullptr && done.what != outcome::kind::agree) {
+            raft_->require_catch_up();
+        }
         while (done.what == outcome::kind::pause) {
             co_await net::next_turn();
             done = all_.run.resume(state_, reply_);
@@ -463,9 +512,41 @@ bool connection::count_request() {
 net::task<> connection::agree() {
     if (all_.consensus == nullptr) {
         reply_.error("ERR this server has no keys that begin with raft:");
+    } else if (state_.last->has(command_flag::admin) && !is_revision_request(requests_.arguments())) {
+        co_await watching_presence(all_.consensus->answer(requests_.arguments(), reply_));
     } else {
-        co_await watching_presence(all_.consensus->answer(state_, requests_.arguments(), reply_));
+        if (raft_ == nullptr) {
+            raft_ = all_.consensus->connect(state_);
+        }
+        co_await watching_presence(raft_->execute(requests_.arguments(), next_reply()));
     }
+}
+
+net::task<bool> connection::finish_proposals(request_parser::outcome& next) {
+    // An incomplete request shows that the client has sent more than one read has returned.
+    bool may_read = true;
+    while (may_read && next == request_parser::outcome::more && requests_.held_bytes() > 0 &&
+           requests_.held_bytes() < long_request_bytes) {
+        const auto first = co_await net::when_any(read_ahead(), watching_presence(raft_->reply_next(reply_)));
+        may_read = first.index() == 0 && std::get<0>(first) && raft_->owes_replies();
+        next = requests_.next();
+    }
+    if (can_overlap(next)) {
+        co_return !state_.login.is_revoked;
+    }
+    for (bool is_first = true; raft_->owes_replies(); is_first = false) {
+        if (reply_.size() >= (is_first ? 1 : std::min(flush_bytes, all_.options.backlog_bytes_max / 16))) {
+            const bool has_room = co_await flush();
+            if (!has_room) {
+                co_return false;
+            }
+        }
+        if (is_ahead()) {
+            co_await wait_for_reader();
+        }
+        co_await watching_presence(raft_->reply_next(reply_));
+    }
+    co_return !state_.login.is_revoked;
 }
 
 net::task<> connection::answer_sync(node_id peer) {
@@ -480,12 +561,10 @@ net::task<> connection::answer_sync(node_id peer) {
 
 net::task<bool> connection::has_left() {
     while (requests_.held_bytes() < ahead_bytes_max) {
-        const auto data = co_await peer_.read_some();
-        if (data.empty()) {
+        const bool has_read = co_await read_ahead();
+        if (!has_read) {
             co_return true;
         }
-        requests_.feed({reinterpret_cast<const char*>(data.data()), data.size()});
-        requests_.hold();
     }
     co_return false;
 }

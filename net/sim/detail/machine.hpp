@@ -46,6 +46,8 @@ struct machine {
     std::vector<monotonic_time> power_losses;
     /// During a pause, the process is suspended, but its kernel continues.
     spells pauses;
+    /// The world's time at which the last node::block_for() ends. The process sees no earlier time.
+    monotonic_time blocked_until;
     /// An event arrived for the suspended process.
     bool was_touched = false;
     /// During a fault of this kind, the process reads late, and only a few bytes at a time.

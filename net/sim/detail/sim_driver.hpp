@@ -14,6 +14,7 @@
 #include <phoenix/net/sim/node_number.hpp>
 #include <phoenix/net/socket_options.hpp>
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -101,7 +102,9 @@ public:
 
     void wake() noexcept override;
 
-    [[nodiscard]] monotonic_time now() noexcept override { return machine_.own_time(around_.now()); }
+    [[nodiscard]] monotonic_time now() noexcept override {
+        return machine_.own_time(std::max(around_.now(), machine_.blocked_until));
+    }
 
     [[nodiscard]] wall_time wall_now() noexcept override;
 

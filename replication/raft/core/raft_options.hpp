@@ -31,7 +31,8 @@ struct raft_options {
     /// A follower pauses forwarding when this many bytes of its forwarded proposals have not been applied yet. Without
     /// this limit, the follower's replies to the leader would queue behind too many proposals.
     std::size_t forwarded_bytes_max = 256UL * 1024;
-    /// A leader refuses further proposals while at least this many bytes are uncommitted.
+    /// A leader refuses further proposals while at least this many bytes are uncommitted. A follower takes no
+    /// further entries while this many bytes wait for its state machine.
     std::size_t uncommitted_bytes_max = 64UL * 1024 * 1024;
     /// After a snapshot, the latest entries stay in the log for slow followers, up to this number and this total size.
     std::size_t trailing_entries = 10'000;

@@ -149,6 +149,41 @@ const consensus* group::core() const noexcept {
     return hosted_->is_running() ? &hosted_->core() : nullptr;
 }
 
+pipeline::pipeline(hosted_group& of) noexcept : group_(&of) {}
+
+pipeline::pipeline(pipeline&& other) noexcept = default;
+
+pipeline::~pipeline() {
+    for (waiting_operation& each : operations_) {
+        group_->withdraw(each);
+    }
+}
+
+void pipeline::push(std::vector<std::byte> command, net::nanoseconds timeout) {
+    waiting_operation& added =
+        operations_.emplace_back(command_entry, std::move(command), group_->context().loop.now());
+    added.deadline = net::later(added.began, timeout);
+    added.predecessor = last_;
+    group_->begin(added);
+    if (!added.result) {
+        last_ = added.id.number;
+    }
+}
+
+net::task<result<receipt>> pipeline::next() {
+    PHOENIX_ASSERT(!empty(), "next() is called once for each push()");
+    result<receipt> found = co_await group_->until_ended(operations_.front());
+    operations_.pop_front();
+    if (empty() && found.is_ok()) {
+        last_ = 0;
+    }
+    co_return found;
+}
+
+std::size_t pipeline::size() const noexcept {
+    return operations_.size();
+}
+
 net::task<change> watch::next() {
     for (;;) {
         co_await group_->until_applied(next_);
@@ -161,7 +196,7 @@ net::task<change> watch::next() {
         const log_index index = std::exchange(next_, next_.next());
         if (group_->has_executed(index)) {
             const entry& found = log.at(index);
-            const std::span<const std::byte> data = operation::decode(found.data.bytes()).data;
+            const std::span<const std::byte> data = operation::decode(found.kind, found.data.bytes()).data;
             change made{index, found.time, {data.begin(), data.end()}};
             co_return made;
         }

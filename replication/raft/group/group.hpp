@@ -24,6 +24,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <optional>
 #include <string>
 #include <vector>
@@ -32,6 +33,7 @@ namespace phoenix::replication::raft {
 
 class consensus;
 class hosted_group;
+struct waiting_operation;
 
 inline constexpr net::nanoseconds default_timeout = std::chrono::seconds(5);
 
@@ -91,6 +93,42 @@ private:
     log_index next_;
 };
 
+/// Commands that share commits, and are applied in the order of push(), even across leader changes.
+///
+///   raft::pipeline orders = stock.pipeline();
+///   for (const order& each : basket) { orders.push(encode(each)); }
+///   while (!orders.empty()) { const result<raft::receipt> sold = co_await orders.next(); ... }
+///
+/// Each command has an outcome of its own, as with group::propose(), and a failure does not stop the later commands.
+/// No command is applied after a later one, not even if its outcome is unknown. Destroying a pipeline cancels its
+/// commands, which may still be applied. A pipeline must not outlive its node.
+class pipeline {
+public:
+    explicit pipeline(hosted_group& of) noexcept;
+    /// Precondition: no task of next() exists.
+    pipeline(pipeline&& other) noexcept;
+    pipeline& operator=(pipeline&&) = delete;
+    ~pipeline();
+
+    /// Proposes a command without waiting. The pipeline keeps it until next() has returned its result, so limit size().
+    void push(std::vector<std::byte> command, net::nanoseconds timeout = default_timeout);
+
+    /// Waits for the result of the oldest command, but not beyond its timeout, which counts from push(). A cancelled
+    /// wait skips nothing. Precondition: !empty(), and no other call is waiting.
+    [[nodiscard]] net::task<result<receipt>> next();
+
+    /// The number of results that next() has yet to return.
+    [[nodiscard]] std::size_t size() const noexcept;
+
+    [[nodiscard]] bool empty() const noexcept { return size() == 0; }
+
+private:
+    hosted_group* group_;
+    std::list<waiting_operation> operations_;
+    /// The number of the operation that the next command must follow; 0 if there is none.
+    std::uint64_t last_ = 0;
+};
+
 /// The leader of a group, as one node knows it.
 struct leader_status {
     /// Empty while this node knows no leader.
@@ -119,7 +157,8 @@ public:
     /// leader fails meanwhile. A cancelled command may still be applied. A command that fails
     /// state_machine::validate() is rejected with errc::invalid_request, and one that is too large with
     /// `limit_exceeded`. An `ok` command is durable on a quorum. Without an answer, the error is errc::unavailable or
-    /// net::errc::timed_out, and the outcome is `rejected` or `unknown`; resolve() settles the latter.
+    /// net::errc::timed_out, and the outcome is `rejected` or `unknown`; resolve() settles the latter. If the state
+    /// machine cannot keep up, the command is rejected with errc::overloaded (service_options::apply_backlog_max).
     [[nodiscard]] net::task<result<receipt>> propose(std::vector<std::byte> command,
                                                      net::nanoseconds timeout = default_timeout);
 
@@ -127,6 +166,9 @@ public:
     /// so that the client can send its commands there.
     [[nodiscard]] net::task<result<receipt>> propose_if_leading(std::vector<std::byte> command,
                                                                 net::nanoseconds timeout = default_timeout);
+
+    /// Returns an empty pipeline. Concurrent calls of propose() also share commits, but have no order.
+    [[nodiscard]] raft::pipeline pipeline() noexcept { return raft::pipeline(*hosted_); }
 
     /// Settles a proposal whose outcome is unknown, even if another node made it. Afterwards, the proposal either has
     /// been applied or never will be. The outcome is `unknown` only if the group does not answer in time, or has

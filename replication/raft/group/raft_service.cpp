@@ -427,6 +427,8 @@ void service_options::validate() const {
     // A message with a full batch of entries and the largest command must fit into a frame.
     expect(group.append_bytes_max <= 256UL * 1024, "group.append_bytes_max", "at most 256 KiB");
     expect(log.checkpoint_after_bytes > 0, "log.checkpoint_after_bytes", "at least 1");
+    expect(apply_turn_max.count() > 0, "apply_turn_max", "more than zero");
+    expect(apply_backlog_max.count() > 0, "apply_backlog_max", "more than zero");
     expect(snapshot_after_entries > 0, "snapshot_after_entries", "at least 1");
     expect(snapshot_after_bytes > 0, "snapshot_after_bytes", "at least 1");
     expect(codec::is_available(snapshot_compression), "snapshot_compression",

@@ -5,6 +5,7 @@
 #include <phoenix/replication/raft/core/raft_options.hpp>
 #include <phoenix/replication/raft/log/log_options.hpp>
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -18,6 +19,12 @@ struct service_options {
     std::string directory = {};
     raft_options group = {};
     log_options log = {};
+
+    /// The time for which all groups together apply entries in one turn of the loop. The last entry may exceed it.
+    net::nanoseconds apply_turn_max = std::chrono::milliseconds(2);
+    /// A group rejects commands with errc::overloaded while this node would need longer than this to apply the earlier
+    /// ones. Keep it below the timeout of the proposals.
+    net::nanoseconds apply_backlog_max = std::chrono::seconds(2);
 
     /// A group saves a snapshot of its state after this many entries, or after this many bytes of entries. If not all
     /// members are linked, both thresholds are 50% higher. To limit the cost of large states, the group also waits

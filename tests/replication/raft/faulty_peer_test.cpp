@@ -153,12 +153,13 @@ BOOST_AUTO_TEST_CASE(wire_bad_proposal_ends_group) {
     forging_lab here;
     const log_index last = here.status(1).last;
     std::vector<proposal> malformed{
+        {1, chained_command_entry, shared_bytes::copy_of(operation{{7, 2}, 1, {}, 2}.encode())},
         {1, fence_entry, operation_with("x")},
         {1, command_entry, operation_with(std::string(command_bytes_max + 1, 'x'))},
         {1, state_report_entry, shared_bytes::copy_of(state_report{last, here.status(2).self, 7}.encode())},
         {1, state_report_entry,
          shared_bytes::copy_of(state_report{last.next(), here.status(3).self, 7}.encode())}};
-    for (std::uint8_t kind = 15; kind <= 23; ++kind) {
+    for (std::uint8_t kind = 15; kind <= 24; ++kind) {
         malformed.push_back({1, entry_kind{kind}, shared_bytes::copy_of(bytes_of("ab"))});
     }
     for (const proposal& each : malformed) {

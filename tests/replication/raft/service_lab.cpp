@@ -104,6 +104,9 @@ std::vector<std::byte> text_list::apply(const command& next) {
     if (is_broken || text == "poison") {
         throw std::runtime_error("the state machine has a bug");
     }
+    if (on_apply) {
+        on_apply();
+    }
     if (text == "lease") {
         leases.acquire(next, leases.grant(next, 5s), "lock");
     }

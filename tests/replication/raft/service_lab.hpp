@@ -67,6 +67,8 @@ public:
 
     snapshot_map<std::uint64_t, std::string> list;
     lease_table leases;
+    /// If set, apply() calls it.
+    std::function<void()> on_apply;
     /// If true, apply() throws.
     bool is_broken = false;
     /// The command that validate() refuses.

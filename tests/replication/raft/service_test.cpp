@@ -5,6 +5,7 @@
 #include <phoenix/net/listener.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/raft/group/detail/applied_state.hpp>
+#include <phoenix/replication/raft/group/detail/state_comparison.hpp>
 
 #include "service_lab.hpp"
 
@@ -242,6 +243,26 @@ BOOST_AUTO_TEST_CASE(a_process_whose_session_was_ended_opens_another_one) {
     here.write(2, "milk");
     BOOST_TEST(here.has_converged());
     BOOST_TEST((here.await(3, here.group(3).resolve(first.value.id)).error == errc::outcome_expired));
+}
+
+/// A snapshot may have replaced the entry that raised the version, so reports on earlier states can have any encoding.
+BOOST_AUTO_TEST_CASE(releases_version_in_snapshot) {
+    service_lab here({.snapshot_after = 20});
+    const auto warns_about = [&](log_index at) {
+        inject(here, state_report_entry, state_report{at, here.status(1).self, 7, 7}.encode());
+        here.write(3, "milk");
+        return here.at(3).has_said("raft_encodings_differ");
+    };
+    here.kill(3);
+    here.all.run_for(1s);
+    here.write(1, "tea", 5);
+    const log_index missed = here.status(1).last;
+    here.write(1, "tea", 60);
+    here.restart(3);
+    BOOST_TEST_REQUIRE(here.has_converged());
+    BOOST_TEST_REQUIRE(here.status(3).counters.snapshots_installed > 0U);
+    BOOST_TEST(!warns_about(missed));
+    BOOST_TEST(warns_about(here.status(1).last));
 }
 
 BOOST_AUTO_TEST_CASE(large_commands_are_replicated_and_larger_ones_refused) {

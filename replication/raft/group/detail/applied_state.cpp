@@ -61,14 +61,22 @@ std::vector<std::byte> operation::encode() const {
     out.reserve(32 + data.size());
     write_id(out, id);
     out.write_varint(settled_before);
+    if (predecessor != 0) {
+        out.write_varint(predecessor);
+        out.write_varint(attempt);
+    }
     out.write_raw(data);
     return out.take();
 }
 
-operation operation::decode(std::span<const std::byte> from) {
+operation operation::decode(entry_kind kind, std::span<const std::byte> from) {
     crdt::byte_reader in(from);
     operation made{read_id(in)};
     made.settled_before = in.read_varint();
+    if (kind == chained_command_entry) {
+        made.predecessor = in.read_varint();
+        made.attempt = in.read_varint();
+    }
     made.data = in.read_raw(in.remaining());
     return made;
 }
@@ -147,8 +155,8 @@ std::optional<result<receipt>> applied_state::execute(const entry& next) {
         }
         return std::nullopt;
     }
-    const bool has_operation = next.kind == command_entry || next.kind == fence_entry;
-    return has_operation ? apply(next, operation::decode(next.data.bytes())) : std::nullopt;
+    const bool has_operation = is_command(next.kind) || next.kind == fence_entry;
+    return has_operation ? apply(next, operation::decode(next.kind, next.data.bytes())) : std::nullopt;
 }
 
 void applied_state::set_version(std::uint64_t version) {
@@ -174,6 +182,15 @@ void applied_state::begin_session(std::uint64_t id) {
     }
 }
 
+bool applied_state::session::can_follow(std::uint64_t predecessor) const noexcept {
+    if (predecessor < settled_before) {
+        return true;
+    }
+    // A fence for the predecessor is not enough, since the commands before that one could still be applied.
+    const auto found = results.find(predecessor);
+    return found != results.end() && found->second.index != log_index();
+}
+
 std::optional<result<receipt>> applied_state::apply(const entry& next, const operation& from) {
     receipt found{.id = from.id};
     const auto owner = sessions_.find(from.id.session);
@@ -187,6 +204,9 @@ std::optional<result<receipt>> applied_state::apply(const entry& next, const ope
     in.results.erase(in.results.begin(), in.results.lower_bound(in.settled_before));
     if (from.id.number < in.settled_before) {
         return std::nullopt;
+    }
+    if (!in.can_follow(from.predecessor) && !in.results.contains(from.id.number)) {
+        return result<receipt>(result<>::rejected(errc::queued, {}), std::move(found));
     }
     const auto [index, is_new] = in.results.try_emplace(from.id.number);
     stored_result& stored = index->second;

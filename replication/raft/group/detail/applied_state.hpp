@@ -39,8 +39,14 @@ inline constexpr entry_kind save_entry{21};
 inline constexpr entry_kind state_report_entry{22};
 /// An entry with a varint, to which it raises the group's snapshot version.
 inline constexpr entry_kind version_entry{23};
+/// A command that is applied only after its predecessor in a pipeline.
+inline constexpr entry_kind chained_command_entry{24};
 /// New kinds get the next number. A new kind is used only if all members support it.
-inline constexpr entry_kind entry_kind_max = version_entry;
+inline constexpr entry_kind entry_kind_max = chained_command_entry;
+
+[[nodiscard]] constexpr bool is_command(entry_kind kind) noexcept {
+    return kind == command_entry || kind == chained_command_entry;
+}
 
 /// The data of an entry that belongs to a session.
 struct operation {
@@ -49,11 +55,15 @@ struct operation {
     std::uint64_t settled_before = 1;
     /// For a command, the user's data. For a fence, the result of encode_fence().
     std::span<const std::byte> data = {};
+    /// Not 0 exactly in a `chained_command_entry`: the number of an operation that must be executed or settled first.
+    std::uint64_t predecessor = 0;
+    /// Only with a predecessor: the number of times that the process had proposed all of its operations again.
+    std::uint64_t attempt = 0;
 
     [[nodiscard]] std::vector<std::byte> encode() const;
 
     /// The result points into `from`. Throws crdt::decode_error.
-    [[nodiscard]] static operation decode(std::span<const std::byte> from);
+    [[nodiscard]] static operation decode(entry_kind kind, std::span<const std::byte> from);
 };
 
 /// Returns the data of a fence for this operation. If `is_kept`, the group remembers the verdict for later fences.
@@ -76,7 +86,8 @@ public:
 
     /// Applies an entry. Returns the outcome of its operation; nullopt if the entry belongs to no operation, or if the
     /// process has already received the outcome. Throws errc::unsupported_format if the entry's kind is unknown. After
-    /// any exception, index() is unchanged, and the entry's operation has no result.
+    /// any exception, index() is unchanged, and the entry's operation has no result. A command that has overtaken its
+    /// predecessor has no effect, and yields errc::queued.
     std::optional<result<receipt>> apply(log_index index, const entry& next);
 
     /// Moves past an entry that cannot be applied.
@@ -135,6 +146,9 @@ private:
         /// The index of the last entry of this session.
         log_index used;
         std::map<std::uint64_t, stored_result> results;
+
+        /// True if a command with this predecessor can be applied.
+        [[nodiscard]] bool can_follow(std::uint64_t predecessor) const noexcept;
     };
 
     void write(crdt::byte_writer& out) const;

@@ -23,13 +23,15 @@ void check_operation(entry_kind kind, const operation& found) {
     expect_between("a command with a size", 0, command_bytes_max, found.data.size());
     if (kind == fence_entry) {
         std::ignore = decode_fence(found.data);
+    } else if (kind == chained_command_entry) {
+        expect_between("a predecessor with a number", 1, found.id.number - 1, found.predecessor);
     }
 }
 
 /// Checks the data of any entry other than a configuration.
 void check_layout(entry_kind kind, std::span<const std::byte> data, log_index index) {
-    if (kind == command_entry || kind == fence_entry) {
-        check_operation(kind, operation::decode(data));
+    if (is_command(kind) || kind == fence_entry) {
+        check_operation(kind, operation::decode(kind, data));
     } else if (kind == begin_session_entry || kind == end_session_entry) {
         expect_between("a session id with a size", sizeof(std::uint64_t), sizeof(std::uint64_t), data.size());
     } else if (kind == time_entry || kind == save_entry) {
@@ -95,8 +97,9 @@ void check_entries(const append_request& request, const state_machine& machine, 
             check_layout(each.kind, each.data.bytes(), index);
         }
         // A stricter release must still be able to catch up with the commands that earlier ones have committed.
-        if (each.kind == command_entry && index > request.committed) {
-            const std::string defect = find_defect(machine, operation::decode(each.data.bytes()).data);
+        if (is_command(each.kind) && index > request.committed) {
+            const std::string defect =
+                find_defect(machine, operation::decode(each.kind, each.data.bytes()).data);
             if (!defect.empty()) {
                 throw_error(errc::protocol_violation, fmt::format("entry {}: {}", index.value, defect));
             }

@@ -129,11 +129,20 @@ bool group_driver::screen(const message& received, std::uint64_t cluster_id) {
         return true;
     }
     check_proposal(*offered, received.from, core.log().last().next());
-    if (offered->kind != command_entry) {
+    if (!is_command(offered->kind)) {
         return true;
     }
+    const auto refuse = [&](refusal why) {
+        std::vector<message> answer{
+            {core.self(), received.from, received.term, proposal_refused{offered->id, why}}};
+        send(answer);
+        return false;
+    };
+    if (group_.is_overloaded()) {
+        return refuse(refusal::too_much);
+    }
     const std::string defect =
-        find_defect(group_.state().machine(), operation::decode(offered->data.bytes()).data);
+        find_defect(group_.state().machine(), operation::decode(offered->kind, offered->data.bytes()).data);
     if (defect.empty()) {
         return true;
     }
@@ -142,10 +151,7 @@ bool group_driver::screen(const message& received, std::uint64_t cluster_id) {
         net::log_level::warning, raft_component, "raft_proposal_invalid",
         fmt::format("group {} refuses a proposal of node {}: {}", group_.name(), received.from.node, defect),
         {{"group", group_.name()}, {"peer", received.from.node}, {"reason", defect}});
-    std::vector<message> answer{
-        {core.self(), received.from, received.term, proposal_refused{offered->id, refusal::invalid_command}}};
-    send(answer);
-    return false;
+    return refuse(refusal::invalid_command);
 }
 
 void group_driver::reset_peer(node_id node) {

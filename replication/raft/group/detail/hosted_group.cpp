@@ -3,6 +3,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/group/detail/entry_checks.hpp>
@@ -81,7 +82,16 @@ void hosted_group::prepare_stop() {
 
 void hosted_group::step(const message& received) {
     wake();
-    core_->step(context_.loop.now(), received);
+    const auto* const request = std::get_if<append_request>(&received.body);
+    if (request != nullptr && !request->is_last && pauses_appends()) [[unlikely]] {
+        // The request counts only as a heartbeat. The leader later repeats the entries, as if they had been lost.
+        append_request heartbeat;
+        heartbeat.session = request->session;
+        heartbeat.round = request->round;
+        core_->step(context_.loop.now(), {received.from, received.to, received.term, std::move(heartbeat)});
+    } else {
+        core_->step(context_.loop.now(), received);
+    }
     if (core_->log().members().has(received.from)) {
         heard_at_[received.from] = context_.loop.now();
     }
@@ -235,16 +245,45 @@ net::monotonic_time hosted_group::next_tick() const {
 
 // --- The state.
 
+std::uint64_t hosted_group::backlog() const noexcept {
+    if (!is_running() || is_restoring_ || !failure_.empty()) {
+        return 0;
+    }
+    return std::max<std::uint64_t>(core_->log().last().value - state_.index().value, proposals_.size());
+}
+
+bool hosted_group::is_overloaded() const noexcept {
+    return apply_speed_.estimate(backlog()) > context_.options.apply_backlog_max;
+}
+
+bool hosted_group::pauses_appends() {
+    // Each pause makes the leader repeat a window of entries, so pauses must not be short.
+    constexpr net::nanoseconds pause = 500ms;
+    const net::monotonic_time now = context_.loop.now();
+    const entry_log& log = core_->log();
+    if (now >= appends_paused_until_ && backlog() > 0 &&
+        log.cost({state_.index().next(), log.applied()}) >= options_.uncommitted_bytes_max) {
+        appends_paused_until_ = net::later(now, pause);
+    }
+    return now < appends_paused_until_;
+}
+
 void hosted_group::apply() {
-    constexpr std::size_t bytes_a_turn = 1024UL * 1024;
     const entry_log& log = core_->log();
     if (is_restoring_ || !failure_.empty() || state_.index() == log.applied()) {
         return;
     }
     try {
-        const std::uint64_t enough = applied_bytes_ + bytes_a_turn;
-        while (state_.index() < log.applied() && applied_bytes_ < enough && failure_.empty()) {
+        // loop::now() stands still during a turn.
+        net::driver& clock = context_.loop.backend();
+        net::monotonic_time began = clock.now();
+        while (state_.index() < log.applied() && failure_.empty() &&
+               context_.applying.admit(apply_ticket_, context_.loop.statistics().turns)) {
             apply_or_skip(state_.index().next());
+            const net::nanoseconds took = clock.now() - began;
+            context_.applying.spend(took);
+            apply_speed_.record(took);
+            began += took;
         }
     } catch (const std::exception& e) {
         has_failed_entry_ = true;
@@ -297,10 +336,12 @@ void hosted_group::apply(log_index index) {
         applied_bytes_ += next.cost();
     }
     std::optional<result<receipt>> found = state_.apply(index, next);
-    if (next.kind == command_entry && (!found || found->value.index != index)) {
+    if (is_command(next.kind) && (!found || found->value.index != index)) {
         skipped_.insert(index);
     }
-    if (found) {
+    if (found && !found->is_ok() && found->error == errc::queued) {
+        proposals_.skipped(operation::decode(next.kind, next.data.bytes()));
+    } else if (found) {
         proposals_.applied(std::move(*found));
     } else if (next.kind == begin_session_entry) {
         proposals_.session_begun(crdt::byte_reader(next.data.bytes()).read_fixed64());
@@ -320,7 +361,7 @@ void hosted_group::apply(log_index index) {
 }
 
 bool hosted_group::has_executed(log_index index) const {
-    return core_->log().at(index).kind == command_entry && !skipped_.contains(index);
+    return is_command(core_->log().at(index).kind) && !skipped_.contains(index);
 }
 
 void hosted_group::log_event(const group_event& event) const {
@@ -479,8 +520,15 @@ group_status hosted_group::status() const {
 net::task<result<receipt>> hosted_group::run(entry_kind kind, std::vector<std::byte> data,
                                              net::nanoseconds timeout) {
     waiting_operation own(kind, std::move(data), context_.loop.now());
+    own.deadline = net::later(own.began, timeout);
+    begin(own);
+    const scope_exit guard([this, &own] { withdraw(own); });
+    co_return co_await until_ended(own);
+}
+
+void hosted_group::begin(waiting_operation& own) {
     const std::string defect =
-        kind == command_entry ? find_defect(state_.machine(), own.data) : std::string();
+        own.kind == command_entry ? find_defect(state_.machine(), own.data) : std::string();
     if (own.data.size() > command_bytes_max) {
         own.result = own.abandoned(errc::limit_exceeded,
                                    fmt::format("expected a command of at most {} bytes, found {}",
@@ -489,19 +537,34 @@ net::task<result<receipt>> hosted_group::run(entry_kind kind, std::vector<std::b
         own.result = own.abandoned(errc::invalid_request, defect);
     } else if (!failure_.empty()) {
         own.result = own.abandoned(errc::unavailable, failure_);
+    } else if (own.kind == command_entry && is_overloaded()) {
+        own.result = own.abandoned(errc::overloaded,
+                                   fmt::format("expected a backlog of at most {} ms in group {}, found {} "
+                                               "commands that take about {} ms to apply: try again later",
+                                               context_.options.apply_backlog_max / 1ms, name_, backlog(),
+                                               apply_speed_.estimate(backlog()) / 1ms));
     } else {
         proposals_.add(own);
-        const scope_exit guard([this, &own] {
-            proposals_.remove(own);
-            wake();
-        });
         wake();
+    }
+}
+
+void hosted_group::withdraw(waiting_operation& own) {
+    proposals_.remove(own);
+    wake();
+}
+
+net::task<result<receipt>> hosted_group::until_ended(waiting_operation& own) {
+    if (!own.result && context_.loop.now() < own.deadline) {
         net::event_timer timer(context_.loop, own.done);
-        timer.set(net::later(own.began, timeout));
+        timer.set(own.deadline);
         co_await own.done.wait();
-        if (!own.result) {
-            own.result = own.abandoned(net::errc::timed_out, "timed out: " + diagnose());
-        }
+    } else if (own.began == context_.loop.now() && (!own.result || own.result->error == errc::overloaded)) {
+        co_await net::next_turn(); // a caller that retries at once must not keep the loop from turning
+    }
+    if (!own.result) {
+        proposals_.end(own, own.abandoned(net::errc::timed_out, "timed out: " + diagnose()));
+        wake();
     }
     const outcome ended = own.result->outcome;
     ++(ended == outcome::ok         ? counters.committed
@@ -600,6 +663,10 @@ std::string hosted_group::diagnose() const {
     }
     if (is_restoring_) {
         return "this node is restoring a snapshot";
+    }
+    if (state_.index() < core_->log().applied() && failure_.empty()) {
+        return fmt::format("the state machine of this node is {} entries behind",
+                           core_->log().committed().value - state_.index().value);
     }
     if (core_->leader() && core_->leading() == nullptr) {
         return fmt::format("the leader, node {}, or a disk is too slow", core_->leader().node);

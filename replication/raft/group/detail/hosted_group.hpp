@@ -194,6 +194,18 @@ public:
     [[nodiscard]] net::task<result<receipt>> run(entry_kind kind, std::vector<std::byte> data,
                                                  net::nanoseconds timeout);
 
+    /// Proposes an operation, or rejects it at once. It must live until until_ended() returns or withdraw() is called.
+    void begin(waiting_operation& own);
+
+    /// Waits for the result of an operation, at most until its deadline.
+    [[nodiscard]] net::task<result<receipt>> until_ended(waiting_operation& own);
+
+    /// Cancels an operation, unless it has ended.
+    void withdraw(waiting_operation& own);
+
+    /// True if this member's backlog exceeds service_options::apply_backlog_max.
+    [[nodiscard]] bool is_overloaded() const noexcept;
+
     /// See group::catch_up().
     [[nodiscard]] net::task<result<>> catch_up(net::nanoseconds timeout, std::string action = "reading");
 
@@ -221,6 +233,10 @@ public:
 private:
     void notice_leader();
     void take_answers();
+    /// The number of commands and other entries that this member must apply before a new one.
+    [[nodiscard]] std::uint64_t backlog() const noexcept;
+    /// True if this follower must let its state machine catch up before it takes further entries.
+    [[nodiscard]] bool pauses_appends();
     void apply();
     void apply(log_index index);
     void apply_or_skip(log_index index);
@@ -271,7 +287,10 @@ private:
     /// The term of the last contradiction that was logged.
     term contradicted_in_;
     std::uint64_t applied_bytes_ = 0;
-    /// Commands in the log that had no effect: repeated, settled by a fence, or without a session.
+    apply_budget::ticket apply_ticket_;
+    apply_speed apply_speed_;
+    net::monotonic_time appends_paused_until_;
+    /// Commands in the log that had no effect: repeated, early, settled by a fence, or without a session.
     std::set<log_index> skipped_;
     state_comparison comparison_;
     /// The number of times that this process has dropped a differing state since a quorum last confirmed its state.

@@ -22,13 +22,21 @@ void proposal_queue::add(waiting_operation& added) {
 }
 
 void proposal_queue::remove(waiting_operation& gone) {
-    waiting_.erase(gone.id.number);
+    if (waiting_.erase(gone.id.number) == 0) {
+        return;
+    }
     set_in_flight(gone, false);
     if (gone.is_in_doubt() && gone.copies > 0) {
         // The caller of a cancelled operation never learns its id, so the group need not keep the fence's verdict.
         const bool is_kept = gone.result.has_value();
         add(fences_.try_emplace(last_number_ + 1, gone.id, is_kept, loop_.now()).first->second.operation);
     }
+}
+
+void proposal_queue::end(waiting_operation& which, result<receipt> found) {
+    which.result = std::move(found);
+    which.done.set();
+    remove(which);
 }
 
 std::uint64_t proposal_queue::settled_before() const noexcept {
@@ -63,12 +71,15 @@ void proposal_queue::submit(consensus& to) {
         for (const auto& [number, each] : waiting_) {
             set_in_flight(*each, each->is_in_flight && now < each->due);
         }
+        // Fences go first, since the commands that fill the window may be unable to proceed without them.
+        for (auto& [number, each] : fences_) {
+            if (now >= each.operation.due) {
+                propose(each.operation, settled, to);
+            }
+        }
     }
     for (auto next = waiting_.upper_bound(submitted_); next != waiting_.end(); ++next) {
         waiting_operation& each = *next->second;
-        if (each.result) {
-            continue; // never propose it again: its caller may have been told that it was rejected
-        }
         if (now >= each.due) {
             is_window_full_ = bytes_in_flight_ >= window_bytes;
             if (is_window_full_) {
@@ -90,8 +101,11 @@ void proposal_queue::propose(waiting_operation& which, std::uint64_t settled, co
     if (which.copies++ == 0) {
         which.id.session = session_;
     }
-    const std::vector<std::byte> data = operation{which.id, settled, which.data}.encode();
-    to.propose(now, {proposal_base_ + which.id.number, which.kind, shared_bytes::copy_of(data)});
+    const std::uint64_t predecessor = which.predecessor >= settled ? which.predecessor : 0;
+    const entry_kind kind = predecessor != 0 ? chained_command_entry : which.kind;
+    const std::vector<std::byte> data =
+        operation{which.id, settled, which.data, predecessor, attempt_}.encode();
+    to.propose(now, {proposal_base_ + which.id.number, kind, shared_bytes::copy_of(data)});
     // A lost connection or a new leader triggers an immediate retry. The only other cause of a lost message is an
     // overloaded link, and early retries would add to its load. So the delay starts long, and doubles with each copy.
     const unsigned doublings = std::min(which.copies + 2, 8U);
@@ -126,6 +140,7 @@ void proposal_queue::set_due(waiting_operation& which, net::monotonic_time due) 
 }
 
 void proposal_queue::retry() noexcept {
+    ++attempt_;
     session_due_ = {};
     for (const auto& [number, each] : waiting_) {
         set_due(*each, loop_.now());
@@ -145,9 +160,8 @@ void proposal_queue::refused(const proposal_refused& which) {
         waiting_operation& own = *found->second;
         set_due(own, due);
         --own.copies;
-        if (which.why == refusal::invalid_command && own.kind == command_entry && !own.result) {
-            own.result = own.abandoned(errc::invalid_request, std::string(to_string(which.why)));
-            own.done.set();
+        if (which.why == refusal::invalid_command && own.kind == command_entry) {
+            end(own, own.abandoned(errc::invalid_request, std::string(to_string(which.why))));
         }
     }
 }
@@ -164,7 +178,7 @@ void proposal_queue::applied(result<receipt> found) {
         if (found.value.id.session == session_) {
             choose_session();
         }
-        if (own.copies == 1 && !own.result) {
+        if (own.copies == 1) {
             // The only copy had no effect, so the operation can be proposed in the new session.
             own.copies = 0;
             set_due(own, loop_.now());
@@ -176,17 +190,22 @@ void proposal_queue::applied(result<receipt> found) {
         fences_.erase(fence);
         return;
     }
-    if (own.is_in_doubt()) {
-        own.result = std::move(found);
-        own.done.set();
+    end(own, std::move(found));
+}
+
+void proposal_queue::skipped(const operation& early) noexcept {
+    // All commands behind a gap are skipped. The first one causes a retry, which also covers the others.
+    const auto waiter = waiting_.find(early.id.number);
+    if (waiter != waiting_.end() && waiter->second->id == early.id && early.attempt == attempt_) {
+        retry();
     }
 }
 
 void proposal_queue::give_up(net::monotonic_time began, const std::string& reason) {
-    for (const auto& [number, each] : waiting_) {
-        if (!each->result && each->began <= began && !fences_.contains(number)) {
-            each->result = each->abandoned(errc::unavailable, reason);
-            each->done.set();
+    for (auto next = waiting_.begin(); next != waiting_.end();) {
+        waiting_operation& each = *(next++)->second;
+        if (each.began <= began && !fences_.contains(each.id.number)) {
+            end(each, each.abandoned(errc::unavailable, reason));
         }
     }
 }
@@ -202,8 +221,8 @@ net::monotonic_time proposal_queue::next_due() const noexcept {
 }
 
 net::monotonic_time proposal_queue::oldest() const noexcept {
-    const auto first = std::ranges::find_if(
-        waiting_, [this](const auto& each) { return !each.second->result && !fences_.contains(each.first); });
+    const auto first =
+        std::ranges::find_if(waiting_, [this](const auto& each) { return !fences_.contains(each.first); });
     return first == waiting_.end() ? net::no_deadline : first->second->began;
 }
 

@@ -21,7 +21,7 @@
 
 namespace phoenix::replication::raft {
 
-/// An operation, owned by the coroutine that waits for it.
+/// An operation, owned by the coroutine or the pipeline that waits for it.
 struct waiting_operation {
     waiting_operation(entry_kind its_kind, std::vector<std::byte> its_data, net::monotonic_time now)
         : kind(its_kind), data(std::move(its_data)), began(now), due(now) {}
@@ -39,6 +39,9 @@ struct waiting_operation {
     const entry_kind kind;
     const std::vector<std::byte> data;
     const net::monotonic_time began;
+    net::monotonic_time deadline = net::no_deadline;
+    /// The number of the previous command of its pipeline, or 0.
+    std::uint64_t predecessor = 0;
     /// `id.session` can change while `copies` is 0.
     operation_id id;
     /// Number of times that the operation was proposed and not refused. Any of these copies may be applied.
@@ -60,12 +63,19 @@ public:
     proposal_queue(const proposal_queue&) = delete;
     proposal_queue& operator=(const proposal_queue&) = delete;
 
-    /// Numbers an operation, and proposes it with the next submit(). Call remove() before destroying the operation.
+    /// Numbers an operation, and proposes it with the next submit(). The operation leaves the queue when it gets its
+    /// result. To destroy it earlier, call remove().
     void add(waiting_operation& added);
 
-    /// Removes an operation. If its outcome is unknown, proposes a fence for it in the background, so that the group
-    /// need not keep the operation's result.
+    /// Removes an operation, if it is in the queue. If its outcome is unknown, proposes a fence for it in the background,
+    /// so that the group need not keep the operation's result.
     void remove(waiting_operation& gone);
+
+    /// Sets the result of an operation, and removes it.
+    void end(waiting_operation& which, result<receipt> found);
+
+    /// The number of operations, without the fences in the background.
+    [[nodiscard]] std::size_t size() const noexcept { return waiting_.size() - fences_.size(); }
 
     /// Proposes everything that is due.
     void submit(consensus& to);
@@ -80,6 +90,9 @@ public:
 
     /// Records that the group has applied an operation. Ignores operations of other processes.
     void applied(result<receipt> found);
+
+    /// Records that the group has skipped a command, because it came before its predecessor.
+    void skipped(const operation& early) noexcept;
 
     /// Records that the group has applied the beginning of a session.
     void session_begun(std::uint64_t session) noexcept { is_open_ = is_open_ || session == session_; }
@@ -121,8 +134,10 @@ private:
     /// When to propose the beginning of the session again.
     net::monotonic_time session_due_;
 
+    /// The number of calls of retry().
+    std::uint64_t attempt_ = 0;
     std::uint64_t last_number_ = 0;
-    /// The operations by number, including those in `fences_`.
+    /// The operations by number, including those in `fences_`. None has a result.
     std::map<std::uint64_t, waiting_operation*> waiting_;
     /// submit() has seen all operations up to this number, and none of them is due before `retry_due_`.
     std::uint64_t submitted_ = 0;

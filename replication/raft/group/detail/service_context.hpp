@@ -6,6 +6,7 @@
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
+#include <phoenix/replication/raft/group/detail/apply_budget.hpp>
 #include <phoenix/replication/raft/group/detail/cluster_view.hpp>
 #include <phoenix/replication/raft/group/detail/peer_links.hpp>
 #include <phoenix/replication/raft/group/detail/service_settings.hpp>
@@ -29,6 +30,7 @@ public:
 
     net::loop& loop;
     const service_settings options;
+    apply_budget applying{options.apply_turn_max};
     /// The disk id is 0 until the service has read its directory.
     member_id self;
     /// Makes the node call the service's tick() at the end of this turn.

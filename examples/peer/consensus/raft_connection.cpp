@@ -1,0 +1,236 @@
+#include <peer/consensus/raft_connection.hpp>
+
+#include <phoenix/replication/core/error.hpp>
+
+#include <peer/commands/command.hpp>
+#include <peer/protocol/failure_reply.hpp>
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <system_error>
+#include <utility>
+
+namespace resp {
+
+namespace {
+
+/// Once a connection reaches one of these limits, its next request waits until all earlier ones are answered. Replies
+/// count because every peer computes them, and keeps them until this peer has received them.
+constexpr std::size_t pipelined_commands_max = 256;
+constexpr std::size_t pipelined_bytes_max = 1024UL * 1024;
+constexpr std::size_t pipelined_reply_bytes_max = 8UL * 1024 * 1024;
+constexpr std::size_t deferred_bytes_max = 16UL * 1024;
+
+/// A read goes through the log only if the request and its estimated reply are smaller than this.
+constexpr std::size_t logged_read_bytes_max = 128UL * 1024;
+
+/// A bound on the framing of a string, in a command or a reply.
+constexpr std::size_t string_overhead = 16;
+
+[[nodiscard]] bool returns_values(const command& what, raft_connection::arguments request) {
+    if (what.name == "set") {
+        return std::ranges::any_of(request.subspan(3),
+                                   [](std::string_view each) { return equals_nocase(each, "get"); });
+    }
+    return what.name.find("get") != std::string_view::npos || what.name == "hscan";
+}
+
+/// Returns the size of a value in a reply. A hash with many fields is not traversed, but counts as large.
+[[nodiscard]] std::size_t estimate_size(const raft_value& value) {
+    constexpr std::size_t fields_max = 128;
+    if (value.string().exists()) {
+        return value.string().written->size();
+    }
+    if (value.field_count() > fields_max) {
+        return raft_value_bytes_max;
+    }
+    std::size_t bytes = 0;
+    for (const auto& [name, text] : std::get<raft_hash>(value.content)) {
+        bytes += name.size() + text.size() + 2 * string_overhead;
+    }
+    return bytes;
+}
+
+[[nodiscard]] std::string describe_raft_failure(const std::system_error& e) {
+    return e.code() == replication::errc::unavailable ? cluster_down(e.what())
+                                                      : "ERR " + std::string(e.what());
+}
+
+} // namespace
+
+std::string cluster_down(const std::string& why) {
+    // Redis Cluster uses this error code when it has no quorum, so clients know that they should retry.
+    return "CLUSTERDOWN " + why;
+}
+
+void reply_outcome(const replication::result<raft::receipt>& found, reply_writer& reply) {
+    switch (found.outcome) {
+    case replication::outcome::ok:
+    case replication::outcome::unconfirmed:
+        reply.raw({reinterpret_cast<const char*>(found.value.reply.data()), found.value.reply.size()});
+        return;
+    case replication::outcome::rejected:
+        reply.error(cluster_down("the command was not applied: " + found.reason));
+        return;
+    case replication::outcome::unknown:
+        if (found.error == replication::errc::outcome_expired) {
+            reply.error("UNKNOWN the command may have been applied, and this can no longer be settled: " +
+                        found.reason);
+            return;
+        }
+        reply.error(fmt::format("UNKNOWN the command may have been applied, or may still be: {}. "
+                                "PHOENIX.RAFT RESOLVE {}-{} settles this",
+                                found.reason, found.value.id.session, found.value.id.number));
+        return;
+    }
+}
+
+std::int64_t raft_connection::unix_milliseconds() const {
+    return static_cast<std::int64_t>(node_.cluster_time() / 1000);
+}
+
+std::size_t raft_connection::estimate_reply(const command& what, arguments request) const {
+    if (!returns_values(what, request)) {
+        return 0;
+    }
+    std::size_t bytes = 0;
+    for (const std::string_view key : request.subspan(1, what.last_key < 0 ? request.size() - 1 : 1)) {
+        const raft_value* const found = keys_.find(key);
+        // The unanswered commands may all add to this key.
+        bytes += command_bytes_ + (found != nullptr ? estimate_size(*found) : 0);
+    }
+    return bytes;
+}
+
+bool raft_connection::can_overlap(arguments request) const {
+    const bool is_full = proposed_.size() >= pipelined_commands_max ||
+                         command_bytes_ >= pipelined_bytes_max || reply_bytes_ >= pipelined_reply_bytes_max ||
+                         deferred_.size() >= deferred_bytes_max;
+    const command* const what = request.empty() ? nullptr : find_command(request[0]);
+    if (is_full || what == nullptr || !what->accepts(request.size())) {
+        return false;
+    }
+    if (client_.block != nullptr) {
+        return what->name == "exec" ? client_.block->keys() == key_kind::consensus
+                                    : !what->has(command_flag::immediate);
+    }
+    if (what->first_key != 1 || what->raft_handler == nullptr || !request[1].starts_with(raft_prefix)) {
+        return what->name == "multi";
+    }
+    if (what->has(command_flag::write)) {
+        return true;
+    }
+    std::size_t bytes = estimate_reply(*what, request);
+    for (const std::string_view each : request) {
+        bytes += each.size() + string_overhead;
+    }
+    return bytes < logged_read_bytes_max && !client_.allows_stale_reads;
+}
+
+net::task<> raft_connection::execute(arguments request, reply_writer& reply) {
+    const std::size_t begin = reply.size();
+    try {
+        const command& what = *client_.last;
+        if (what.name == "watch") {
+            co_await watch(request, reply);
+        } else if (what.name == "exec" || what.has(command_flag::write) || owes_replies()) {
+            propose(what, request);
+        } else {
+            co_await read(request, reply);
+        }
+    } catch (...) {
+        reply_failure(reply, begin, describe_raft_failure);
+    }
+}
+
+void raft_connection::propose(const command& what, arguments request) {
+    raft_request wanted{client_.protocol, unix_milliseconds()};
+    std::size_t reply_bytes = 0;
+    wanted.is_block = what.name == "exec";
+    if (wanted.is_block) {
+        wanted.watched = std::exchange(client_.watched, {});
+        const std::unique_ptr<transaction> block = std::move(client_.raft_block);
+        block->for_each([&](arguments each) {
+            wanted.add(each);
+            reply_bytes += estimate_reply(*find_command(each[0]), each);
+        });
+    } else {
+        wanted.add(request);
+        reply_bytes = estimate_reply(what, request);
+    }
+    std::vector<std::byte> encoded = wanted.encode();
+    // Check the size here. If the group rejected the command, the reply would be CLUSTERDOWN, and clients would retry.
+    if (encoded.size() > raft::command_bytes_max) {
+        refuse(fmt::format(
+            "ERR expected at most {} bytes in a command or MULTI block that uses raft:* keys, found {}",
+            raft::command_bytes_max, encoded.size()));
+    }
+    command_bytes_ += encoded.size();
+    reply_bytes_ += reply_bytes;
+    proposed_.push_back({deferred_.size(), what.has(command_flag::read_only)});
+    pipeline_.push(std::move(encoded));
+    require_catch_up();
+}
+
+net::task<> raft_connection::reply_next(reply_writer& reply) {
+    const std::size_t begin = reply.size();
+    const std::size_t deferred_end = proposed_.empty() ? deferred_.size() : proposed_.front().deferred_before;
+    if (deferred_sent_ < deferred_end) {
+        // Each of these replies is a status or an error, and so has one line.
+        const std::string_view rest = std::string_view(deferred_.bytes()).substr(deferred_sent_);
+        const std::string_view line = rest.substr(1, rest.find("\r\n") - 1);
+        rest.starts_with('+') ? reply.simple(line) : reply.error(line);
+        deferred_sent_ += line.size() + 3;
+    } else {
+        const replication::result<raft::receipt> found = co_await pipeline_.next();
+        try {
+            if (proposed_.front().is_read && !found.is_ok()) {
+                refuse(cluster_down(found.reason));
+            }
+            reply_outcome(found, reply);
+        } catch (...) {
+            reply_failure(reply, begin, describe_raft_failure);
+        }
+        proposed_.pop_front();
+    }
+    if (proposed_.empty() && deferred_sent_ == deferred_.size()) {
+        deferred_.clear();
+        deferred_sent_ = command_bytes_ = reply_bytes_ = 0;
+    }
+}
+
+net::task<> raft_connection::read(arguments request, reply_writer& reply) {
+    if (client_.allows_stale_reads) {
+        co_await group_.allow_stale_read();
+    } else if (!caught_up_to_ || !group_.is_readable() || group_.applied() < *caught_up_to_) {
+        co_await replication::or_throw(group_.catch_up());
+        caught_up_to_ = group_.applied();
+    }
+    // A local read uses the time of the last log entry, which can be a second old. TTL and PTTL would then overstate
+    // how long a lock remains valid, so these commands are proposed as new log entries.
+    const command& what = *client_.last;
+    const bool needs_time = (what.name == "ttl" || what.name == "pttl") && !client_.allows_stale_reads;
+    const raft_value* const timed = needs_time ? keys_.find(request[1]) : nullptr;
+    if (timed != nullptr && timed->expiry) {
+        propose(what, request);
+    } else {
+        run_raft({keys_, request, unix_milliseconds(), reply});
+    }
+}
+
+net::task<> raft_connection::watch(arguments request, reply_writer& reply) {
+    // A client may send its MULTI block without waiting for the reply to WATCH. That block must not run if catch_up()
+    // fails, so the keys first get a version that never matches.
+    for (const std::string_view key : request.subspan(1)) {
+        client_.watched.try_emplace(std::string(key), unknown_version);
+    }
+    co_await replication::or_throw(group_.catch_up());
+    for (const std::string_view key : request.subspan(1)) {
+        key_version& seen = client_.watched.find(key)->second;
+        seen = seen == unknown_version ? keys_.version(key) : seen;
+    }
+    reply.ok();
+}
+
+} // namespace resp

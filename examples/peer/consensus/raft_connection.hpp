@@ -1,0 +1,86 @@
+// The requests of one connection on keys that begin with "raft:".
+//
+// Writes enter a raft::pipeline, so those that arrive together share commits. A read behind an unanswered write enters
+// it, too, since it must see that write and no later one. Other reads are local, and share one catch_up().
+#pragma once
+
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+
+#include <peer/commands/executor.hpp>
+#include <peer/consensus/raft_keys.hpp>
+
+#include <cstddef>
+#include <deque>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+
+namespace resp {
+
+/// Returns the error for a request that the group has not applied.
+[[nodiscard]] std::string cluster_down(const std::string& why);
+
+/// Writes the reply of a proposed command, or the error for its outcome.
+void reply_outcome(const replication::result<raft::receipt>& found, reply_writer& reply);
+
+class raft_connection {
+public:
+    using arguments = std::span<const std::string_view>;
+
+    /// All arguments must outlive this object.
+    raft_connection(const replication::node& node, raft::group group, raft_keys& keys, client_state& client)
+        : node_(node), group_(group), keys_(keys), client_(client), pipeline_(group.pipeline()) {}
+
+    /// True while reply_next() has something to write. The caller must then write other replies to deferred().
+    [[nodiscard]] bool owes_replies() const noexcept { return !proposed_.empty() || deferred_.size() > 0; }
+
+    /// Replies such as QUEUED, which are complete but follow that of a proposal.
+    [[nodiscard]] reply_writer& deferred() noexcept { return deferred_; }
+
+    /// True if the executor may get this request although replies are owed.
+    [[nodiscard]] bool can_overlap(arguments request) const;
+
+    /// Answers or proposes a request for which the executor has returned `agree`. `request` must stay valid until the
+    /// task ends.
+    [[nodiscard]] net::task<> execute(arguments request, reply_writer& reply);
+
+    /// Waits for the oldest reply that is owed, and writes it. A cancelled wait skips nothing.
+    [[nodiscard]] net::task<> reply_next(reply_writer& reply);
+
+    /// Makes the next local read catch up. Call this when input arrives, and after any other kind of request.
+    void require_catch_up() noexcept { caught_up_to_.reset(); }
+
+private:
+    struct proposal {
+        /// The size of `deferred_` when the request was proposed.
+        std::size_t deferred_before;
+        bool is_read;
+    };
+
+    [[nodiscard]] net::task<> read(arguments request, reply_writer& reply);
+    [[nodiscard]] net::task<> watch(arguments request, reply_writer& reply);
+    void propose(const command& what, arguments request);
+    /// Estimates the size of the stored values that the reply to a request can contain, in bytes.
+    [[nodiscard]] std::size_t estimate_reply(const command& what, arguments request) const;
+    [[nodiscard]] std::int64_t unix_milliseconds() const;
+
+    const replication::node& node_;
+    raft::group group_;
+    raft_keys& keys_;
+    client_state& client_;
+    raft::pipeline pipeline_;
+    /// One element for each command in `pipeline_`.
+    std::deque<proposal> proposed_;
+    /// The total size of the commands, and the estimated size of their replies, since no reply was owed.
+    std::size_t command_bytes_ = 0;
+    std::size_t reply_bytes_ = 0;
+    reply_writer deferred_;
+    std::size_t deferred_sent_ = 0;
+    /// A state that includes this entry is recent enough for all requests that have arrived.
+    std::optional<raft::log_index> caught_up_to_;
+};
+
+} // namespace resp
