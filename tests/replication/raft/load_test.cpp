@@ -211,13 +211,14 @@ BOOST_AUTO_TEST_CASE(a_pipeline_keeps_its_order_while_the_leader_changes) {
 }
 
 BOOST_AUTO_TEST_CASE(a_refused_command_does_not_hold_up_its_pipeline) {
-    service_lab here;
-    here.state(1).invalid = "10";
-    here.state(2).invalid = "20";
-    const receipts results = here.await(2, push_numbers(here.group(2), {}));
+    service_lab here({.latency = 10ms});
+    here.write(2, "tea");
+    here.state(1).invalid = "a10";
+    here.state(2).invalid = "a20";
+    const receipts results = here.await(2, push_numbers(here.group(2), {.prefix = "a", .pause = 200us}));
     BOOST_TEST(count_of(results, outcome::ok) == 98);
     BOOST_TEST((results[10].error == errc::invalid_request && results[20].error == errc::invalid_request));
-    check_order(here.state(2).all(), results);
+    check_order(here.state(2).all(), results, "a");
     BOOST_TEST(here.status(2).last.value < 250U); // one repetition is enough
 }
 

@@ -245,6 +245,20 @@ BOOST_AUTO_TEST_CASE(a_process_whose_session_was_ended_opens_another_one) {
     BOOST_TEST((here.await(3, here.group(3).resolve(first.value.id)).error == errc::outcome_expired));
 }
 
+BOOST_AUTO_TEST_CASE(a_fenced_predecessor_does_not_let_a_command_overtake_earlier_ones) {
+    service_lab here;
+    crdt::byte_writer session;
+    session.write_fixed64(8);
+    inject(here, begin_session_entry, session.bytes());
+    inject(here, fence_entry, operation{{8, 4}, 1, encode_fence({8, 2})}.encode());
+    inject(here, chained_command_entry, operation{{8, 3}, 1, bytes_of("third"), 2}.encode());
+    inject(here, command_entry, operation{{8, 1}, 1, bytes_of("first")}.encode());
+    inject(here, command_entry, operation{{8, 3}, 3, bytes_of("third")}.encode());
+    here.written = {"first", "third"};
+    here.write(1, "tea");
+    BOOST_TEST(here.has_converged());
+}
+
 /// A snapshot may have replaced the entry that raised the version, so reports on earlier states can have any encoding.
 BOOST_AUTO_TEST_CASE(releases_version_in_snapshot) {
     service_lab here({.snapshot_after = 20});
