@@ -260,8 +260,10 @@ BOOST_AUTO_TEST_CASE(consensus_fields_survive_if_all_voters_leave_and_stop) {
 BOOST_AUTO_TEST_CASE(a_node_stays_while_the_fields_need_its_vote) {
     listed_lab lab(5);
     lab.world.kill(lab.machine(3));
-    lab.world.cut(lab.machine(1), lab.machine(4));
-    lab.world.cut(lab.machine(1), lab.machine(5));
+    for (const node_id voter : {1, 2}) {
+        lab.world.cut(lab.machine(voter), lab.machine(4));
+        lab.world.cut(lab.machine(voter), lab.machine(5));
+    }
     lab.world.run_for(15s);
     const result<std::uint64_t> refused = lab.leave(2);
     BOOST_TEST((refused.outcome == outcome::rejected));

@@ -92,6 +92,7 @@ BOOST_AUTO_TEST_CASE(a_learner_finds_another_relay_when_its_relay_fails) {
 BOOST_AUTO_TEST_CASE(a_member_that_never_links_to_the_leader_gets_a_snapshot_and_large_commands) {
     service_lab here({.snapshot_after = 20});
     here.kill(2);
+    here.all.run_for(3s); // the leader keeps no entries for a silent member
     here.all.cut(here.machine(1), here.machine(2));
     here.write(1, std::string(5000, 'x'), 50);
     here.all.run_for(5s);

@@ -113,13 +113,16 @@ void group_driver::look_for_leader(net::monotonic_time now) {
 }
 
 void group_driver::look_for_routes(net::monotonic_time now) {
-    // This needs no timer: heartbeats, pre-votes and look_for_leader() keep the group running.
+    service_context& context = group_.context();
     const leadership* const leading = group_.core().leading();
-    if (leading != nullptr ? leading->is_quiet() : leader_search_due_ == net::no_deadline) {
+    const member_id leader = group_.core().leader();
+    const bool is_needed = leading != nullptr ? !leading->is_quiet()
+                           : leader           ? !context.links.reaches(leader)
+                                              : leader_search_due_ != net::no_deadline;
+    if (!is_needed) {
         route_search_due_ = net::no_deadline;
         return;
     }
-    service_context& context = group_.context();
     const net::monotonic_time next = net::later(now, context.options.group.heartbeat_interval);
     if (now < route_search_due_) {
         route_search_due_ = std::min(route_search_due_, next);
@@ -216,7 +219,9 @@ net::monotonic_time group_driver::run() {
     }
     const bool has_finished_writes =
         !writes_.empty() && (log_ == nullptr || awaited_record() <= log_->durable());
-    return has_finished_writes ? now : std::min({group_.next_tick(), record_due_, leader_search_due_});
+    return has_finished_writes
+               ? now
+               : std::min({group_.next_tick(), record_due_, leader_search_due_, route_search_due_});
 }
 
 void group_driver::record_commit() {

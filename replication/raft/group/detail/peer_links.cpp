@@ -151,13 +151,15 @@ void peer_links::flush_messages(peer& to, protocol_output& out) {
 // --- Routes.
 
 void peer_links::add_route(node_id self, node_id node, node_id via) {
-    std::erase_if(peers_, [node](const peer& each) { return each.route && each.process.node == node; });
+    const codec::raft_hello* const greeting = greeting_of(node);
     peer added = peers_[*direct_index_of(via)];
     added.process = {node, 0};
-    added.theirs = added.ours = {};
+    added.theirs = greeting != nullptr ? *greeting : codec::raft_hello();
+    added.ours = {};
     added.messages.clear();
     added.frames.clear();
     added.route = relayed_path{self, via};
+    std::erase_if(peers_, [node](const peer& each) { return each.route && each.process.node == node; });
     peers_.push_back(std::move(added));
 }
 
@@ -169,7 +171,13 @@ void peer_links::remove_route(node_id node) noexcept {
 }
 
 void peer_links::set_route_greeting(node_id node, const codec::raft_hello& greeting) noexcept {
-    peers_[*index_of(node)].theirs = greeting;
+    peer& found = peers_[*index_of(node)];
+    found.theirs = greeting;
+    found.route->is_confirmed = true;
+}
+
+bool peer_links::is_route_confirmed(node_id node) const noexcept {
+    return peers_[*index_of(node)].route->is_confirmed;
 }
 
 std::optional<node_id> peer_links::relay_of(node_id node) const noexcept {

@@ -68,12 +68,16 @@ public:
 
     // --- Routes.
 
-    /// Replaces any other route to `node`. Precondition: `via` has a direct link.
+    /// Replaces any other route to `node`. The node's last greeting holds until the next one.
+    /// Precondition: `via` has a direct link.
     void add_route(node_id self, node_id node, node_id via);
     void remove_route(node_id node) noexcept;
 
     /// Precondition: the node has a route.
     void set_route_greeting(node_id node, const codec::raft_hello& greeting) noexcept;
+
+    /// True once a greeting has come over the route. Precondition: the node has a route.
+    [[nodiscard]] bool is_route_confirmed(node_id node) const noexcept;
 
     /// Returns nullopt unless the node has a route.
     [[nodiscard]] std::optional<node_id> relay_of(node_id node) const noexcept;
@@ -98,6 +102,7 @@ private:
     struct relayed_path {
         node_id from;
         node_id via;
+        bool is_confirmed = false;
     };
 
     struct peer {

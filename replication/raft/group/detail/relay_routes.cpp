@@ -53,7 +53,7 @@ void relay_routes::receive_answer(node_id node, node_id via, std::uint64_t numbe
         return;
     }
     searches_.erase(found);
-    if (links_.relay_of(node) != via || links_.greeting_of(node) == nullptr) {
+    if (links_.relay_of(node) != via || !links_.is_route_confirmed(node)) {
         send(node, via, relay_action::open);
         open(node, via);
     }
@@ -107,7 +107,7 @@ void relay_routes::receive_open(node_id node, node_id via) {
     constexpr std::size_t routes_max = 1024;
     // If both ends choose different relays at the same time, the choice of the lower node id holds.
     const bool is_overruled =
-        self_ < node && links_.relay_of(node).value_or(via) != via && links_.greeting_of(node) == nullptr;
+        self_ < node && links_.relay_of(node).value_or(via) != via && !links_.is_route_confirmed(node);
     if (via != node && !is_overruled && links_.routed_through(via).size() < routes_max) {
         open(node, via);
     }
