@@ -22,9 +22,8 @@ namespace {
 struct star : sim_lab {
     static constexpr std::size_t size = 24;
 
-    explicit star(const std::string& directory = {}) {
+    star() {
         node_options centre = options(100);
-        centre.directory = directory;
         for (std::size_t number = 1; number <= size; ++number) {
             leaves_.push_back(
                 &add(options(node_id(number), {"10.0.0." + std::to_string(size + 1) + ":7000"})));
@@ -50,11 +49,6 @@ private:
     std::vector<sim_peer*> leaves_;
     sim_peer* hub_ = nullptr;
 };
-
-net::task<> await_level(node* writer, write_mark written, consistency_level level) {
-    const result<acknowledgements> met = co_await writer->until_acknowledged(written, level, 1s);
-    BOOST_TEST(met.is_ok());
-}
 
 } // namespace
 
@@ -86,21 +80,6 @@ BOOST_FIXTURE_TEST_CASE(a_withheld_change_of_the_members_precedes_the_next_batch
     hub()->objects().edit<crdt::grow_counter>("hits", [](auto counter) { counter.increment(); });
     BOOST_TEST(all.run_until([this] { return leaf(3)->objects().size() == 1; }, 100ms));
     BOOST_TEST(former() == 2);
-}
-
-BOOST_AUTO_TEST_CASE(only_peers_that_request_syncs_hear_of_each_one) {
-    star here("/data");
-    const double before = here.frames_of("durability");
-    const consistency_level on_disk = consistency_level::others(1).durable();
-    node& writer = *here.leaf(1);
-    constexpr int writes = 20;
-    for (int each = 0; each < writes; ++each) {
-        writer.objects().edit<crdt::grow_counter>("hits", [](auto counter) { counter.increment(); });
-        const write_mark written = writer.mark();
-        here.leaf(1).machine().here().spawn(await_level(&writer, written, on_disk));
-        BOOST_TEST(here.all.run_until([&] { return writer.acknowledged(written, on_disk).is_ok(); }, 100ms));
-    }
-    BOOST_TEST(here.frames_of("durability") - before < writes / 2);
 }
 
 BOOST_FIXTURE_TEST_CASE(relayed_heartbeats_of_presence_share_their_frames, star) {

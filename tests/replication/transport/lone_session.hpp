@@ -50,7 +50,7 @@ class lone_session final : public session_receiver {
 public:
     /// `capacity` is the size of the transport's buffers. `compressions` are the methods that the peer announced.
     explicit lone_session(net::loop& owner, const session_options& options = {},
-                          std::size_t capacity = 1 << 20, std::uint32_t compressions = 0)
+                          std::size_t capacity = 1 << 20, std::uint32_t compressions = 0, handshake::side side = handshake::side::dialer)
         : options_(options), running_(owner) {
         auto [near, far] = memory_transport::connect(capacity);
         peer_.emplace(std::move(far), codec::limits());
@@ -60,7 +60,7 @@ public:
         who.compression_window_bytes = options.compression_window_bytes;
         talk_ =
             std::make_unique<session>(owner, session_id{1}, frame_stream(std::move(near), codec::limits()),
-                                      who, handshake::side::dialer, "memory", options_);
+                                      who, side, "memory", options_);
         running_.spawn(run());
     }
 
@@ -80,6 +80,10 @@ public:
             }
         }
     }
+
+    bool is_one_of_many = false;
+
+    [[nodiscard]] bool has_many_links() const noexcept override { return is_one_of_many; }
 
     void hang_up() { peer_.reset(); }
 

@@ -112,6 +112,24 @@ net::task<> stay_silent(net::loop& here) {
     BOOST_TEST(nothing.empty());
 }
 
+net::task<> leave_out_pings(net::loop& here) {
+    lone_session one(here, {}, 1 << 20, 0, handshake::side::acceptor);
+    one.is_one_of_many = true;
+    const codec::frame question = codec::encode(codec::ping{42});
+    for (int each = 0; each < 24; ++each) {
+        co_await one.peer().write(question);
+        co_await net::sleep_for(500ms);
+    }
+    co_await one.stop();
+    int pings = 0;
+    for (bool is_open = true; is_open;) {
+        const std::optional<codec::received_frame> sent = co_await one.peer().read();
+        is_open = sent && sent->kind() != codec::frame_kind::bye;
+        pings += is_open && sent->kind() == codec::frame_kind::ping ? 1 : 0;
+    }
+    BOOST_TEST(pings == 2);
+}
+
 net::task<> close_here(net::loop& here) {
     lone_session one(here);
     one->send(bulk("dropped"));
@@ -296,6 +314,10 @@ BOOST_AUTO_TEST_CASE(a_connection_that_ends_without_a_reason_is_an_error) {
 
 BOOST_AUTO_TEST_CASE(a_backlog_of_control_frames_above_the_limit_ends_the_session) {
     run_simulated(&leave_unread);
+}
+
+BOOST_AUTO_TEST_CASE(an_acceptor_with_many_links_leaves_most_pings_to_the_dialer) {
+    run_simulated(&leave_out_pings);
 }
 
 BOOST_AUTO_TEST_CASE(a_malformed_frame_ends_the_session) {
