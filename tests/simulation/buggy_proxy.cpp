@@ -4,6 +4,7 @@
 #include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/frame_shortener.hpp>
 #include <phoenix/codec/placement_messages.hpp>
+#include <phoenix/codec/raft_messages.hpp>
 #include <phoenix/codec/rpc_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/net/connect.hpp>
@@ -63,6 +64,9 @@ private:
             if (!is_buggy && each.kind() == kind::transfer_end && bugs_.random(2) == 0) {
                 return; // the node then cancels the transfer
             }
+            if (is_buggy && each.kind() == kind::raft_steps && bugs_.random(64) == 0) {
+                append(maybe_alter(search_for_leader(each)));
+            }
             if (!is_buggy) {
                 append(incoming(each.share()));
             } else if (each.kind() != kind::packed) {
@@ -75,6 +79,13 @@ private:
             }
         });
         return out;
+    }
+
+    /// Returns the question of a member without a leader. Thanks to relays, the node itself rarely has to ask.
+    [[nodiscard]] static codec::frame search_for_leader(const codec::received_frame& steps) {
+        const codec::raft_step step = codec::decode<codec::raft_steps>(steps, {}).steps.front();
+        return codec::encode(
+            codec::raft_survey{.group = step.group, .disk = step.from_disk, .cluster_id = step.cluster_id});
     }
 
     [[nodiscard]] codec::frame incoming(const codec::frame& frame) {
