@@ -191,7 +191,7 @@ const member_list::derived_lists& member_list::derived() const {
     if (derived_.changes == changes_.count()) {
         return derived_;
     }
-    derived_lists lists{changes_.count(), {}, configured_, {}, {}};
+    derived_lists lists{changes_.count(), {}, configured_, {}};
     for (const auto& [node, row] : rows_) {
         if (!is_listed(node)) {
             continue;
@@ -206,15 +206,12 @@ const member_list::derived_lists& member_list::derived() const {
             lists.excluded.push_back(node);
         }
     }
-    lists.awaited = lists.electorate;
     if (lists.named.size() >= 3) {
         lists.electorate = lists.named;
     }
     if (!lists.is_majority_without(lists.excluded)) {
         lists.excluded.clear();
     }
-    std::erase_if(lists.awaited,
-                  [&](node_id node) { return std::ranges::binary_search(lists.excluded, node); });
     return derived_ = std::move(lists);
 }
 

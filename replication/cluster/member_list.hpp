@@ -66,9 +66,6 @@ public:
     /// True if expiry and garbage collection wait for this node: it is listed, and not excluded.
     [[nodiscard]] bool is_awaited(node_id node) const;
 
-    /// The ids of the awaited nodes that are configured or have a row, ascending.
-    [[nodiscard]] const std::vector<node_id>& awaited() const { return derived().awaited; }
-
     /// The ids of the members that count when majorities are computed, ascending. Configured and Raft-managed members
     /// all count. Otherwise, a node that no other node has dialled may only have passed through. Such nodes count only
     /// if fewer than three nodes were dialled, since they are then needed to tell a majority from a minority.
@@ -130,7 +127,6 @@ private:
         std::vector<node_id> named;
         std::vector<node_id> electorate;
         std::vector<node_id> excluded;
-        std::vector<node_id> awaited;
 
         [[nodiscard]] bool is_majority_without(const std::vector<node_id>& absent) const;
     };

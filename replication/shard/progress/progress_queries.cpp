@@ -68,22 +68,16 @@ std::uint64_t held_in_every_majority(const peer_table& peers, const member_list&
 std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
                             std::uint64_t known_peer::* time) noexcept {
     std::uint64_t earliest = std::numeric_limits<std::uint64_t>::max();
-    // Both lists are ascending. An awaited node that has never been reported has no time yet.
-    const std::vector<node_id>& awaited = members.awaited();
-    auto next = awaited.begin();
-    const auto skip_self = [&] {
-        next += next != awaited.end() && *next == members.self() ? 1 : 0;
-    };
-    for (const auto& [node, known] : peers.all()) {
-        skip_self();
-        const bool is_next = next != awaited.end() && *next == node;
-        next += is_next ? 1 : 0;
-        if (is_next || (node != members.self() && members.is_awaited(node))) {
-            earliest = std::min(earliest, known.*time);
+    const auto include = [&](node_id node) {
+        if (node != members.self() && members.is_awaited(node)) {
+            const known_peer* const known = peers.find(node);
+            earliest = std::min(earliest, known != nullptr ? known->*time : 0);
         }
-    }
-    skip_self();
-    return next == awaited.end() ? earliest : 0;
+    };
+    std::ranges::for_each(members.configured(), include);
+    std::ranges::for_each(std::views::keys(peers.all()), include);
+    std::ranges::for_each(std::views::keys(members.rows()), include);
+    return earliest;
 }
 
 } // namespace phoenix::replication

@@ -50,7 +50,8 @@ class lone_session final : public session_receiver {
 public:
     /// `capacity` is the size of the transport's buffers. `compressions` are the methods that the peer announced.
     explicit lone_session(net::loop& owner, const session_options& options = {},
-                          std::size_t capacity = 1 << 20, std::uint32_t compressions = 0, handshake::side side = handshake::side::dialer)
+                          std::size_t capacity = 1 << 20, std::uint32_t compressions = 0,
+                          handshake::side side = handshake::side::dialer)
         : options_(options), running_(owner) {
         auto [near, far] = memory_transport::connect(capacity);
         peer_.emplace(std::move(far), codec::limits());
