@@ -65,6 +65,10 @@ private:
             }
             if (!is_buggy) {
                 append(incoming(each.share()));
+            } else if (each.kind() == kind::fragment) {
+                fragments_.feed(
+                    codec::decode<codec::fragment>(each.payload(), {}).data,
+                    [&](const codec::received_frame& whole) { append(outgoing(expanded(whole))); });
             } else if (each.kind() != kind::packed) {
                 append(outgoing(expanded(each)));
             } else {
@@ -99,7 +103,9 @@ private:
             return maybe_alter(codec::encode(with_altered_body<codec::rpc_reply>(frame), {}, frame.on()));
         case kind::batch:
         case kind::transfer_objects:
-            return maybe_pack(frame);
+            // Few frames are so large that the node itself sends fragments.
+            return bugs_.strikes(kind::fragment) ? bugs_.alter(codec::encode(codec::fragment{frame.bytes()}))
+                                                 : maybe_pack(frame);
         default:
             return maybe_alter(frame);
         }
@@ -195,6 +201,7 @@ private:
     codec::frame peer_hello_;
     /// Needs no identities, since it gets no `short_ack`.
     codec::frame_expander expander_{{}, {}, {}};
+    codec::frame_reader fragments_{codec::limits{}};
     codec::frame_decompressor decompressor_{{}, replication::session_options().compression_window_bytes};
     std::unique_ptr<codec::compressor> compressor_;
 };

@@ -2,7 +2,9 @@
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/raft/core/consensus.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <system_error>
 
@@ -12,6 +14,15 @@ using namespace std::chrono_literals;
 using replication::raft::testing::operation_kind;
 using replication::raft::testing::register_operation;
 namespace raft = replication::raft;
+
+namespace {
+
+/// Lengthens a timeout for long links. Otherwise most outcomes would stay unknown, and the history hard to check.
+[[nodiscard]] net::nanoseconds patience_with(const raft::group& group, net::nanoseconds least) {
+    return group.core() != nullptr ? std::max(least, group.core()->election_timeout() * 3 / 2) : least;
+}
+
+} // namespace
 
 std::uint64_t raft_clients::now() const noexcept {
     return static_cast<std::uint64_t>(world_.elapsed().count()) + 1;
@@ -51,7 +62,7 @@ net::task<> raft_clients::use(raft::group group, const register_file* state) {
 net::task<> raft_clients::read(raft::group group, const register_file* state, std::size_t index) {
     const std::uint64_t begin = now();
     try {
-        co_await replication::or_throw(group.catch_up(1s));
+        co_await replication::or_throw(group.catch_up(patience_with(group, 1s)));
         histories_[index].push_back({begin, now(), operation_kind::read, state->values[index]});
         ++operations_;
     } catch (const std::system_error& e) {
@@ -68,7 +79,7 @@ net::task<> raft_clients::write(raft::group group, register_command wanted) {
     history.push_back(
         {now(), 0, is_swap ? operation_kind::swap : operation_kind::write, wanted.value, wanted.expected});
     // Short timeouts cause many unknown outcomes.
-    const net::nanoseconds timeout = wanted.value % 4 == 0 ? 5ms : 1s;
+    const net::nanoseconds timeout = wanted.value % 4 == 0 ? 5ms : patience_with(group, 1s);
     const replication::result<replication::raft::receipt> found =
         co_await group.propose(wanted.encode(), timeout);
     const open_write made{found.value.id, wanted.index, at};
@@ -86,7 +97,7 @@ net::task<> raft_clients::resolve(raft::group group) {
             const open_write next = open_.back();
             open_.pop_back();
             const replication::result<replication::raft::receipt> found =
-                co_await group.resolve(next.id, 300ms);
+                co_await group.resolve(next.id, patience_with(group, 300ms));
             record(next, found);
         }
     }

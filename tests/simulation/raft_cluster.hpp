@@ -70,6 +70,8 @@ public:
 
     // --- Observations.
 
+    [[nodiscard]] bool is_bootstrapped() const noexcept { return is_bootstrapped_; }
+
     /// True if there is a leader, and all nodes are voters in its configuration.
     [[nodiscard]] bool is_complete() const;
 

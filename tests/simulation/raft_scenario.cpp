@@ -95,6 +95,10 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
         nodes.start_all();
         nodes.run_for(20ms);
     }
+    // Bootstrapping needs answers from all nodes, which the faults may have prevented so far.
+    if (!nodes.run_until([&] { return nodes.is_bootstrapped(); }, 10s)) {
+        return "the group was not bootstrapped 10 s after all links worked again";
+    }
     // The faults may have lengthened the timeouts, and new links have not measured their round trips yet.
     const net::nanoseconds timeout = std::max(nodes.election_timeout(), 4 * shape.round_trip);
     if (!nodes.run_until([&] { return nodes.has_leader(); }, 3 * timeout)) {
