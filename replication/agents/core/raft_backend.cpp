@@ -28,6 +28,14 @@ constexpr std::size_t shared_bytes_max = raft::command_bytes_max;
     return core != nullptr ? core->log().members().voters.size() : 0;
 }
 
+/// A node needs about two round trips to use its turn. The election timeout follows the round trip, and covers them.
+[[nodiscard]] std::uint64_t patience_in(const raft::group& group) noexcept {
+    const net::nanoseconds needed =
+        group.core() != nullptr ? group.core()->election_timeout() : net::nanoseconds(0);
+    return static_cast<std::uint64_t>(
+        std::max<std::int64_t>(0, (needed - raft_fields::turn_length) / std::chrono::microseconds(1)));
+}
+
 /// Turns an error of `work` into a refusal. Cancellation propagates.
 [[nodiscard]] net::task<> or_refuse(net::task<> work) {
     try {
@@ -171,9 +179,9 @@ std::vector<std::byte> raft_backend::write_command_for(field_operation* change,
         bytes = view_of(previous);
     }
     const std::chrono::microseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
-    std::vector<std::byte> command = raft_fields::encode(
-        write_command{cell_.key(), slot_.node(), cell_.epoch(), source.at.number,
-                      static_cast<std::uint64_t>(ttl.count()), type, bytes, stamp_, has_copies()});
+    std::vector<std::byte> command = raft_fields::encode(write_command{
+        cell_.key(), slot_.node(), cell_.epoch(), source.at.number, static_cast<std::uint64_t>(ttl.count()),
+        type, bytes, stamp_, has_copies(), patience_in(context_.group)});
     if (change != nullptr) {
         state = std::move(next);
     }

@@ -58,7 +58,8 @@ using any_field_command = std::variant<write_command, move_command, confirm_comm
                              in.read_fixed64(),
                              read_blob(in),
                              crdt::timestamp::read(in),
-                             crdt::read_value<bool>(in)};
+                             crdt::read_value<bool>(in),
+                             in.remaining() > 0 ? in.read_varint(number_max, "a duration") : 0};
     case field_command::move:
         return move_command{
             key, tier_epoch::read(in),
@@ -131,6 +132,9 @@ std::vector<std::byte> raft_fields::encode(const write_command& command) {
     write_blob(out, command.state);
     command.stamp.write(out);
     crdt::write_value(out, command.has_copies);
+    if (command.patience > 0) {
+        out.write_varint(command.patience);
+    }
     return out.take();
 }
 
@@ -191,7 +195,7 @@ verdict raft_fields::write(const write_command& command, const raft::command& en
     if (field.epoch > command.epoch) {
         return verdict::outdated;
     }
-    if (!field.turns.empty() && microseconds_of(entry.time) >= field.turn_ends) {
+    if (!field.turns.empty() && microseconds_of(entry.time) >= field.turn_ends + command.patience) {
         end_turn(field, entry.time);
     }
     const bool is_its_turn = field.turns.empty() || field.turns.front() == command.node;

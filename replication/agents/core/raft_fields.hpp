@@ -64,6 +64,8 @@ struct write_command {
     std::span<const std::byte> state;
     crdt::timestamp stamp;
     bool has_copies = false;
+    /// The time by which this write lets another node exceed its turn, in microseconds. It is needed on long links.
+    std::uint64_t patience = 0;
 };
 
 struct move_command {

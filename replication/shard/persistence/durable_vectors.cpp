@@ -22,11 +22,16 @@ std::span<const codec::frame_kind> durable_vectors::kinds() const noexcept {
 }
 
 void durable_vectors::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    links_.try_emplace(link, link_state{peer.replica});
+    peers_[peer.replica] = &links_.try_emplace(link, link_state{peer.replica}).first->second;
+    sent_promptly_ = 0;
+    has_new_requests_ = has_asked_peers_;
 }
 
 void durable_vectors::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
-    links_.erase(link);
+    if (const auto gone = links_.extract(link)) {
+        peers_.erase(gone.mapped().peer);
+    }
+    waiting_.erase(link);
     ++changes_;
 }
 
@@ -36,7 +41,11 @@ void durable_vectors::receive(net::monotonic_time /*now*/, link_id link, const c
         return;
     }
     if (frame.kind() == codec::frame_kind::sync_request) {
+        if (!found->second.wanted) {
+            sent_promptly_ = 0;
+        }
         found->second.wanted = codec::decode<codec::sync_request>(frame, frames_).last;
+        waiting_.insert(link);
     } else {
         const auto message = codec::decode<codec::durable_batches>(frame, frames_);
         guard_.check_vector(found->second.peer, message.has, found->second.has);
@@ -50,21 +59,21 @@ void durable_vectors::request_sync(std::uint64_t last, bool asks_peers) {
     wanted_here_.advance(self_, last);
     if (asks_peers) {
         wanted_elsewhere_.advance(self_, last);
+        has_asked_peers_ = has_new_requests_ = true;
     }
     request_tick();
 }
 
 bool durable_vectors::is_sync_wanted() const noexcept {
     return own_ != nullptr &&
-           (!is_durable_here(wanted_here_) || std::ranges::any_of(links_, [this](const auto& each) {
-               return each.second.wanted > own_->at(each.second.peer);
-           }));
+           (!is_durable_here(wanted_here_) ||
+            std::ranges::any_of(waiting_, [this](link_id id) { return is_unmet(links_.at(id)); }));
 }
 
 void durable_vectors::send_requests(protocol_output& out) {
     const std::uint64_t last = wanted_elsewhere_.at(self_);
     for (auto& [id, link] : links_) {
-        if (link.requested < last) {
+        if (!link.requested || *link.requested < last) {
             link.requested = last;
             out.send(id, codec::encode(codec::sync_request{last}, frames_));
         }
@@ -73,42 +82,60 @@ void durable_vectors::send_requests(protocol_output& out) {
 
 void durable_vectors::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = net::no_deadline;
-    if (!wanted_elsewhere_.empty()) {
+    if (has_new_requests_) {
         send_requests(out);
+        has_new_requests_ = false;
     }
-    if (own_ == nullptr ||
-        std::ranges::all_of(links_, [&](const auto& each) { return each.second.sent == own_->revision(); })) {
+    if (own_ == nullptr || links_.empty()) {
+        return;
+    }
+    const std::uint64_t revision = own_->revision();
+    if (sent_promptly_ == revision && (sent_to_all_ == revision || now < rounds_.next())) {
+        next_tick_ = sent_to_all_ == revision ? net::no_deadline : rounds_.next();
         return;
     }
     if (const net::monotonic_time due = net::later(last_sent_, between_messages); now < due) {
         next_tick_ = due;
         return;
     }
-    last_sent_ = now;
+    std::erase_if(waiting_, [this](link_id id) { return !is_unmet(links_.at(id)); });
+    const bool is_round = rounds_.try_begin(now, links_.size());
     for (auto& [id, link] : links_) {
-        codec::durable_batches message;
-        const auto send = [&, to = id] {
-            out.send(to, codec::encode(message, frames_));
-            message.has.clear();
-        };
-        own_->visit_changes(link.sent.value_or(0), [&](const crdt::replica_id& origin, std::uint64_t number) {
-            message.has.push_back({to_wire(origin), number});
-            if (message.has.size() == frames_.vector_entries_max) {
-                send();
-            }
-        });
-        if (!message.has.empty() || !link.sent) {
+        if (link.sent != revision && (is_round || link.wanted || !link.sent)) {
+            send_vector(id, link, out);
+            last_sent_ = now;
+        }
+    }
+    sent_promptly_ = revision;
+    if (is_round) {
+        sent_to_all_ = revision;
+    } else {
+        next_tick_ = rounds_.next();
+    }
+}
+
+void durable_vectors::send_vector(link_id id, link_state& link, protocol_output& out) {
+    codec::durable_batches message;
+    const auto send = [&] {
+        out.send(id, codec::encode(message, frames_));
+        message.has.clear();
+    };
+    own_->visit_changes(link.sent.value_or(0), [&](const crdt::replica_id& origin, std::uint64_t number) {
+        message.has.push_back({to_wire(origin), number});
+        if (message.has.size() == frames_.vector_entries_max) {
             send();
         }
-        link.sent = own_->revision();
+    });
+    if (!message.has.empty() || !link.sent) {
+        send();
     }
+    link.sent = own_->revision();
 }
 
 bool durable_vectors::is_durable_at(const crdt::replica_id& peer,
                                     const crdt::version_vector& batches) const noexcept {
-    return std::ranges::any_of(links_, [&](const auto& each) {
-        return each.second.peer == peer && each.second.has_disk && batches.leq(each.second.has);
-    });
+    const auto found = peers_.find(peer);
+    return found != peers_.end() && found->second->has_disk && batches.leq(found->second->has);
 }
 
 } // namespace phoenix::replication

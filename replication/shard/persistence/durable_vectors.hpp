@@ -7,12 +7,13 @@
 //   if (durable.is_sync_wanted()) { disk.sync(); }  // in each turn
 //   if (durable.is_durable_at(peer, batches)) { ... }
 //
-// Not thread-safe.
+// A node with many links collects the changes for peers that have never requested a sync. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/pacing.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/progress/ack_guard.hpp>
 #include <phoenix/replication/shard/progress/tracked_vector.hpp>
@@ -20,6 +21,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 
 namespace phoenix::replication {
@@ -75,11 +77,16 @@ private:
         /// The revision of this node's vector that was last sent to the peer; empty before the first message.
         std::optional<std::uint64_t> sent = {};
         /// The numbers in the last `sync_request` to the peer, and in the last one from the peer.
-        std::uint64_t requested = 0;
-        std::uint64_t wanted = 0;
+        std::optional<std::uint64_t> requested = {};
+        std::optional<std::uint64_t> wanted = {};
     };
 
+    [[nodiscard]] bool is_unmet(const link_state& link) const noexcept {
+        return link.wanted.value_or(0) > own_->at(link.peer);
+    }
+
     void send_requests(protocol_output& out);
+    void send_vector(link_id id, link_state& link, protocol_output& out);
 
     const crdt::replica_id& self_;
     ack_guard& guard_;
@@ -89,6 +96,16 @@ private:
     crdt::version_vector wanted_elsewhere_;
     const tracked_vector* own_ = nullptr;
     std::map<link_id, link_state> links_;
+    /// The element of `links_` for each peer.
+    std::map<crdt::replica_id, const link_state*> peers_;
+    /// The links whose last request may not be met yet.
+    std::set<link_id> waiting_;
+    round_pacer rounds_;
+    /// The revision of `own_` that all peers have, and the one that new and requesting peers have; 0 if unknown.
+    std::uint64_t sent_to_all_ = 0;
+    std::uint64_t sent_promptly_ = 0;
+    bool has_asked_peers_ = false;
+    bool has_new_requests_ = false;
     std::uint64_t changes_ = 0;
     net::monotonic_time last_sent_{};
     net::monotonic_time next_tick_ = net::no_deadline;

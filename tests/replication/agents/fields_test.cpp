@@ -511,6 +511,29 @@ BOOST_AUTO_TEST_CASE(concurrent_updates_are_atomic_and_no_node_starves) {
     }
 }
 
+net::task<> count_up_to(field<int>* number, int count, int* done) {
+    while (*done < count) {
+        const result<> result = co_await number->update(add_one);
+        *done += result ? 1 : 0;
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_busy_leader_does_not_starve_a_distant_follower) {
+    net::sim::plan plan;
+    plan.latency = 150ms;
+    std::array<int, 2> done{};
+    state_lab<worker> far(3, plan);
+    far.world.run_for(5s);
+    far.bootstrap();
+    far.world.run_for(10s);
+    far.machine(1).here().spawn(count_up_to(&far[1].sequence, 40, &done[0]));
+    far.machine(2).here().spawn(count_up_to(&far[2].sequence, 5, &done[1]));
+    far.world.run_for(10s);
+    BOOST_TEST(done[0] < 40);
+    BOOST_TEST(done[1] == 5);
+    BOOST_TEST(far.world.run_until([&] { return done[0] == 40 && done[1] == 5; }, 60s));
+}
+
 BOOST_AUTO_TEST_CASE(a_function_is_not_blamed_for_an_outdated_value) {
     const auto take_one = [](int& stock) {
         if (stock-- == 0) {

@@ -92,7 +92,9 @@ public:
 /// Nodes with the ids 1, 2, ... and disks. Each has the agent "7" of the kind "worker".
 class any_state_lab {
 public:
-    any_state_lab(std::uint64_t nodes, const std::function<void(agents::schema&)>& declare) {
+    any_state_lab(std::uint64_t nodes, const std::function<void(agents::schema&)>& declare,
+                  const net::sim::plan& plan = {})
+        : world(1, plan) {
         std::vector<std::string> addresses;
         std::vector<node_id> members;
         for (node_id id = 1; id <= nodes; ++id) {
@@ -202,14 +204,14 @@ private:
     std::deque<agent_machine> machines_;
 
 public:
-    net::sim::world world{1};
+    net::sim::world world;
 };
 
 template <class State>
 class state_lab : public any_state_lab {
 public:
-    explicit state_lab(std::uint64_t nodes = 3)
-        : any_state_lab(nodes, [](agents::schema& kinds) { kinds.add<State>("worker"); }) {}
+    explicit state_lab(std::uint64_t nodes = 3, const net::sim::plan& plan = {})
+        : any_state_lab(nodes, [](agents::schema& kinds) { kinds.add<State>("worker"); }, plan) {}
 
     [[nodiscard]] agents::agent<State>& operator[](node_id id) { return open<State>(id); }
 };

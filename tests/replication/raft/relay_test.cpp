@@ -48,9 +48,7 @@ BOOST_AUTO_TEST_CASE(raft_one_link_down) {
 }
 
 BOOST_AUTO_TEST_CASE(distant_members_use_a_relay_only_when_a_link_fails) {
-    service_lab here({.is_bootstrapped = false,
-                      .adjust = [](service_options& options) { options.group.election_timeout = 1s; },
-                      .latency = 150ms});
+    service_lab here({.is_bootstrapped = false, .latency = 150ms});
     here.all.run_for(5s);
     here.bootstrap();
     here.all.run_for(10s);
