@@ -40,6 +40,9 @@ constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", 
     }
     if (random.below(3) == 0) {
         shape.round_trip = std::chrono::milliseconds(random.between(40, 300));
+        // With only a few entries in each round trip, a new member would need minutes to catch up.
+        options.group.in_flight_messages_max =
+            std::max<std::size_t>(options.group.in_flight_messages_max, 64);
     }
     if (random.below(3) == 0) {
         shape.bytes_per_second = random.between(250'000, 4'000'000);

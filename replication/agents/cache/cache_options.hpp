@@ -9,13 +9,13 @@
 namespace phoenix::replication::agents {
 
 struct cache_options {
-    /// The longest lease that this node grants or uses on short links: 10 ms to 1 h. An update waits up to one lease for
-    /// a holder that does not answer.
+    /// The longest lease that this node grants or uses on short links: 10 ms to 1 h. An update waits up to one lease
+    /// for a holder that does not answer.
     net::nanoseconds lease = std::chrono::seconds(1);
 
     /// On long links, leases grow to six round trips to the farthest peer, but not beyond this limit; 0 to 1 h. If the
-    /// limit is not above `lease`, they are fixed. A new process waits this long before it owns keys, unless all members
-    /// tell it that their leases have not grown.
+    /// limit is not above `lease`, they are fixed. A new process waits this long before it owns keys, unless all
+    /// members tell it that their leases have not grown.
     net::nanoseconds lease_max = std::chrono::seconds(3);
 
     /// The longest lease of this node's previous process, if its options allowed longer ones. A new process waits until
