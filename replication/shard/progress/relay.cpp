@@ -95,8 +95,8 @@ void relay::add_row(net::monotonic_time now, const known_peer& known, std::vecto
     if (number > 0) {
         row.has.push_back({to_wire(to_), number});
     } else if (has_vector && !is_withheld) {
-        known.has.visit_changes(sent.revision, [&](const crdt::replica_id& origin, std::uint64_t number) {
-            row.has.push_back({to_wire(origin), number});
+        known.has.visit_changes(sent.revision, [&](const crdt::replica_id& origin, std::uint64_t newest) {
+            row.has.push_back({to_wire(origin), newest});
         });
         sent.revision = known.has.revision();
     }
