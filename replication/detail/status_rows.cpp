@@ -172,14 +172,17 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
 
 [[nodiscard]] lag_reason reason_of_link(const replicator& delta, const replicator::link_state& link,
                                         const session& connection) {
+    // A narrower window follows the rate of the link, so it fills whenever the socket does.
+    const bool is_window_widest = link.sender.window_limit() == link.sender.window_bytes_max();
     const std::pair<bool, lag_reason> by_priority[] = {
         {connection.is_silent(), lag_reason::peer_silent},
         {!link.peer.has_acked, lag_reason::awaiting_report},
         {link.transfer.is_active(), lag_reason::sending_transfer},
         {link.sender.is_peer_behind(), lag_reason::needs_transfer},
         {connection.is_blocked(), lag_reason::socket_full},
-        {link.sender.is_window_full(), lag_reason::window_full},
+        {link.sender.is_window_full() && is_window_widest, lag_reason::window_full},
         {connection.is_throttled(), lag_reason::socket_full},
+        {link.sender.is_window_full(), lag_reason::window_full},
         {delta.has_unsendable_changes(), lag_reason::change_too_large},
         {delta.incoming().is_active_from(link.peer), lag_reason::receiving_transfer},
         {delta.has_open_batch(), lag_reason::pacing},

@@ -95,12 +95,12 @@ def scan_seconds(client):
 
 
 def transfer_bytes(peer):
-    """Returns the bytes that a restarted peer receives from the source of its state transfer. A transfer is sometimes
+    """Returns the bytes that a restarted peer receives from all its peers. A transfer is sometimes
     interrupted while the links settle, so this is the least of three restarts."""
     sizes = []
     for _ in range(3):
         restart(peer)
-        sizes.append(max(link["received_bytes"] for link in peer.status()["links"]))
+        sizes.append(sum(link["received_bytes"] for link in peer.status()["links"]))
     return min(sizes)
 
 

@@ -22,8 +22,7 @@ def is_held_up(peer):
 
 def judge_throttle(given, _random):
     with Cluster(given.program) as cluster:
-        cluster.mesh(("auto", "auto"), options=("--lag-max", 50))
-        writer, follower = cluster.start()
+        writer, follower = cluster.mesh(("auto", "auto"), options=("--lag-max", 50))
         for _ in range(given.rounds):
             with writer.client() as client:
                 expect(client.pipeline([("INCR", "hits"), ("WAIT", 1, 20_000)])[1] == 1, "expected a linked peer")

@@ -177,11 +177,11 @@ BOOST_AUTO_TEST_CASE(slow_link_staleness) {
 
 BOOST_AUTO_TEST_CASE(values_that_are_sent_in_parts_are_skipped_too) {
     delta_options options;
-    options.frames.frame_bytes_max = 1024;
+    options.filled_frame_bytes = 1024;
     options.frames.key_bytes_max = 64;
-    options.step_bytes = options.window_bytes = 1024;
-    wide_mesh lab(2, 20ms, 0, options);
-    BOOST_TEST(lab.load(12s, 20ms, 1) < 3000);
+    options.step_bytes = 1024;
+    wide_mesh lab(2, 20ms, wide_mesh::slow, options);
+    BOOST_TEST(lab.load(20s, 4ms, 1) < 3000);
 }
 
 BOOST_AUTO_TEST_CASE(a_returning_peer_gets_the_changed_keys_and_not_their_history) {
