@@ -135,6 +135,10 @@ private:
 
     [[nodiscard]] bool has_many_links() const noexcept override { return are_many_links(mesh_.peers()); }
 
+    [[nodiscard]] net::nanoseconds stretch(net::nanoseconds usual) const noexcept override {
+        return mesh_.storm().stretch(loop_.now(), usual);
+    }
+
     /// True if the peer may leave out pings, so that its pongs are the heartbeats.
     [[nodiscard]] bool counts_pongs(const session& from) const noexcept;
 

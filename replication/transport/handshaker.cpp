@@ -96,11 +96,20 @@ net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side
                                       admission admit) {
     attempt with(frames, side, secret, std::move(admit));
     greeting met;
+    if (side == handshake::side::dialer) {
+        storm_.begin_dial(loop_.now());
+    }
     try {
         co_await shake_hands(with);
         met.welcomed = with.state->peer();
     } catch (...) {
         met.failure = as_refusal(std::current_exception(), with.is_in_tls);
+    }
+    if (side == handshake::side::dialer) {
+        storm_.end_dial();
+    }
+    if (met.welcomed && !met.welcomed->is_admin_client()) {
+        storm_.welcome(loop_.now(), met.welcomed->replica.node);
     }
     if (with.state && who_.self.incarnation != with.incarnation && !net::loop::is_cancellation(met.failure)) {
         // This node changed its incarnation during the handshake. The handshake must fail: otherwise the peer would
@@ -144,7 +153,7 @@ net::task<> handshaker::shake_hands(attempt& with) {
         // Peers that this node dials do not count towards the limit for unauthenticated peers.
         seat.emplace(*this, with.frames);
     }
-    net::nanoseconds time_left = options_.handshake_deadline;
+    net::nanoseconds time_left = storm_.stretch(loop_.now(), options_.handshake_deadline);
     if (credentials_ != nullptr) {
         const net::monotonic_time began = loop_.now();
         net::event never;

@@ -14,6 +14,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/transport/close_reason.hpp>
+#include <phoenix/replication/transport/connection_storm.hpp>
 #include <phoenix/replication/transport/frame_stream.hpp>
 #include <phoenix/replication/transport/handshake.hpp>
 #include <phoenix/replication/transport/mesh_status.hpp>
@@ -103,6 +104,8 @@ public:
     /// The established nodes whose last handshake has shown incompatible formats, with the reasons.
     [[nodiscard]] const std::map<node_id, std::string>& mismatches() const noexcept { return mismatches_; }
 
+    [[nodiscard]] const connection_storm& storm() const noexcept { return storm_; }
+
 private:
     class unauthenticated_peer {
     public:
@@ -142,6 +145,7 @@ private:
     /// See codec::admission_terms::was_refused.
     bool was_refused_ = false;
     std::map<node_id, std::string> mismatches_;
+    connection_storm storm_;
 };
 
 } // namespace phoenix::replication

@@ -70,6 +70,8 @@ public:
     /// The number of sessions with other nodes.
     [[nodiscard]] std::size_t peers() const noexcept { return state_.sessions.peers(); }
 
+    [[nodiscard]] const connection_storm& storm() const noexcept { return handshaker_.storm(); }
+
     /// See handshaker::mismatches().
     [[nodiscard]] const std::map<node_id, std::string>& mismatches() const noexcept {
         return handshaker_.mismatches();

@@ -455,7 +455,8 @@ net::task<> session::watch(session_receiver& receiver) {
             heard_ = now;
         }
         const auto has_waited = [&](net::nanoseconds limit, net::nanoseconds between_pings) {
-            return now - heard_ >= limit && now - heard_ - 4 * round_trip() >= between_pings;
+            return now - heard_ >= receiver.stretch(limit) &&
+                   now - heard_ - 4 * round_trip() >= between_pings;
         };
         if (has_waited(options_.silence_max, options_.ping_interval) ||
             (is_hurried && has_waited(recovery * 2 / 5, recovery / 10))) {

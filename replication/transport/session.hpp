@@ -60,6 +60,9 @@ public:
 
     /// If this is true, sessions share their wake-ups, and accepted ones let their pongs stand in for most pings.
     [[nodiscard]] virtual bool has_many_links() const noexcept { return false; }
+
+    /// Returns the time for which a peer may be silent at present, given the usual time.
+    [[nodiscard]] virtual net::nanoseconds stretch(net::nanoseconds usual) const noexcept { return usual; }
 };
 
 class session {

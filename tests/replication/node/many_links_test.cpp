@@ -67,6 +67,18 @@ BOOST_FIXTURE_TEST_CASE(idle_links_cause_no_suspicion_and_no_handshakes_but_sile
     BOOST_TEST(leaf(1)->is_suspected(100));
 }
 
+BOOST_FIXTURE_TEST_CASE(late_peers_keep_their_links_only_while_many_links_are_new, star) {
+    const auto has_lost_link = [this] {
+        return hub().links() < size;
+    };
+    all.pause(leaf(1).machine(), 9s);
+    BOOST_TEST(!all.run_until(has_lost_link, 8s));
+    all.run_for(35s);
+    BOOST_TEST(!has_lost_link());
+    all.pause(leaf(1).machine(), 9s);
+    BOOST_TEST(all.run_until(has_lost_link, 8s));
+}
+
 BOOST_FIXTURE_TEST_CASE(a_withheld_change_of_the_members_precedes_the_next_batch, star) {
     all.kill(leaf(1).machine());
     all.kill(leaf(2).machine());
