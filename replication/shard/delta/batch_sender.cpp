@@ -3,6 +3,7 @@
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/delta/batch_frames.hpp>
 
 #include <fmt/format.h>
@@ -19,8 +20,8 @@ namespace {
 /// An ack costs little compared with joining this many bytes.
 constexpr std::uint64_t unrequested_bytes_max = 16UL * 1024;
 
-/// The window of a link that is new, idle or very slow.
-constexpr std::uint64_t send_window_bytes_min = 128UL * 1024;
+/// The window of a link that is new, idle or very slow. No transfer can overtake the batches in it.
+constexpr std::uint64_t send_window_bytes_min = 2 * unrequested_bytes_max;
 
 } // namespace
 
