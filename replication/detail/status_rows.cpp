@@ -81,7 +81,7 @@ std::vector<link_status> link_rows(net::monotonic_time now, const replicator& de
         row.packing = connection->packing();
         row.totals = sessions.totals_of(row.peer.node);
         row.unacknowledged_bytes = link.sender.window().bytes();
-        row.window_bytes = link.sender.window_bytes_max();
+        row.window_bytes = link.sender.window_limit();
         row.lag = lag_of_link(now, delta, link, *connection);
         row.sends_transfer = link.transfer.is_active();
         row.outgoing_transfer = link.transfer.status(now);

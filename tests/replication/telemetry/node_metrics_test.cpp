@@ -188,8 +188,6 @@ BOOST_FIXTURE_TEST_CASE(each_way_of_losing_a_link_has_its_own_reason, two_nodes)
 }
 
 BOOST_FIXTURE_TEST_CASE(an_overloaded_peer_fills_the_window, two_nodes) {
-    one.options.delta.frames.frame_bytes_max = 128 * 1024;
-    one.options.delta.window_bytes = 128 * 1024;
     link();
     lab.all.pause(two.machine(), 1s);
     for (int batch = 0; batch < 20; ++batch) {
@@ -198,8 +196,8 @@ BOOST_FIXTURE_TEST_CASE(an_overloaded_peer_fills_the_window, two_nodes) {
     }
     const scrape full(*one);
     BOOST_TEST(full.reason() == "window_full");
-    BOOST_TEST(full.value("phoenix_link_window_limit_bytes") == 128 * 1024);
-    BOOST_TEST(full.value("phoenix_link_window_used_bytes") > 100'000);
+    BOOST_TEST(full.value("phoenix_link_window_limit_bytes") == 32 * 1024);
+    BOOST_TEST(full.value("phoenix_link_window_used_bytes") > 25'000);
     BOOST_TEST(full.value("phoenix_peer_backlog_batches") == 20);
     BOOST_TEST(full.value("phoenix_peer_backlog_bytes") > 200'000);
     BOOST_TEST(reaches("idle"));
