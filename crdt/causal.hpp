@@ -25,6 +25,7 @@
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <array>
@@ -123,6 +124,26 @@ public:
     }
 
     void keep_only(std::span<const replica_id> writers);
+
+    // --- The requirements of `sliceable` (slice.hpp), for stores that have keys.
+
+    [[nodiscard]] bool is_large(slice_purpose purpose) const noexcept {
+        // The dots of a compactable store differ between replicas that have the same content.
+        return detail::nested_keys(store_) > unsliced_entries_max &&
+               (purpose != slice_purpose::hash || !detail::compactable_store<Store>);
+    }
+
+    [[nodiscard, gnu::cold]] Derived slice(slice_cursor& cursor) const
+        requires requires(const Store& keyed) { keyed.nested_keys(); }
+    {
+        detail::dot_walk::step dots =
+            cursor.next_dots(context_, [this](detail::dot_search& search) { store_.for_each_dot(search); });
+        Derived part;
+        part.store_ = store_.restricted(detail::slot_map(context_, dots.live), dots.live);
+        part.context_ = std::move(dots.live);
+        part.context_.join(dots.removed);
+        return part;
+    }
 
     // --- The hooks of diff.hpp.
 
@@ -412,11 +433,10 @@ void causal<Derived, Store>::explain(explanation& facts) const {
 
 template <class Derived, detail::dot_store Store>
 causal_context causal<Derived, Store>::live() const {
-    std::vector<detail::compact_dot> dots;
-    store_.for_each_dot([&](detail::compact_dot each) { dots.push_back(each); });
-    causal_context made;
-    made.insert(std::move(dots), context_);
-    return made;
+    detail::dot_collector all{context_};
+    store_.for_each_dot(all);
+    all.found.insert(std::move(all.single), context_);
+    return std::move(all.found);
 }
 
 template <class Derived, detail::dot_store Store>

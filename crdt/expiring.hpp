@@ -14,6 +14,7 @@
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/mv_register.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -202,6 +203,22 @@ public:
             parts.emplace_back().deadline_ = std::move(part);
         }
         return parts;
+    }
+
+    [[nodiscard]] bool is_large(slice_purpose purpose) const
+        requires sliceable<T>
+    {
+        return value_.is_large(purpose);
+    }
+
+    /// Every slice has the deadline, so that no data arrives under an outdated one.
+    [[nodiscard]] expiring slice(slice_cursor& cursor) const
+        requires sliceable<T>
+    {
+        expiring part;
+        part.value_ = value_.slice(cursor);
+        part.deadline_ = deadline_;
+        return part;
     }
 
     friend bool operator==(const expiring&, const expiring&) = default;

@@ -94,6 +94,15 @@ public:
         }
     }
 
+    /// Frees unused memory. Does nothing if that fails.
+    void shrink_to_fit() {
+        if (many_) {
+            many_->shrink_to_fit();
+        }
+    }
+
+    [[nodiscard]] std::size_t capacity() const noexcept { return many_ ? many_->capacity() : 1; }
+
     void append(const one_or_many& added) {
         reserve(size() + added.size());
         for (const Value& each : added) {

@@ -32,7 +32,10 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     guard().limit_incarnations([this] { return objects_.wall_time(); });
     delta_.acks().set_expects_peers([this] { return host_.expects_peers(); });
     delta_.set_corruption_check(
-        [this](const stored_object& object) { return repair_.is_corrupt(object.index()); });
+        {[this](const stored_object& object) { return repair_.prepare_check(object.index()); },
+         [this](const stored_object& object) {
+             return repair_.is_corrupt(object.index());
+         }});
     if (!options.directory.empty()) {
         disk_.emplace(loop_, objects_, delta_, members_, clocks_, options.cluster, options.directory,
                       options.durability, [this] { work_.set(); });

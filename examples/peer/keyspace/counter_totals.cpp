@@ -282,6 +282,24 @@ std::vector<field_counters> field_counters::decompose() const {
     return parts;
 }
 
+field_counters field_counters::slice(crdt::slice_cursor& cursor) const {
+    // New fields often ascend. Descending leaves them behind, and the limit ends a pass that they outrun anyway.
+    field_counters part;
+    auto next = cursor.key.empty() ? all().end() : all().lower_bound(cursor.key);
+    cursor.entries_left = cursor.key.empty() ? 2 * all().size() : cursor.entries_left;
+    const std::size_t count = cursor.entries_left > 0 ? cursor.count : all().size() + 1;
+    while (next != all().begin() && part.all().size() < count) {
+        --next;
+        if (cursor.purpose != crdt::slice_purpose::hash || next->second.is_present()) {
+            part.change(next->first, [&](counter_totals& copy) { copy = next->second; });
+            cursor.key = next->first;
+        }
+    }
+    cursor.entries_left -= std::min(cursor.entries_left, count);
+    cursor.is_done = part.all().size() < count || cursor.key.empty();
+    return part;
+}
+
 void field_counters_digest::write(crdt::byte_writer& out) const {
     hashes.write(out);
     if (hashes.empty()) {

@@ -7,6 +7,7 @@
 #include <phoenix/crdt/core/share_table.hpp>
 #include <phoenix/crdt/entry_hashes.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -173,6 +174,7 @@ public:
     [[nodiscard]] digest_type digest(std::uint64_t seed) const;
     [[nodiscard]] field_counters delta_since(const digest_type& theirs) const;
     [[nodiscard]] std::vector<field_counters> decompose() const;
+    [[nodiscard]] field_counters slice(crdt::slice_cursor& cursor) const;
     [[nodiscard]] bool leq(const field_counters& theirs) const;
 
     [[nodiscard]] bool is_bottom() const noexcept { return all().empty(); }

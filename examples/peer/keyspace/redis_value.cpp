@@ -304,6 +304,28 @@ std::vector<redis_value> redis_value::decompose() const {
     return parts;
 }
 
+bool redis_value::is_large(crdt::slice_purpose purpose) const noexcept {
+    return content_.is_large(purpose) || fields_counted_.present() > crdt::unsliced_entries_max;
+}
+
+redis_value redis_value::slice(crdt::slice_cursor& cursor) const {
+    redis_value part;
+    part.counted_ = counted_;
+    part.deadlines_ = deadlines_;
+    if (cursor.purpose == crdt::slice_purpose::collect) {
+        part.fields_counted_ = fields_counted_;
+    } else if (cursor.part == 0) {
+        // Counters come first: the write that has reset one is then among the later slices.
+        part.fields_counted_ = fields_counted_.slice(cursor);
+        if (!cursor.is_done) {
+            return part;
+        }
+        cursor.next_part();
+    }
+    part.content_ = content_.slice(cursor);
+    return part;
+}
+
 void redis_value::write(crdt::byte_writer& out) const {
     std::uint64_t parts = 0;
     parts |= content_.is_bottom() ? 0 : content_part;

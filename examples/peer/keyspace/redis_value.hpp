@@ -178,6 +178,11 @@ public:
     redis_value prepare_fold(const crdt::replica_id& here);
     redis_value complete_fold(const crdt::replica_id& here);
 
+    // --- The requirements of crdt::sliceable.
+
+    [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const noexcept;
+    [[nodiscard]] redis_value slice(crdt::slice_cursor& cursor) const;
+
     // --- The requirements of crdt::delta_crdt and crdt::decomposable.
 
     void join(const redis_value& theirs);
@@ -273,7 +278,7 @@ void redis_value::edit(const crdt::replica_id& here, redis_value& delta, Edit&& 
 }
 
 static_assert(crdt::decomposable<redis_value> && crdt::foldable<redis_value> && crdt::retiring<redis_value> &&
-              crdt::attributable<redis_value>);
+              crdt::attributable<redis_value> && crdt::sliceable<redis_value>);
 
 /// Registers redis_value as version 2 of the type "redis_value".
 void add_redis_value(phoenix::replication::type_registry& types,

@@ -38,7 +38,10 @@ group_domain::group_domain(const service_state& shared, const crdt::replica_id& 
       repair_(objects_, delta_.acks(), shared.node.repair, delta_.options().frames, shared.node.repair_key) {
     objects_.set_wall_clock(shared.node.cluster_time);
     delta_.set_corruption_check(
-        [this](const stored_object& object) { return repair_.is_corrupt(object.index()); });
+        {[this](const stored_object& object) { return repair_.prepare_check(object.index()); },
+         [this](const stored_object& object) {
+             return repair_.is_corrupt(object.index());
+         }});
     delta_.acks().set_phase(codec::node_phase::loading);
     apply_members();
 }

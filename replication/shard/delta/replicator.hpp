@@ -196,10 +196,8 @@ public:
     /// arrived without their batches.
     [[nodiscard]] crdt::version_vector covered() const;
 
-    /// Makes state transfers leave out the objects for which `is_corrupt` returns true.
-    void set_corruption_check(std::function<bool(const stored_object&)> is_corrupt) {
-        context_.is_corrupt = std::move(is_corrupt);
-    }
+    /// Makes state transfers leave out corrupt objects.
+    void set_corruption_check(corruption_check check) { context_.corruption = std::move(check); }
 
     /// Replaces the observer, and returns the previous one. `added` is called for each batch from now on, and must
     /// outlive the machine. Null removes the observer.

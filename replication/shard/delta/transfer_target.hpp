@@ -13,7 +13,9 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -49,7 +51,7 @@ public:
     [[nodiscard]] const crdt::timestamp& latest() const noexcept { return latest_; }
 
     [[nodiscard]] transfer_status status(net::monotonic_time now) const noexcept {
-        return {objects_, bytes, objects_expected_, now - began_};
+        return {objects_ - further_slices_, bytes, objects_expected_, now - began_};
     }
 
     /// The arrival time of the last frame.
@@ -71,7 +73,11 @@ private:
     crdt::timestamp latest_;
     part_assembly part_;
     std::uint64_t messages_ = 0;
+    /// Counts each slice, as codec::transfer_end does.
     std::uint64_t objects_ = 0;
+    std::uint64_t further_slices_ = 0;
+    /// The type and key of the last object or slice that came in parts.
+    std::pair<std::uint64_t, std::string> last_parted_;
     std::uint64_t objects_expected_ = 0;
 };
 

@@ -110,7 +110,11 @@ bool tombstone_collector::search(net::monotonic_time now) {
         const stored_object& object = all.at(search_index_);
         if (!object.is_removed() && object.has_garbage()) {
             crdt::byte_writer state(crdt::large_strings::shared);
-            object.write_state(state);
+            if (crdt::slice_cursor outline(crdt::slice_purpose::collect); object.is_large(outline.purpose)) {
+                object.slice(outline)->write_state(state);
+            } else {
+                object.write_state(state);
+            }
             copied_bytes_ += sizeof(copied_state) + state.size();
             copies_.push_back({search_index_, state.split_off()});
         }

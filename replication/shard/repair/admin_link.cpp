@@ -47,6 +47,11 @@ net::monotonic_time admin_link::serve(net::monotonic_time now, protocol_output& 
             answers_.begin(codec::decode<codec::merkle_request>(request->payload(), context_.frames));
             break;
         case codec::frame_kind::object_request:
+            if (!states_.is_queued(id_) &&
+                !server_.prepare(codec::decode<codec::object_request>(request->payload(), context_.frames))) {
+                probe_ = std::move(request);
+                return now;
+            }
             if (!send_objects(*request, out)) {
                 probe_ = std::move(request);
                 return net::later(now, std::chrono::milliseconds(50));

@@ -55,7 +55,9 @@ void state_index::erasing(const stored_object& object) noexcept {
     if (!is_known(index)) {
         return;
     }
-    if (partial_ && partial_->index == index) {
+    checks_.erase(index);
+    failed_checks_.erase(index);
+    if (partial_ && partial_->index() == index) {
         partial_.reset();
     }
     set_value(index, {});
@@ -173,15 +175,25 @@ field_element state_index::key_hash_of(std::uint64_t type, std::string_view key)
 field_element state_index::hash(const stored_object& object) {
     const field_element key_hash =
         is_known(object.index()) ? rows_[object.index()].key_hash : find_key_hash(object);
-    if (!write_content(object)) {
-        return {};
+    crdt::byte_rope content;
+    if (!is_sliced(object)) {
+        if (!write_content(object)) {
+            return {};
+        }
+        if (content_.is_flat()) {
+            return to_element(to_value(key_hash, hash_(content_.bytes())));
+        }
+        content = content_.split_off();
+    } else if (is_known(object.index()) && changed(object.index()) == object.changed()) {
+        return value_hash(object.index());
     }
-    if (content_.is_flat()) {
-        return to_element(to_value(key_hash, hash_(content_.bytes())));
-    }
-    partial_hash whole = begin_partial(object);
-    whole.advance(whole.content.size());
-    return to_element(to_value(key_hash, whole.hash.finish()));
+    content_hasher whole(object, hash_, std::move(content));
+    whole.advance(object, std::numeric_limits<std::size_t>::max());
+    return field_element(first_word(finish(key_hash, whole).value));
+}
+
+bool state_index::is_sliced(const stored_object& object) const {
+    return object.is_large(crdt::slice_purpose::hash) && covers(object.type());
 }
 
 bool state_index::write_content(const stored_object& object) {
@@ -198,31 +210,44 @@ digest256 state_index::to_value(field_element key_hash, const digest256& content
     return value;
 }
 
-std::size_t state_index::partial_hash::advance(std::size_t bytes) {
-    const std::size_t before = done;
-    while (done - before < bytes && done < content.size()) {
-        const std::span<const std::byte> next = content.piece(done, bytes - (done - before));
-        hash.add(next);
-        done += next.size();
-    }
-    return done - before;
+state_index::hashed_content state_index::finish(field_element key_hash, content_hasher& pass) {
+    // The object is newer than an interrupted hash, so no repair acts on that hash.
+    const std::size_t size = pass.is_interrupted() ? large_bytes : pass.bytes();
+    return {size > 0 ? to_value(key_hash, pass.finish()) : digest256(), size};
 }
 
-state_index::partial_hash state_index::begin_partial(const stored_object& object) {
-    return {object.index(), object.changed(), content_.split_off(), object_hash::stream(hash_)};
+bool state_index::prepare_check(std::size_t index) {
+    const stored_object* const object = is_known(index) ? &objects_.at(index) : nullptr;
+    if (object == nullptr || !is_sliced(*object) || object->changed() != changed(index) ||
+        value_hash(index) == field_element()) {
+        checks_.erase(index);
+        return true;
+    }
+    content_hasher& pass = checks_.try_emplace(index, *object, hash_).first->second;
+    pass.advance(*object, large_bytes);
+    if (!pass.is_done()) {
+        return false;
+    }
+    // A caller may have abandoned this pass before the object's last change.
+    const bool is_current = pass.changed() == object->changed();
+    if (is_current && field_element(first_word(finish(key_hash(index), pass).value)) != value_hash(index)) {
+        failed_checks_.insert(index);
+    }
+    checks_.erase(index);
+    return is_current;
 }
 
 bool state_index::hash_partial(budget& left) {
     if (!partial_) {
         return true;
     }
-    left.spend(partial_->advance(left.bytes()));
-    if (partial_->done < partial_->content.size()) {
+    const std::size_t index = partial_->index();
+    left.spend(partial_->advance(objects_.at(index), left.bytes()));
+    if (!partial_->is_done()) {
         return false;
     }
-    partial_hash whole = *std::exchange(partial_, std::nullopt);
-    set_hashed(whole.index, whole.changed,
-               {to_value(rows_[whole.index].key_hash, whole.hash.finish()), whole.done});
+    content_hasher whole = *std::exchange(partial_, std::nullopt);
+    set_hashed(index, whole.changed(), finish(key_hash(index), whole));
     return true;
 }
 
@@ -240,13 +265,16 @@ void state_index::hash_object(std::size_t index, budget& left) {
     }
     constexpr std::size_t bytes_an_object = 256;
     left.spend(bytes_an_object);
-    if (!write_content(object)) {
+    if (is_sliced(object)) {
+        partial_.emplace(object, hash_);
+        hash_partial(left);
+    } else if (!write_content(object)) {
         set_hashed(index, object.changed(), {});
     } else if (const std::size_t bytes = content_.size(); content_.is_flat()) {
         left.spend(bytes);
         set_hashed(index, object.changed(), {to_value(known.key_hash, hash_(content_.bytes())), bytes});
     } else {
-        partial_ = begin_partial(object);
+        partial_.emplace(object, hash_, content_.split_off());
         hash_partial(left);
     }
 }
@@ -286,7 +314,7 @@ bool state_index::is_corrupt(std::size_t index) {
     const bool is_changed =
         !known.is_corrupt && object.changed() == known.changed && hash(object) != known.value_hash;
     // If the scope has changed, the index covers other types, so a different hash does not mean damage.
-    if (is_changed && find_scope() == scope_) {
+    if ((failed_checks_.erase(index) > 0 || is_changed) && find_scope() == scope_) {
         known.is_corrupt = true;
         set_value(index, {});
     }

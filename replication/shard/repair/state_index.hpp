@@ -17,6 +17,7 @@
 // sketches. Use only on the store's thread.
 #pragma once
 
+#include <phoenix/replication/shard/repair/content_hasher.hpp>
 #include <phoenix/replication/shard/repair/field_element.hpp>
 #include <phoenix/replication/shard/repair/key_sketch.hpp>
 #include <phoenix/replication/shard/repair/merkle_tree.hpp>
@@ -28,7 +29,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <limits>
+#include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -55,7 +58,7 @@ class state_index final : private erasure_observer {
 public:
     /// The version of the hashed encoding. Increase it whenever that encoding changes. It is part of totals::scope, so
     /// nodes with different versions do not compare their objects.
-    static constexpr std::uint8_t version = 4;
+    static constexpr std::uint8_t version = 5;
 
     /// A summary of the index. If two object stores have the same content, their totals are equal.
     struct totals {
@@ -140,7 +143,12 @@ public:
     [[nodiscard]] field_element key_hash_of(std::uint64_t type, std::string_view key);
 
     /// Hashes the present content of an object, without changing the index. Returns 0 if the object has no content.
+    /// A large collection is hashed only if it has changed since update().
     [[nodiscard]] field_element hash(const stored_object& object);
+
+    /// Hashes a large collection for one turn. Call this until it returns true, and then call is_corrupt(), which
+    /// cannot check such an object by itself. Returns true at once for any other index.
+    [[nodiscard]] bool prepare_check(std::size_t index);
 
     /// Checks the memory of an object. Returns true if the hash of its content has changed without any write to the
     /// object. The index treats a corrupt object as empty until set_replaced() is called. If the object's key is
@@ -185,19 +193,6 @@ private:
         std::size_t bytes = 0;
     };
 
-    /// An unfinished hash of an object with large strings. `content` stays valid if the object changes.
-    struct partial_hash {
-        std::size_t index;
-        /// The value of stored_object::changed() at the time `content` was encoded.
-        std::uint64_t changed;
-        crdt::byte_rope content;
-        object_hash::stream hash;
-        std::size_t done = 0;
-
-        /// Continues hashing for at most `bytes` bytes. Returns the number of bytes hashed.
-        std::size_t advance(std::size_t bytes);
-    };
-
     /// Work that update() may still do, in bytes.
     class budget {
     public:
@@ -231,7 +226,8 @@ private:
     bool hash_partial(budget& left);
     /// Writes the object's content to `content_`. Returns false if the object has none, or if its type is not covered.
     [[nodiscard]] bool write_content(const stored_object& object);
-    [[nodiscard]] partial_hash begin_partial(const stored_object& object);
+    [[nodiscard]] bool is_sliced(const stored_object& object) const;
+    [[nodiscard]] hashed_content finish(field_element key_hash, content_hasher& pass);
     /// Returns the value hash of an object, given its key hash and the hash of its content.
     [[nodiscard]] digest256 to_value(field_element key_hash, const digest256& content);
     void set_hashed(std::size_t index, std::uint64_t changed, const hashed_content& found);
@@ -282,7 +278,10 @@ private:
     /// Kept between calls to reuse its memory.
     crdt::byte_writer content_{crdt::large_strings::shared};
     /// update() finishes this hash before it begins another one.
-    std::optional<partial_hash> partial_;
+    std::optional<content_hasher> partial_;
+    /// The unfinished passes of prepare_check() by index, and the damage that is_corrupt() has yet to report.
+    std::map<std::size_t, content_hasher> checks_;
+    std::set<std::size_t> failed_checks_;
 };
 
 } // namespace phoenix::replication

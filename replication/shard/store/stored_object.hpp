@@ -6,6 +6,7 @@
 
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/short_string.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -62,6 +63,12 @@ public:
 
     /// Writes the whole state, including its causal context.
     virtual void write_state(crdt::byte_writer& out) const = 0;
+
+    /// True if the state is to be handled in slices (crdt::sliceable).
+    [[nodiscard]] virtual bool is_large(crdt::slice_purpose /*purpose*/) const { return false; }
+
+    /// Returns a new object whose state is the next slice. An object without slices returns all of its state.
+    [[nodiscard]] virtual std::unique_ptr<stored_object> slice(crdt::slice_cursor& cursor) const;
 
     /// Writes a digest of the state (crdt::decomposable), from which another node can tell what this node lacks. `seed`
     /// determines the digest's hashes. Returns false and writes nothing if the type has no digests.

@@ -147,6 +147,22 @@ public:
 
     void write_state(crdt::byte_writer& out) const override { crdt::encode(out, state_); }
 
+    [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const override {
+        if constexpr (crdt::sliceable<T>) {
+            return state_.is_large(purpose);
+        }
+        return false;
+    }
+
+    [[nodiscard, gnu::cold]] std::unique_ptr<stored_object> slice(crdt::slice_cursor& cursor) const override {
+        if constexpr (crdt::sliceable<T>) {
+            std::unique_ptr<stored_object> made(new typed_object(type(), key()));
+            static_cast<typed_object&>(*made).state_ = state_.slice(cursor);
+            return made;
+        }
+        return stored_object::slice(cursor);
+    }
+
     bool write_digest(std::uint64_t seed, crdt::byte_writer& out) const override {
         if constexpr (has_digests<T>) {
             crdt::encode_digest(out, state_, seed);

@@ -233,6 +233,26 @@ BOOST_AUTO_TEST_CASE(a_large_object_is_hashed_only_when_it_has_stopped_changing)
     BOOST_TEST((all.summary() == totals_of(objects)));
 }
 
+BOOST_AUTO_TEST_CASE(a_large_set_is_hashed_in_slices_and_again_after_a_change_between_them) {
+    object_store mine(types(), {1, 10});
+    for (int i = 0; i < 5000; ++i) {
+        add(mine, "large", std::to_string(i));
+    }
+    state_index all(mine, key);
+    BOOST_TEST(!all.update(4096));
+    add(mine, "large", "0");
+    std::size_t turns = 0;
+    while (!all.update(4096)) {
+        ++turns;
+    }
+    BOOST_TEST(turns > 10U);
+    object_store theirs(types(), {2, 20});
+    copy(mine, theirs);
+    BOOST_TEST((all.summary() == totals_of(theirs)));
+    theirs.edit<text_set>("large", [](auto set) { set.remove("4999"); });
+    BOOST_TEST((all.summary() != totals_of(theirs)));
+}
+
 BOOST_AUTO_TEST_CASE(trap_digest_changes_when_a_merge_changes_the_state) {
     object_store objects(types(), {1, 10});
     state_index all(objects, key);
