@@ -73,6 +73,14 @@ public:
 
     [[nodiscard]] bool contains(sought<Key> key) const { return entries_.find(key) != no_position; }
 
+    /// See entry_table::scan().
+    template <class Visitor>
+    std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        return entries_.scan(cursor, count, visit);
+    }
+
+    [[nodiscard]] static std::uint64_t cursor_of(sought<Key> key) { return table::cursor_of(key); }
+
     /// Prefetches the entries of the first 16 keys, to speed up the lookups that follow.
     void prefetch(std::span<const std::string_view> keys) const
         requires std::same_as<sought<Key>, std::string_view>

@@ -168,7 +168,32 @@ public:
     }
 
     [[nodiscard, gnu::always_inline]] std::uint32_t find(sought<Key> key) const {
-        return tables_ != nullptr ? tables_->find(key, hash_of(key)) : scan(key);
+        return tables_ != nullptr ? tables_->find(key, hash_of(key)) : find_among_few(key);
+    }
+
+    /// The cursor at which scan() reaches a key. A scan has passed the key once its cursor is greater.
+    [[nodiscard]] static std::uint64_t cursor_of(sought<Key> key) { return hash_of(key) >> 32; }
+
+    /// Calls visit(entry) for the next `count` entries, and returns the cursor for the next call. The cursor 0 starts
+    /// and ends a scan; all cursors are below 2^32. Between calls, the table may be changed or replaced by a copy: a
+    /// key that is present throughout is visited exactly once, and no key is visited twice. Keys with the same
+    /// cursor_of() are visited by one call, even if that exceeds `count`.
+    template <class Visitor>
+    std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        std::vector<std::pair<std::uint64_t, const entry*>> rest;
+        for (const entry& each : *this) {
+            if (const std::uint64_t at = cursor_of(each.key); at >= cursor) {
+                rest.emplace_back(at, &each);
+            }
+        }
+        std::ranges::sort(rest);
+        for (std::size_t i = 0; i < rest.size(); ++i) {
+            if (i > 0 && i >= count && rest[i].first != rest[i - 1].first) {
+                return rest[i].first;
+            }
+            visit(*rest[i].second);
+        }
+        return 0;
     }
 
     /// Prefetches the entries of the next few keys, starting with `key_of(*next)`, so that their cache misses overlap.
@@ -364,7 +389,7 @@ private:
         }
     }
 
-    [[nodiscard]] std::uint32_t scan(sought<Key> key) const {
+    [[nodiscard]] std::uint32_t find_among_few(sought<Key> key) const {
         const std::span<const entry> all = few_;
         for (std::uint32_t index = 0; index < all.size(); ++index) {
             if (all[index].key == key) {
