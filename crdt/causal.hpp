@@ -75,6 +75,9 @@ public:
             throw;
         }
         changes.finish();
+        if (changes.mine.detached != nullptr) [[unlikely]] {
+            add_detached(changes.mine, delta.context_);
+        }
     }
 
     /// Drops data that is kept only for replicas that lag behind (lattice.hpp).
@@ -119,6 +122,7 @@ public:
         store_.compact(detail::stable_dots(seen, context_), changes);
         Derived delta;
         delta.context_.insert(changes.removed.all(), context_);
+        changes.copy_detached(delta.context_, context_);
         return delta;
     }
 
@@ -195,6 +199,16 @@ private:
         const causal_context standing = live();
         standing.write(out);
         store_.write(out, detail::slot_ranks(context_, standing));
+    }
+
+    /// Adds the dots of removed large tables to the context of a delta.
+    [[gnu::cold]] void add_detached(const detail::dot_changes& changes, causal_context& removed) const {
+        if (detail::nested_keys(store_) == 0) {
+            // Repeating all earlier removals closes the gaps between the dots, so the delta has few intervals.
+            removed.join(context_.without(live()));
+        } else {
+            changes.copy_detached(removed, context_);
+        }
     }
 
     /// Returns the number of live dots in each slot of the context.
@@ -306,6 +320,7 @@ Derived causal<Derived, Store>::delta_and_merge(const Derived& theirs) {
     fresh.store_ = theirs.store_.restricted(detail::slot_map(theirs.context_, unseen), unseen);
     fresh.context_ = std::move(unseen);
     fresh.context_.insert(changes.removed.all(), context_);
+    changes.copy_detached(fresh.context_, context_);
     return fresh;
 }
 
@@ -362,7 +377,7 @@ bool causal<Derived, Store>::has_garbage() const {
         Store copy = store_;
         detail::dot_changes changes;
         copy.compact(detail::stable_dots(context_, context_), changes);
-        if (changes.removed.size() > 0) {
+        if (changes.removed.size() > 0 || changes.detached != nullptr) {
             return true;
         }
     }

@@ -175,6 +175,16 @@ public:
 
     [[nodiscard]] iterator end() const noexcept { return {entries_.end(), entries_.end()}; }
 
+    /// Calls visit(item) for about `count` entries, with the cursors and guarantees of or_set::scan().
+    template <class Visitor>
+    [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        return entries_.scan(cursor, count, [&](const entry& each) {
+            if (shape::wanted(each)) {
+                visit(shape::show(each));
+            }
+        });
+    }
+
     /// Drops the tombstones that are also in `stable`. Every replica that may write again must have joined `stable`
     /// (lattice.hpp). After a tombstone is dropped, any put of its key must have a later timestamp than the tombstone.
     /// Otherwise, replicas that still have the tombstone hide the new value, but the other replicas show it.

@@ -88,6 +88,12 @@ public:
 
     [[nodiscard]] iterator end() const noexcept { return live_.end(); }
 
+    /// Calls visit(element) for about `count` entries, with the cursors and guarantees of or_set::scan().
+    template <class Visitor>
+    [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        return live_.scan(cursor, count, visit);
+    }
+
     void join(const two_phase_set& theirs) {
         join_and_tell(theirs, [](const Element&) {}, [](const Element&) {});
     }

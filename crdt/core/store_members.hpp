@@ -38,6 +38,11 @@ void reset(Editor&& editor) {
     }
 }
 
+/// A store whose editor declares that reset() removes all dots and writes nothing, and that any dot makes the store
+/// present. A map of such stores is cleared without visiting them. A counter, in contrast, must record its reset.
+template <class Store>
+concept resets_to_empty = requires { requires Store::editor::resets_to_empty; };
+
 /// Returns true if any member store can be compacted. Only the argument's type matters; its value may be null.
 template <class Whole, class... Store>
 [[nodiscard]] consteval bool any_compactable(const std::tuple<Store Whole::*...>* /*members*/) noexcept {
