@@ -299,7 +299,7 @@ void change_feed::replace_store(object_store& next) noexcept {
     PHOENIX_ASSERT(empty(), "no notification or search refers to the indices of the previous store");
     stop_observing();
     const object_store& previous = *std::exchange(objects_, &next);
-    deadlines_ = {};
+    deadlines_.clear();
     expired_.clear();
     if (topics_.empty() && to_all_.empty() && to_changes_elsewhere_.empty()) {
         return;
