@@ -12,17 +12,17 @@
 // different versions of that type, since the older version cannot hold all the content.
 //
 // Each object has a key hash, which covers its type and key, and a value hash, which covers its content. A Merkle
-// tree maps key hashes to value hashes. Objects are also divided into groups by the first bits of their key hashes,
-// with a sketch for each group. Sketches are linear, so the sketch of a larger range is the sum of its groups'
-// sketches. Use only on the store's thread.
+// tree maps key hashes to value hashes. The slot of an object in that tree is its index in the store, so each hash is
+// kept only once. Use only on the store's thread.
 #pragma once
 
 #include <phoenix/replication/shard/repair/field_element.hpp>
 #include <phoenix/replication/shard/repair/key_sketch.hpp>
 #include <phoenix/replication/shard/repair/merkle_tree.hpp>
 #include <phoenix/replication/shard/repair/object_hash.hpp>
-#include <phoenix/replication/shard/repair/sparse_array.hpp>
+#include <phoenix/replication/shard/repair/range_sketches.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/shard/store/sparse_array.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -45,11 +45,6 @@ struct difference {
 
     friend bool operator==(const difference&, const difference&) = default;
 };
-
-/// Returns the key of an object in the Merkle tree, which begins with the bits of its key hash.
-[[nodiscard]] constexpr std::uint64_t tree_key(field_element key_hash) noexcept {
-    return key_hash.value() << (64 - field_element::bits);
-}
 
 class state_index final : private erasure_observer {
 public:
@@ -112,11 +107,13 @@ public:
     /// unknown.
     [[nodiscard]] std::optional<std::size_t> find(field_element key_hash) const noexcept;
 
-    [[nodiscard]] field_element key_hash(std::size_t index) const noexcept { return rows_[index].key_hash; }
+    [[nodiscard]] field_element key_hash(std::size_t index) const noexcept {
+        return key_hash_in(tree_.key_at(index));
+    }
 
     /// Returns 0 if the object has no content.
     [[nodiscard]] field_element value_hash(std::size_t index) const noexcept {
-        return rows_[index].value_hash;
+        return value_hash_in(tree_.value_at(index));
     }
 
     /// Returns 0 if there is no such object, or if it has no content.
@@ -125,16 +122,18 @@ public:
         return index ? value_hash(*index) : field_element();
     }
 
-    /// Returns the value that stored_object::changed() had when the object was hashed.
-    [[nodiscard]] std::uint64_t changed(std::size_t index) const noexcept { return rows_[index].changed; }
+    /// True if the object has not changed since it was hashed.
+    [[nodiscard]] bool is_current(std::size_t index) const noexcept {
+        return rows_[index].was_current && objects_.at(index).changed() <= reviewed_[index / group_size];
+    }
 
-    /// Returns the size of the object's encoded content.
-    [[nodiscard]] std::size_t bytes(std::size_t index) const noexcept { return rows_[index].bytes; }
+    /// Returns the size of the object's encoded content, rounded down to a power of two of at most 2^30.
+    [[nodiscard]] std::size_t bytes(std::size_t index) const noexcept {
+        return (std::size_t{1} << rows_[index].size_bits) / 2;
+    }
 
     /// False for free indices, and for objects that were created since the last update().
-    [[nodiscard]] bool is_known(std::size_t index) const noexcept {
-        return rows_[index].key_hash != field_element();
-    }
+    [[nodiscard]] bool is_known(std::size_t index) const noexcept { return tree_.key_at(index) != 0; }
 
     /// Returns the key hash that an object has, or would have.
     [[nodiscard]] field_element key_hash_of(std::uint64_t type, std::string_view key);
@@ -157,26 +156,17 @@ public:
     void set_replaced(std::size_t index) noexcept { rows_.at(index).is_corrupt = false; }
 
 private:
+    /// The number of consecutive indices that share an element of `reviewed_`.
+    static constexpr std::size_t group_size = 64;
+
     struct row {
-        field_element key_hash;
-        field_element value_hash;
-        std::uint64_t changed = 0;
-        /// Size of the content, or 2^32 - 1 if it is larger.
-        std::uint32_t bytes = 0;
-        bool is_corrupt = false;
+        /// The bit width of the size of the content.
+        std::uint8_t size_bits : 5 = 0;
+        /// True if the hash describes the object as it was at the change number in `reviewed_`.
+        bool was_current : 1 = false;
+        bool is_corrupt : 1 = false;
         /// True if the object is in deferred_.
-        bool is_deferred = false;
-    };
-
-    /// An object in a group. `key_hash_end` holds the last bits of the object's key hash, so find() can skip most rows.
-    struct member {
-        std::uint32_t key_hash_end;
-        std::uint32_t index;
-    };
-
-    struct group {
-        key_sketch sketch;
-        std::vector<member> members;
+        bool is_deferred : 1 = false;
     };
 
     struct hashed_content {
@@ -238,17 +228,8 @@ private:
     [[nodiscard]] field_element find_key_hash(const stored_object& object);
     /// Does not throw if the value is zero.
     void set_value(std::size_t index, const digest256& value);
-    void add_to_sketch(field_element key_hash, field_element value_hash) noexcept;
-    /// link() adds an object to its group, and unlink() removes it. Objects from index `linked_` on are in no group.
-    void link(std::size_t index);
-    void unlink(std::size_t index) noexcept;
-    /// Adds objects to their groups. Returns false if the budget runs out before all are added.
-    bool link_objects(budget& left);
-
-    [[nodiscard]] group& group_of(field_element key_hash) noexcept {
-        return groups_[key_range::of(tree_key(key_hash), group_bits_).prefix];
-    }
-
+    /// Adds a row and a slot for an object that is not known yet.
+    void add_row(std::size_t index, field_element key_hash);
     [[nodiscard]] bool covers(const object_type& type) const noexcept;
 
     object_store& objects_;
@@ -262,10 +243,9 @@ private:
     /// The number of indices when the present pass began.
     std::size_t indices_ = 0;
     merkle_tree tree_;
-    std::vector<group> groups_;
-    unsigned group_bits_ = 0;
-    /// The objects before this index are in groups.
-    std::size_t linked_ = 0;
+    range_sketches sketches_{tree_};
+    /// For each group of indices, the change number to which row::was_current refers.
+    std::vector<std::uint64_t> reviewed_;
     std::uint64_t work_ = 0;
     /// The index covers all changes up to number `covered_`. The present pass over the objects has reached
     /// `index_`. For the objects before that index, the index covers all changes up to `next_covered_`.
