@@ -235,7 +235,7 @@ private:
     /// Returns the number of live dots in each slot of the context.
     [[nodiscard]] std::vector<std::size_t> count_live() const {
         std::vector<std::size_t> counts(context_.slot_count());
-        store_.for_each_dot([&](detail::compact_dot each) { ++counts[each.slot()]; });
+        store_.for_each_dot(detail::dot_counter{counts});
         return counts;
     }
 

@@ -4,6 +4,7 @@
 #include <phoenix/crdt/core/prefetch.hpp>
 
 #include <algorithm>
+#include <numeric>
 
 namespace phoenix::crdt::detail {
 
@@ -195,6 +196,48 @@ causal_context dot_index::to_context(const causal_context& named) const {
         }
     }
     return made;
+}
+
+void dot_index::count_by_slot(std::span<std::size_t> counts) const noexcept {
+    for (std::uint32_t each = 0; each < chapters_.size(); ++each) {
+        if (const chapter& in = chapters_[each]; in.pages_used > 0) {
+            counts[dot_at(in, 0).slot()] += std::accumulate(in.used.begin(), in.used.end(), std::size_t{0});
+        }
+    }
+}
+
+void dot_index::find_lowest(compact_dot first, compact_dot last, std::size_t count,
+                            std::vector<compact_dot>& found) const {
+    const auto take = [&](const chapter& in) {
+        for (std::size_t place = 0; place < chapter_size && count > 0; ++place) {
+            for_each_in_page(in, place, [&](compact_dot d, std::uint32_t) {
+                if (count > 0 && first <= d && d <= last) {
+                    found.push_back(d);
+                    --count;
+                }
+            });
+        }
+    };
+    std::uint64_t next = chapter_of(page_of(first));
+    const std::uint64_t end = chapter_of(page_of(last)) + 1;
+    for (std::size_t probes = chapters_.size(); probes > 0 && next < end && count > 0; --probes, ++next) {
+        if (const std::uint32_t* const index = find_chapter(next)) {
+            take(chapters_[*index]);
+        }
+    }
+    if (next == end || count == 0) {
+        return;
+    }
+    // The gaps are so wide that looking at all chapters is cheaper.
+    std::vector<const chapter*> rest;
+    for (std::uint32_t each = 0; each < chapters_.size(); ++each) {
+        if (const chapter& in = chapters_[each]; in.pages_used > 0 && next <= in.number && in.number < end) {
+            rest.push_back(&in);
+        }
+    }
+    const auto needed = rest.begin() + static_cast<std::ptrdiff_t>(std::min(count, rest.size()));
+    std::ranges::partial_sort(rest, needed, {}, &chapter::number);
+    std::for_each(rest.begin(), needed, [&](const chapter* each) { take(*each); });
 }
 
 } // namespace phoenix::crdt::detail

@@ -16,6 +16,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <vector>
 
 namespace phoenix::crdt::detail {
@@ -62,7 +63,7 @@ public:
     /// Changes the position of a dot. Does nothing if the dot is absent.
     void move(compact_dot d, std::uint32_t position) noexcept;
 
-    // --- The next three functions handle whole pages or chapters where they can, and never read the map's entries.
+    // --- The next functions handle whole pages or chapters where they can, and never read the map's entries.
 
     /// Precondition: this index has all dots of `part`.
     void erase_all(const dot_index& part) noexcept;
@@ -74,6 +75,13 @@ public:
 
     /// Returns all dots. Their slots refer to the context `named`.
     [[nodiscard]] causal_context to_context(const causal_context& named) const;
+
+    /// Adds the number of dots in each slot to `counts`.
+    void count_by_slot(std::span<std::size_t> counts) const noexcept;
+
+    /// Appends the lowest `count` dots from `first` to `last`.
+    void find_lowest(compact_dot first, compact_dot last, std::size_t count,
+                     std::vector<compact_dot>& found) const;
 
     // --- See reclaimed_ptr.
 

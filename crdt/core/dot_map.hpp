@@ -89,8 +89,15 @@ public:
         (void)entries_.prefetch(keys.begin(), keys.end(), std::identity());
     }
 
+    /// A large map passes its index instead, if the visitor accepts that (dot_walk.hpp).
     template <class Visitor>
     void for_each_dot(Visitor&& visit) const {
+        if constexpr (requires(const dot_index& all) { visit.add_all(all); }) {
+            if (const dot_index* const dots = entries_.large_index()) {
+                visit.add_all(*dots);
+                return;
+            }
+        }
         for (const entry& each : entries_) {
             each.store.for_each_dot(visit);
         }

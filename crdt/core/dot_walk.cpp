@@ -8,6 +8,10 @@
 
 namespace phoenix::crdt::detail {
 
+void dot_counter::add_all(const dot_index& dots) const noexcept {
+    dots.count_by_slot(counts);
+}
+
 void dot_collector::add_all(const dot_index& dots) {
     found.join(dots.to_context(named));
 }

@@ -11,11 +11,21 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <span>
 #include <vector>
 
 namespace phoenix::crdt::detail {
 
 class dot_index;
+
+/// A visitor for for_each_dot() that counts the dots in each slot.
+struct dot_counter {
+    std::span<std::size_t> counts;
+
+    void operator()(compact_dot each) const noexcept { ++counts[each.slot()]; }
+
+    void add_all(const dot_index& dots) const noexcept;
+};
 
 /// A visitor for for_each_dot() that gathers all dots. Their slots refer to the context `named`.
 struct dot_collector {

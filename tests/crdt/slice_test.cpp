@@ -25,7 +25,7 @@ constexpr std::size_t entries = 5000;
 words large_set() {
     words made;
     for (std::size_t i = 0; i < entries; ++i) {
-        made.add(i % 3 == 0 ? second_writer : first_writer, std::to_string(i));
+        made.add(i % 7 == 0 ? second_writer : first_writer, std::to_string(i));
     }
     return made;
 }
