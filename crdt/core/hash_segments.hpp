@@ -20,6 +20,10 @@ inline constexpr std::uint64_t tags_end = std::uint64_t{1} << 32;
     return static_cast<std::uint32_t>(hash >> 32);
 }
 
+/// Segments are split up to this many entries early, each by a different amount. Consecutive integers have such even
+/// hashes that all segments would otherwise fill up at the same moment.
+inline constexpr std::uint32_t split_spread = 128;
+
 /// Maps tags to the numbers of their segments.
 class segment_directory {
 public:

@@ -211,7 +211,7 @@ public:
             reserve(2);
         }
         table* in = &many_->segments.of(many_->segments.is_split() ? tag_of(added) : 0);
-        if (in->size() >= segment_room && !in->contains(added)) [[unlikely]] {
+        if (is_full(*in) && !in->contains(added)) [[unlikely]] {
             in = &make_room(tag_of(added));
         }
         const auto [index, is_new] = in->insert(added);
@@ -297,10 +297,15 @@ private:
         return upper_half(key_hash<Key>()(key_of(entry)));
     }
 
+    [[nodiscard]] bool is_full(const table& segment) const noexcept {
+        const auto number = static_cast<std::size_t>(&segment - many_->segments.begin());
+        return segment.size() + number % split_spread >= segment_room;
+    }
+
     /// Splits the tag's segment until it has room, and returns it. An exception loses no entry.
     [[gnu::noinline]] table& make_room(std::uint32_t tag) {
         hash_segments<table>& all = many_->segments;
-        while (all.of(tag).size() >= segment_room && all.directory().split_bit(tag) != 0) {
+        while (is_full(all.of(tag)) && all.directory().split_bit(tag) != 0) {
             const std::uint32_t bit = all.directory().split_bit(tag);
             table low;
             table high;

@@ -22,7 +22,10 @@ public:
         made_.fill(at, filled_[at]++, tag, position);
     }
 
-    [[nodiscard]] segment finish() noexcept { return std::move(made_); }
+    [[nodiscard]] segment finish(std::uint32_t spare = 0) noexcept {
+        made_.room -= spare;
+        return std::move(made_);
+    }
 
 private:
     segment made_;
@@ -34,6 +37,7 @@ position_index::segment::segment(std::size_t indices) : count(1) {
     while (std::size_t{count} * group_room < indices) {
         count = count == 2 ? 5 : 2 * count;
     }
+    room = count * group_room;
     groups = std::make_unique_for_overwrite<group_line[]>(count);
 }
 
@@ -107,14 +111,15 @@ void position_index::grow(std::uint32_t tag, std::uint32_t position) {
     for (segment* in = &segments_.of(tag); in->is_full(); in = &segments_.of(tag)) {
         prefetch_tags(*in);
         const std::uint32_t bit = segments_.directory().split_bit(tag);
-        if (in->size < segment_room || bit == 0) {
-            resize(*in, std::size_t{in->size} + 1);
+        if (in->count * group_room < segment_room || bit == 0) {
+            resize(*in, std::size_t{in->count} * group_room + 1);
             continue;
         }
         std::array halves{segment_builder(segment_room), segment_builder(segment_room)};
         in->for_each(
             [&](std::uint32_t each) { halves[(tags_[each] & bit) != 0 ? 1 : 0].insert(tags_[each], each); });
-        segments_.split(tag, halves[0].finish(), halves[1].finish());
+        const std::uint32_t spare = tag % split_spread;
+        segments_.split(tag, halves[0].finish(spare), halves[1].finish(split_spread - spare));
     }
 }
 

@@ -116,7 +116,7 @@ private:
 
         explicit segment(std::size_t indices);
 
-        [[nodiscard]] bool is_full() const noexcept { return size == count * group_room; }
+        [[nodiscard]] bool is_full() const noexcept { return size >= room; }
 
         /// The first group to search. The tag's highest bits select the segment, and its lowest are the fingerprint.
         [[nodiscard]] std::size_t home_of(std::uint32_t tag) const noexcept {
@@ -176,6 +176,7 @@ private:
         /// The number of groups.
         std::uint32_t count;
         std::uint32_t size = 0;
+        std::uint32_t room = 0;
         std::unique_ptr<group_line[]> groups;
     };
 
