@@ -151,10 +151,12 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
     const replication::object_table& all = objects->table();
     std::size_t peak = 0;
     std::uint64_t released_at = 0;
+    std::uint64_t reclaimed_at = 0;
     bool may_have_gaps = false;
     net::monotonic_time rest_until{};
     for (;;) {
         const std::uint64_t rebuilds = all.rebuilds();
+        const std::uint64_t reclaimed = objects->reclaimer().steps();
         const std::size_t keys = all.size();
         co_await net::sleep_for(500ms);
         // Frees the buffers of clients that left in the middle of a large request. An idle node would not free them.
@@ -162,12 +164,17 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
         while (buffers->release_some()) {
             co_await net::next_turn();
         }
+        // A step of the reclaimer frees about a thousand members of a large collection.
+        constexpr std::uint64_t steps_min = 128;
+        const bool has_reclaimed =
+            objects->reclaimer().steps() == reclaimed && reclaimed - reclaimed_at > steps_min;
         peak = std::max(peak, all.size());
         const std::size_t few = all.size() / 16;
         if (all.removed() > few || all.rebuilds() != rebuilds || !is_steady(keys, all.size())) {
             continue;
         }
-        if (peak - all.size() + rebuilds - released_at > few + objects_min) {
+        if (peak - all.size() + rebuilds - released_at > few + objects_min || has_reclaimed) {
+            reclaimed_at = reclaimed;
             peak = all.size();
             released_at = rebuilds;
             may_have_gaps = true;

@@ -141,6 +141,17 @@ public:
     /// The elements of the set, sorted. Valid until the value changes.
     [[nodiscard]] std::vector<std::string_view> members() const;
 
+    /// One step of a scan. The names are sorted, and valid until the value changes.
+    struct page {
+        std::uint64_t next_cursor = 0;
+        std::vector<std::string_view> names;
+    };
+
+    /// Return about `count` members or fields, as crdt::or_set::scan() does. Like Redis, they return all of a small
+    /// collection, whatever the cursor is.
+    [[nodiscard]] page scan_members(std::uint64_t cursor, std::size_t count) const;
+    [[nodiscard]] page scan_fields(std::uint64_t cursor, std::size_t count) const;
+
     /// The time at which the key expires; `never` if it does not.
     [[nodiscard]] unix_milliseconds deadline() const {
         return deadlines_.is_bottom() ? never : latest_deadline();

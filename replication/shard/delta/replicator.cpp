@@ -325,6 +325,9 @@ void replicator::trim_log(net::monotonic_time now) {
 }
 
 void replicator::serve_large_values(net::monotonic_time now) {
+    if (objects_.reclaimer().free_some()) {
+        wake_at(now);
+    }
     if (own_.checksum_some()) {
         wake_at(now);
     }

@@ -108,6 +108,7 @@ stored_object* object_store::change_from_bytes(const object_type& type, std::str
                                                Change&& change) {
     const std::size_t before = objects_.size();
     stored_object& object = find_or_create(type, key);
+    const crdt::reclaimer::scope deferring(reclaimer_);
     bool changed = false;
     try {
         changed = change(object);
@@ -498,6 +499,7 @@ void object_store::remove(std::size_t index) {
     check_change(object.type(), object.key());
     note_pending(object);
     note_change(object);
+    const crdt::reclaimer::scope deferring(reclaimer_);
     const notification<stored_object> at_end{*this, object};
     object.remove_all(self_, delta_of(object));
 }
@@ -574,6 +576,7 @@ std::unique_ptr<stored_object> object_store::relocate(std::size_t index) {
 }
 
 void object_store::drop_all() {
+    const crdt::reclaimer::scope deferring(reclaimer_);
     PHOENIX_ASSERT(pending_.empty(), "a state is dropped after all its changes were sent", pending_.size());
     for (std::size_t index = 0; index < objects_.indices(); ++index) {
         if (stored_object* const object = objects_.find_at(index)) {

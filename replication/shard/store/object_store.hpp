@@ -13,6 +13,7 @@
 #pragma once
 
 #include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/reclaimer.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/shard/store/object_table.hpp>
@@ -305,6 +306,9 @@ public:
     /// Frees memory after many objects were erased.
     void shrink();
 
+    /// The large tables that changes have dropped. The replicator frees a part of them in each tick.
+    [[nodiscard]] crdt::reclaimer& reclaimer() noexcept { return reclaimer_; }
+
     /// Moves an object to new memory, which invalidates references. Returns the old copy; null if the object is in use.
     [[nodiscard]] std::unique_ptr<stored_object> relocate(std::size_t index);
 
@@ -360,6 +364,7 @@ private:
         // Recorded before the change: if an edit throws halfway, the changes that it has made must still be sent.
         note_pending(object);
         note_change(object);
+        const crdt::reclaimer::scope deferring(reclaimer_);
         const notification<typed_object<T>> at_end{*this, object};
         if constexpr (expirable<T>) {
             const bool is_recording = deadlines_.is_recording();
@@ -466,6 +471,7 @@ private:
     wire_versions versions_;
     std::vector<const object_type*> mixed_types_;
     undo_logs undo_;
+    crdt::reclaimer reclaimer_;
     std::uint64_t outdated_changes_ = 0;
     std::vector<std::uint64_t> skipped_types_;
     /// The types whose objects find_unsent() checks, and the index from which it continues.
