@@ -141,6 +141,17 @@ public:
     /// The elements of the set, sorted. Valid until the value changes.
     [[nodiscard]] std::vector<std::string_view> members() const;
 
+    /// One step of a scan. The names are sorted, and valid until the value changes.
+    struct page {
+        std::uint64_t next_cursor = 0;
+        std::vector<std::string_view> names;
+    };
+
+    /// Return about `count` members or fields, as crdt::or_set::scan() does. Like Redis, they return all of a small
+    /// collection, whatever the cursor is.
+    [[nodiscard]] page scan_members(std::uint64_t cursor, std::size_t count) const;
+    [[nodiscard]] page scan_fields(std::uint64_t cursor, std::size_t count) const;
+
     /// The time at which the key expires; `never` if it does not.
     [[nodiscard]] unix_milliseconds deadline() const {
         return deadlines_.is_bottom() ? never : latest_deadline();
@@ -177,6 +188,11 @@ public:
     void keep_only(std::span<const crdt::replica_id> writers);
     redis_value prepare_fold(const crdt::replica_id& here);
     redis_value complete_fold(const crdt::replica_id& here);
+
+    // --- The requirements of crdt::sliceable.
+
+    [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const noexcept;
+    [[nodiscard]] redis_value slice(crdt::slice_cursor& cursor) const;
 
     // --- The requirements of crdt::delta_crdt and crdt::decomposable.
 
@@ -273,7 +289,7 @@ void redis_value::edit(const crdt::replica_id& here, redis_value& delta, Edit&& 
 }
 
 static_assert(crdt::decomposable<redis_value> && crdt::foldable<redis_value> && crdt::retiring<redis_value> &&
-              crdt::attributable<redis_value>);
+              crdt::attributable<redis_value> && crdt::sliceable<redis_value>);
 
 /// Registers redis_value as version 2 of the type "redis_value".
 void add_redis_value(phoenix::replication::type_registry& types,

@@ -125,7 +125,7 @@ std::optional<field_element> repair_link::value_hash_of(field_element key_hash) 
     // The comparison found this object equal on both nodes. If the local copy has not changed since then, the index
     // still has the state that was compared.
     const std::optional<std::size_t> index = context_.index.find(key_hash);
-    return index && context_.index.changed(*index) <= covered_
+    return index && context_.index.is_current(*index) && context_.objects.at(*index).changed() <= covered_
                ? std::optional(context_.index.value_hash(*index))
                : std::nullopt;
 }
@@ -154,8 +154,7 @@ bool repair_link::is_settled(field_element key_hash) const {
         // This node lacks the object, so only the peer can tell whether a change to it is still in flight.
         return true;
     }
-    const std::uint64_t changed = context_.index.changed(*index);
-    return changed <= last_settled() && context_.objects.at(*index).changed() == changed;
+    return context_.index.is_current(*index) && context_.objects.at(*index).changed() <= last_settled();
 }
 
 void repair_link::record(const difference& found) {
@@ -179,6 +178,9 @@ net::monotonic_time repair_link::serve(net::monotonic_time now, protocol_output&
         handle(now, next, out);
         due = inbox_.empty() ? due : now;
     }
+    if (requested_ && server_.prepare(*requested_)) {
+        out.send(id_, server_.answer(*std::exchange(requested_, std::nullopt), bounds_, last_settled()));
+    }
     if (answers_.is_busy() && answers_.work()) {
         finish_answer(out);
     }
@@ -194,10 +196,12 @@ net::monotonic_time repair_link::serve(net::monotonic_time now, protocol_output&
     }
     if (next_request_ > now) {
         due = std::min(due, next_request_);
+    } else if (!fetcher_.prepare()) {
+        due = now;
     } else if (const auto request = fetcher_.ask(bounds_, last_settled())) {
         out.send(id_, codec::encode(*request, bounds_));
     }
-    return answers_.is_busy() ? now : due;
+    return answers_.is_busy() || requested_ ? now : due;
 }
 
 void repair_link::finish_answer(protocol_output& out) {
@@ -258,8 +262,7 @@ void repair_link::handle(net::monotonic_time now, const codec::frame& frame, pro
         }
         break;
     case codec::frame_kind::object_request:
-        out.send(id_, server_.answer(codec::decode<codec::object_request>(payload, context_.frames), bounds_,
-                                     last_settled()));
+        requested_ = codec::decode<codec::object_request>(payload, context_.frames);
         break;
     case codec::frame_kind::object_copies:
         take_copies(now, frame, out);
