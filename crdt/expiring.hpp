@@ -42,6 +42,7 @@ public:
     using value_type = T;
     using digest_type = std::pair<typename detail::digest_of<T>::type, causal_digest>;
 
+    static constexpr bool has_tombstones = keeps_tombstones<T>;
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
     /// Returns the state that readers see at `now`. It is bottom (empty) once the deadline is reached.

@@ -8,9 +8,8 @@
 //   again.start_above(mine.start());        // its writes get numbers that `here` has never used for this object
 //
 // An earlier state of an object is stable once two conditions hold. First, every replica that may still write has
-// joined that state. Second, the local object contains everything that those replicas wrote before they joined the
-// state. A node (replication/node.hpp) finds stable states and calls the functions below by itself. All of these
-// concepts are optional.
+// joined that state. Second, all of them have everything that any of them wrote before it joined the state. A node
+// (replication/node.hpp) finds stable states and calls the functions below by itself. All of these concepts are optional.
 #pragma once
 
 #include <phoenix/crdt/lattice.hpp>
@@ -44,6 +43,11 @@ concept collectable = delta_crdt<T> && requires(T& mine, const T& stable, const 
     { stable.has_garbage() } -> std::same_as<bool>;
     mine.collect(stable, here);
 };
+
+/// A type that keeps a record for each removal, so that an object can be large although readers see little or nothing.
+/// It declares `static constexpr bool has_tombstones = true`. A node then collects inside removed objects, too.
+template <class T>
+concept keeps_tombstones = collectable<T> && T::has_tombstones;
 
 /// `has_writes_of(writer)` is true if the state contains data from that replica, or the record that such data was
 /// removed. A node keeps these records for as long as a former member may return with the removed write.

@@ -37,6 +37,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <type_traits>
 #include <utility>
 #include <variant>
@@ -61,6 +62,7 @@ class lww_map {
 
 public:
     static constexpr bool keeps_values = true;
+    static constexpr bool has_tombstones = true;
 
     class editor;
 
@@ -189,10 +191,41 @@ public:
         PHOENIX_ASSERT(live_ <= entries_.size(), "compaction drops only tombstones", live_, entries_.size());
     }
 
+    // --- The requirements of `removable` (gc.hpp).
+
+    /// Removes each key at the earliest time that wins over its value. So puts with later timestamps survive.
+    lww_map remove_all(const replica_id& here) {
+        lww_map delta;
+        for (auto each = entries_.begin(); delta.entries_.size() < live_; ++each) {
+            if (const entry& put = *each; put.value) {
+                const timestamp time = Bias == lww_bias::remove ? put.stamp.time : successor(put.stamp.time);
+                delta.take({put.key, {time, here}, std::nullopt});
+            }
+        }
+        join(delta);
+        return delta;
+    }
+
+    [[nodiscard]] bool is_removed() const noexcept { return empty(); }
+
+    [[nodiscard]] used_numbers start() const noexcept { return {}; }
+
+    void start_above(const used_numbers& /*used*/) noexcept {}
+
+    void keep_only(std::span<const replica_id> writers) {
+        const std::size_t removed = tombstones();
+        entries_.erase_if([&](const entry& each) {
+            return each.value && !std::ranges::binary_search(writers, each.stamp.by);
+        });
+        live_ = entries_.size() - removed;
+    }
+
     [[nodiscard]] bool has_garbage() const noexcept { return tombstones() > 0; }
 
     /// The same as compact(): see gc.hpp.
     void collect(const lww_map& stable, const replica_id& /*here*/) { compact(stable); }
+
+    // --- Other functions.
 
     void write_content(byte_writer& out) const {
         out.write_varint(live_);
@@ -343,6 +376,12 @@ public:
     }
 
 private:
+    /// The greatest timestamp has no successor, and is returned as it is.
+    [[nodiscard]] static timestamp successor(const timestamp& time) noexcept {
+        return std::max(time, time.logical + 1 != 0 ? timestamp{time.wall_us, time.logical + 1}
+                                                    : timestamp{time.wall_us + 1, 0});
+    }
+
     static void write_entry(byte_writer& out, const entry& each) {
         write_value(out, each.key);
         each.stamp.write(out);

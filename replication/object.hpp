@@ -126,7 +126,7 @@ public:
     bool remove() {
         static_assert(crdt::removable<T>,
                       "remove() expects a removable type (crdt/gc.hpp): a counter instead of a "
-                      "pn_counter, or a map instead of an lww_map, for example");
+                      "pn_counter, or a set instead of a grow_set, for example");
         const stored_object* const found = store().find_object(*type_, key_);
         if (found == nullptr || found->is_removed()) {
             return false;

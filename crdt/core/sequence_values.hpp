@@ -73,6 +73,17 @@ public:
         }
     }
 
+    /// Gives each slot `i` the values of the slot `former[i]`. Precondition: all slots with values are listed, once.
+    void renumber(std::span<const replica_slot> former) {
+        std::vector<chunks> moved(former.size());
+        for (std::size_t slot = 0; slot < former.size(); ++slot) {
+            if (former[slot] < replicas_.size()) {
+                moved[slot] = std::move(replicas_[former[slot]]);
+            }
+        }
+        replicas_ = std::move(moved);
+    }
+
 private:
     struct chunk {
         std::uint64_t first = 0;

@@ -34,7 +34,8 @@ net::monotonic_time memory_census::serve(net::monotonic_time now) {
     const net::monotonic_time began = context_.clock();
     net::nanoseconds spent{0};
     for (std::size_t left = census_objects_per_turn; left > 0 && spent < context_.turn_max; --left) {
-        pass_.index = objects.find_present(pass_.index);
+        pass_.index =
+            pass_.is_full ? objects.find_changed(pass_.index, 0) : objects.find_present(pass_.index);
         if (pass_.index == no_index) {
             break;
         }
@@ -51,7 +52,10 @@ net::monotonic_time memory_census::serve(net::monotonic_time now) {
 
 void memory_census::count(const stored_object& object, std::uint64_t cluster_time) {
     const std::size_t fixed = object.type().object_bytes() + object.key().size();
-    if (object.is_expired(cluster_time)) {
+    if (object.is_removed()) {
+        // The table counts only the fixed part of a removed object.
+        pass_.garbage_bytes += object.type().keeps_tombstones() ? encoded_bytes_of(object) : 0;
+    } else if (object.is_expired(cluster_time)) {
         pass_.expired_bytes += fixed + index_bytes + encoded_bytes_of(object);
     } else if (pass_.is_full) {
         const std::size_t all = encoded_bytes_of(object);

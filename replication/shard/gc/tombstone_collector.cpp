@@ -108,7 +108,8 @@ bool tombstone_collector::search(net::monotonic_time now) {
             break;
         }
         const stored_object& object = all.at(search_index_);
-        if (!object.is_removed() && object.has_garbage()) {
+        // A busy queue may be empty at every search, and yet never rest for long enough to be erased.
+        if ((!object.is_removed() || object.type().keeps_tombstones()) && object.has_garbage()) {
             crdt::byte_writer state(crdt::large_strings::shared);
             if (crdt::slice_cursor outline(crdt::slice_purpose::collect); object.is_large(outline.purpose)) {
                 object.slice(outline)->write_state(state);

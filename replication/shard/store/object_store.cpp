@@ -512,7 +512,7 @@ bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
     if (!stable.empty()) {
         objects_.note_rebuild();
         if (is_bottom && !object.is_removed()) {
-            // The object held only tombstones, like an lww_map without keys. Mark it, so that the collector erases it.
+            // The object held only tombstones, and its type is not removable. Mark it, so that the collector erases it.
             note_change(object);
             note_removal(object, true);
         }
