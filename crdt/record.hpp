@@ -379,8 +379,10 @@ public:
     void collect(const record& stable, const replica_id& here)
         requires types::are_removable
     {
-        over([&](auto... field) {
-            (..., (fields_.*field.member).collect(stable.fields_.*field.member, here));
+        over_each([&]<std::size_t Index>(auto field) {
+            if (auto& mine = fields_.*field.member; mine.is_removed() || mine.has_garbage()) {
+                mine.collect(stable.fields_.*field.member, here);
+            }
         });
         // With one bound for all fields, the encoding and start() describe the record completely.
         start_above(start());

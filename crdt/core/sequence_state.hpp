@@ -244,12 +244,18 @@ Derived sequence_state<Derived, Value>::slice(slice_cursor& cursor) const {
 
 template <class Derived, class Value>
 void sequence_state<Derived, Value>::collect(const Derived& stable, const replica_id& here) {
-    const causal_context erased = stable.seen_.without(stable.live()).without(live());
-    if (erased.empty()) {
+    const causal_context tombstones = seen_.without(live());
+    const causal_context erased = stable.seen_.without(stable.live()).common_with(tombstones);
+    // After a slow barrier, most tombstones may be recent. The next collection drops them without visiting them.
+    const std::uint64_t recent = tombstones.count() - erased.count();
+    if (erased.empty() || (recent > unsliced_entries_max && recent > erased.count())) {
         return;
     }
     sequence_state rebuilt;
     for (sequence_span span : tree_.needed_for(seen_.without(erased), seen_)) {
+        if (span.parent.slot() == span.slot() && span.parent.counter() > span.first.counter()) {
+            return; // Only a forged element descends from a later one of its writer. read() refuses such a parent.
+        }
         span.first = rebuilt.slotted(span.first, *this);
         span.parent = rebuilt.slotted(span.parent, *this);
         rebuilt.seen_.insert(span.slot(), span.counters());

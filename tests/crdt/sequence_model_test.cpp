@@ -486,6 +486,18 @@ BOOST_AUTO_TEST_CASE(if_a_dot_has_two_values_the_first_received_value_is_kept) {
     BOOST_TEST(mine.empty());
 }
 
+BOOST_AUTO_TEST_CASE(collection_keeps_a_state_with_forged_ancestors_readable) {
+    // Alice's first element descends from Bob's, which descends from her second.
+    page text = forged({alice, bob})
+                    .numbers({2, head(1, right), 2, 1})
+                    .text("a")
+                    .numbers({head(1, right | erased), 0, 0, 0})
+                    .numbers({1, head(1, right | erased), 1, 2, 0, 0})
+                    .accepted();
+    text.collect(text, alice);
+    BOOST_TEST(decode<page>(encode(text)).text() == "a");
+}
+
 BOOST_AUTO_TEST_CASE(siblings_of_one_replica_are_sorted_by_counter) {
     // In these forged bytes, one replica gives a parent two children on the same side. Arrival order must not matter.
     const page all = forged({alice})
