@@ -18,6 +18,7 @@
 #include <phoenix/replication/storage/file_io.hpp>
 
 #include <algorithm>
+#include <bit>
 #include <chrono>
 #include <cstddef>
 #include <memory>
@@ -242,7 +243,10 @@ void persistence::tick() {
         fail_if_interrupted();
     }
     if (needs_snapshot()) {
-        snapshot_due_.set();
+        is_snapshot_due_ = true;
+        snapshot_work_.set();
+    } else if (reserved_growth_ < options_.snapshot_after_bytes && reserved_growth_ < expected_growth()) {
+        snapshot_work_.set();
     }
     if (is_open() && std::exchange(is_reloading_, false) && !has_all_durable()) {
         loop_.log(
@@ -417,7 +421,14 @@ net::task<> persistence::write_snapshots() {
     co_await reserve_snapshot();
     net::nanoseconds pause = snapshot_pause_min;
     for (;;) {
-        co_await snapshot_due_.wait();
+        co_await snapshot_work_.wait();
+        snapshot_work_.reset();
+        if (!is_snapshot_due_) {
+            if (reserved_growth_ < expected_growth()) {
+                co_await reserve_snapshot();
+            }
+            continue;
+        }
         const std::uint64_t overflows = journal_->overflows();
         const std::string failure = co_await failure_of(write_snapshot());
         next_.reset();
@@ -435,7 +446,7 @@ net::task<> persistence::write_snapshots() {
             co_await net::sleep_for(pause);
             pause = std::min(2 * pause, snapshot_pause_max);
         }
-        snapshot_due_.reset();
+        is_snapshot_due_ = false;
         wake_();
     }
 }
@@ -512,10 +523,17 @@ net::task<crdt::version_vector> persistence::end_snapshot() {
     co_return covered;
 }
 
+std::uint64_t persistence::expected_growth() const noexcept {
+    // Stays ahead of a young journal, including the free segments that it can fill once the disk is full.
+    constexpr std::uint64_t journal_bytes_min = 512UL * 1024;
+    const std::uint64_t ahead = 4 * std::bit_floor(std::max(journal_->bytes(), journal_bytes_min));
+    return std::max(std::min(options_.snapshot_after_bytes, ahead), snapshot_raw_bytes_);
+}
+
 net::task<> persistence::reserve_snapshot() {
-    const std::uint64_t growth = std::max(options_.snapshot_after_bytes, snapshot_raw_bytes_);
+    reserved_growth_ = expected_growth();
     const std::string failure = co_await replication::reserve_snapshot(
-        snapshot_path(directory_, snapshot_id_ + 1), snapshot_raw_bytes_, growth);
+        snapshot_path(directory_, snapshot_id_ + 1), snapshot_raw_bytes_, reserved_growth_);
     if (!failure.empty()) {
         loop_.log(net::log_level::warning, disk_component, "snapshot_reserve_failed",
                   "there is not enough space in reserve for the next snapshot: " + failure,

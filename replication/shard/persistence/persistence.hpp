@@ -114,7 +114,7 @@ public:
     }
 
     /// True from the decision to write a snapshot until it is complete.
-    [[nodiscard]] bool is_writing_snapshot() const noexcept { return snapshot_due_.is_set(); }
+    [[nodiscard]] bool is_writing_snapshot() const noexcept { return is_snapshot_due_; }
 
     /// True if the directory may have the previous version of a finalized upgrade. The next snapshot removes it.
     [[nodiscard]] bool has_outdated_files() const noexcept {
@@ -188,6 +188,8 @@ private:
     [[nodiscard]] bool is_open() const noexcept { return delta_.acks().phase() == codec::node_phase::open; }
 
     [[nodiscard]] bool needs_snapshot() const noexcept;
+    /// Returns the number of bytes by which the next snapshot may exceed the last one.
+    [[nodiscard]] std::uint64_t expected_growth() const noexcept;
     [[nodiscard]] static net::task<> run_both(net::scope& children, persistence* self);
     [[nodiscard]] net::task<> write_snapshots();
     [[nodiscard]] net::task<> write_snapshot();
@@ -246,7 +248,11 @@ private:
     std::uint64_t journal_base_ = 0;
     /// True from the start of a new incarnation until the node is open. The node may have dropped its objects.
     bool is_reloading_ = false;
-    net::event snapshot_due_;
+    bool is_snapshot_due_ = false;
+    /// The result of expected_growth() when space was last reserved for the next snapshot.
+    std::uint64_t reserved_growth_ = 0;
+    /// Set when a snapshot is due, or needs more space in reserve.
+    net::event snapshot_work_;
     /// Reused by batch_joined().
     std::vector<std::span<const std::byte>> pieces_;
 };
