@@ -125,7 +125,7 @@ std::optional<field_element> repair_link::value_hash_of(field_element key_hash) 
     // The comparison found this object equal on both nodes. If the local copy has not changed since then, the index
     // still has the state that was compared.
     const std::optional<std::size_t> index = context_.index.find(key_hash);
-    return index && context_.index.is_current(*index) && context_.objects.at(*index).changed() <= covered_
+    return index && context_.index.changed(*index) <= covered_
                ? std::optional(context_.index.value_hash(*index))
                : std::nullopt;
 }
@@ -154,7 +154,8 @@ bool repair_link::is_settled(field_element key_hash) const {
         // This node lacks the object, so only the peer can tell whether a change to it is still in flight.
         return true;
     }
-    return context_.index.is_current(*index) && context_.objects.at(*index).changed() <= last_settled();
+    const std::uint64_t changed = context_.index.changed(*index);
+    return changed <= last_settled() && context_.objects.at(*index).changed() == changed;
 }
 
 void repair_link::record(const difference& found) {
