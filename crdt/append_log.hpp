@@ -151,6 +151,8 @@ public:
 
     [[nodiscard]] bool is_bottom() const noexcept { return entries_.empty() && trimmed_.empty(); }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(trimmed_) + meter(entries_); }
+
     friend bool operator==(const append_log& one, const append_log& other) {
         return one.leq(other) && other.leq(one);
     }

@@ -56,6 +56,8 @@ public:
 
     [[nodiscard]] std::vector<Derived> decompose() const;
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(store_) + meter(context_); }
+
     /// True if both states have seen the same dots, and their stores are equal.
     friend bool operator==(const Derived& a, const Derived& b) {
         return a.context_ == b.context_ &&

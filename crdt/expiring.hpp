@@ -204,6 +204,8 @@ public:
         return parts;
     }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(value_) + meter(deadline_); }
+
     friend bool operator==(const expiring&, const expiring&) = default;
 
     void write(byte_writer& out) const {

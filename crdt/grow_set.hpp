@@ -132,6 +132,8 @@ public:
         }
     }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(elements_); }
+
     friend bool operator==(const grow_set& a, const grow_set& b) { return a.elements_ == b.elements_; }
 
     void write(byte_writer& out) const { detail::write_keys(out, elements_); }

@@ -51,6 +51,8 @@ class lww_map {
         write_stamp stamp;
         /// Empty for a removal.
         std::optional<value_slot<Value>> value;
+
+        [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(key) + meter(value); }
     };
 
     struct key_of {
@@ -72,6 +74,11 @@ public:
         const Key& key;
         const Value& value;
     };
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        const std::size_t all = meter(entries_);
+        return meter.counts_garbage || entries_.empty() ? all : all - all / entries_.size() * tombstones();
+    }
 
 private:
     template <class...>

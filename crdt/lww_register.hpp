@@ -25,6 +25,7 @@
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/core/write_stamp.hpp>
 #include <phoenix/crdt/explain.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
@@ -158,6 +159,8 @@ public:
             facts.add(explanation::verdict::stands, value_text(slot()), "last set " + to_string(stamp_));
         }
     }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(value_); }
 
     friend bool operator==(const lww_register& a, const lww_register& b) {
         return a.value_.has_value() == b.value_.has_value() && a.stamp_ == b.stamp_ && a.bytes_ == b.bytes_ &&

@@ -85,6 +85,8 @@ struct logged_operation {
     /// The dots that the writer had seen; std::nullopt if compact() has marked the operation as stable.
     std::optional<causal_context> timestamp;
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(what) + meter(timestamp); }
+
     friend bool operator==(const logged_operation&, const logged_operation&) = default;
 };
 
@@ -198,6 +200,10 @@ public:
     [[nodiscard]] operation_log delta_since(const digest_type& theirs) const;
 
     [[nodiscard]] std::vector<operation_log> decompose() const;
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return meter(seen_) + meter(entries_) + meter(folded_);
+    }
 
     friend bool operator==(const operation_log&, const operation_log&) = default;
 

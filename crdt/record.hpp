@@ -28,6 +28,7 @@
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
 #include <algorithm>
@@ -246,6 +247,10 @@ public:
                 facts.path.pop_back();
             }
         });
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return over([&](auto... each) { return (std::size_t{0} + ... + meter(fields_.*each.member)); });
     }
 
     friend bool operator==(const record& a, const record& b) {

@@ -48,6 +48,8 @@ struct stamped {
     timestamp time;
     value_slot<Value> value{};
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(value); }
+
     friend bool operator==(const stamped&, const stamped&) = default;
 
     void write(byte_writer& out) const {

@@ -174,6 +174,8 @@ public:
         }
     }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(live_) + meter(removed_); }
+
     friend bool operator==(const two_phase_set& a, const two_phase_set& b) {
         return a.live_ == b.live_ && a.removed_ == b.removed_;
     }

@@ -183,7 +183,7 @@ std::vector<node_id> node::absent_members() const {
 }
 
 void node::set_memory_gauge(std::function<std::size_t()> gauge) {
-    impl_->data().absences().set_memory_gauge(std::move(gauge));
+    impl_->data().census().set_gauge(std::move(gauge));
 }
 
 bool node::is_time_provisional() const noexcept {

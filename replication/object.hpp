@@ -71,10 +71,17 @@ public:
 
     /// Calls change(editor), whose methods change the object. Alternatively, and for types without an editor, calls
     /// change(state, self), which changes the state and returns the delta. If the node cannot accept the change, throws
-    /// errc::stopping, `fenced`, `reloading`, `storage_full`, `members_absent`, `unsupported_type`, `limit_exceeded` or
-    /// `provisional_time`.
+    /// errc::stopping, `fenced`, `reloading`, `storage_full`, `members_absent`, `unsupported_type`, `limit_exceeded`,
+    /// `memory_full` or `provisional_time`.
     template <class Change>
     void update(Change&& change) {
+        store_->check_memory();
+        shrink(std::forward<Change>(change));
+    }
+
+    /// Like update(), for a change that only removes data, such as elements of a set. Never throws errc::memory_full.
+    template <class Change>
+    void shrink(Change&& change) {
         using value_type = std::remove_cvref_t<decltype(read())>;
         constexpr bool returns_delta = std::is_invocable_v<Change, value_type&, const crdt::replica_id&>;
         if constexpr (!returns_delta && !has_editor<value_type>) {
@@ -111,6 +118,7 @@ public:
             if (!store_->can_change(*type_, key_)) {
                 store_->check_change(*type_, key_);
             }
+            store_->check_memory();
             check_time();
         } catch (const std::system_error& e) {
             return reject(e.code(), e.what());

@@ -282,6 +282,11 @@ public:
         return kept;
     }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        const std::size_t all = meter(entries_);
+        return meter.counts_garbage || empty() ? all : all - all / size() * (size() - present_);
+    }
+
     [[nodiscard]] bool equals(const dot_map& theirs, const slot_map& slots) const {
         return size() == theirs.size() && std::all_of(begin(), end(), [&](const entry& each) {
                    const Store* const found = theirs.find(each.key);

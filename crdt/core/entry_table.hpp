@@ -38,6 +38,8 @@ public:
     struct entry {
         Key key{};
         Store store{};
+
+        [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(key) + meter(store); }
     };
 
     using value_type = entry;
@@ -150,6 +152,18 @@ public:
     [[nodiscard]] iterator begin() const noexcept { return iterator(*this); }
 
     [[nodiscard]] iterator end() const noexcept { return {}; }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        if (tables_ == nullptr) {
+            return meter(few_);
+        }
+        // The averages of the indexes for each entry, and of the unused part of the last block.
+        const std::size_t index_bytes = has_dot_index() ? 20 : 14;
+        constexpr std::size_t unused_bytes = 512;
+        return sizeof(tables) + unused_bytes + indices() * (sizeof(entry) + index_bytes) +
+               meter.extrapolate(indices(),
+                                 [this](heap_meter inner, std::size_t index) { return inner(at(index)); });
+    }
 
     /// Precondition: the table is not empty.
     [[nodiscard]] const entry& front() const noexcept { return tables_ == nullptr ? few_.front() : *begin(); }

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <phoenix/crdt/core/key_hash.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 
 #include <boost/unordered/unordered_flat_set.hpp>
 
@@ -200,6 +201,13 @@ public:
             return;
         }
         many_->reserve(entries);
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        // On average, two thirds of the places are in use.
+        return (many_ ? heap_meter::block(std::max<std::size_t>(size() * 3 / 2, 30) * (sizeof(Entry) + 1))
+                      : 0) +
+               meter.elements(*this);
     }
 
     friend bool operator==(const key_table& a, const key_table& b)

@@ -3,6 +3,8 @@
 // With at most one element, the vector is nearly as fast to construct, move and destroy as the element itself.
 #pragma once
 
+#include <phoenix/crdt/heap_meter.hpp>
+
 #include <algorithm>
 #include <concepts>
 #include <cstddef>
@@ -125,6 +127,10 @@ public:
         many_.reset();
         one_ = Value();
         has_one_ = false;
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return many_ ? meter(many_) : meter(one_);
     }
 
 private:

@@ -41,6 +41,10 @@ public:
     /// One part for each element, live or erased.
     [[nodiscard]] std::vector<Derived> decompose() const;
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return meter(seen_) + meter(tree_) + meter(values_);
+    }
+
     friend bool operator==(const Derived& a, const Derived& b) { return a.equals(b); }
 
     void write(byte_writer& out) const;

@@ -207,6 +207,12 @@ public:
     /// The maximal runs of one replica, sorted by counter, regardless of how they are split into spans.
     [[nodiscard]] std::vector<sequence_run> runs(replica_slot slot) const;
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        const std::size_t all = meter(nodes_) + meter(by_dot_) + meter(waiting_);
+        // Each live element needs at most one node.
+        return meter.counts_garbage || size() >= nodes_.size() ? all : all / nodes_.size() * size();
+    }
+
 private:
     enum class measure : std::uint8_t { right_depth, left_depth, depth };
 

@@ -6,6 +6,7 @@
 
 #include <phoenix/crdt/core/compact_dot.hpp>
 #include <phoenix/crdt/core/dot_intervals.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 
 #include <boost/container/vector.hpp>
 
@@ -73,6 +74,8 @@ public:
         }
     }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(replicas_); }
+
 private:
     struct chunk {
         std::uint64_t first = 0;
@@ -81,6 +84,8 @@ private:
         boost::container::vector<Value> values;
 
         [[nodiscard]] std::uint64_t end() const noexcept { return first + values.size(); }
+
+        [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(values); }
     };
 
     using chunks = std::vector<chunk>;

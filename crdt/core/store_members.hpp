@@ -85,6 +85,10 @@ public:
         return part;
     }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return over([&](auto... member) { return (std::size_t{0} + ... + meter(mine().*member)); });
+    }
+
     [[nodiscard]] bool equals(const Derived& theirs, const slot_map& slots) const {
         return over(
             [&](auto... member) { return (... && (mine().*member).equals(theirs.parts().*member, slots)); });

@@ -47,6 +47,7 @@ enum class errc : int {
     unknown_method, ///< the receiver of a call does not serve its method
     overloaded,     ///< too many calls, writes or commands are waiting
     handler_failed, ///< the handler of a call has thrown an exception, or has returned an error of its own
+    memory_full, ///< the objects exceed their share of the memory limit, so writes that may add data are refused
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

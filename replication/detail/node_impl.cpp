@@ -55,6 +55,7 @@ namespace {
             options.directory,
             repair_key_of(options.cluster, options.secret),
             options.memory_max,
+            memory_shares_of(options).objects_share,
             options.session.client_bytes_max,
             options.updates_kept,
             options.store,

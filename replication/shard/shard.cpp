@@ -20,7 +20,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
               options.client_bytes_max / 2),
       durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
       life_(delta_.acks(), options.life),
-      gc_({objects_, delta_, barriers_, members_, options.gc, options.memory_max,
+      gc_({objects_, delta_, barriers_, members_, options.gc, options.memory_max, options.objects_share,
            [this] { return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()); },
            [this] {
                return loop_.backend().now();
@@ -564,6 +564,11 @@ void shard::add_status(node_status& status) const {
     status.gc.reloads = reloads_;
     status.memory.batches.used = delta_.log().bytes();
     status.memory.gc.used = gc_.copied_bytes();
+    status.memory.types = gc_.census().types();
+    for (const type_memory& each : status.memory.types) {
+        status.memory.objects_used += each.bytes;
+    }
+    status.memory.is_full = objects_.is_memory_full();
     status.delta = delta_.counters();
     if (disk_) {
         status.memory.journal.used = disk_->backlog_bytes();

@@ -43,6 +43,7 @@ struct shard_options {
     /// The key with which all replicas hash their objects.
     digest256 repair_key;
     std::size_t memory_max;
+    std::size_t objects_share;
     std::size_t client_bytes_max;
     std::size_t updates_kept;
     store_options store;
@@ -198,6 +199,8 @@ public:
     [[nodiscard]] anti_entropy& repairs() noexcept { return repair_; }
 
     [[nodiscard]] absence_monitor& absences() noexcept { return gc_.absences(); }
+
+    [[nodiscard]] memory_census& census() noexcept { return gc_.census(); }
 
     [[nodiscard]] bool has_disk() const noexcept { return disk_.has_value(); }
 

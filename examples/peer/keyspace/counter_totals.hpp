@@ -104,6 +104,8 @@ public:
 
     [[nodiscard]] bool is_bottom() const noexcept { return shares_.is_bottom(); }
 
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const { return meter(shares_); }
+
     friend bool operator==(const counter_totals&, const counter_totals&) = default;
 
     void write(crdt::byte_writer& out) const { shares_.write(out); }
@@ -176,6 +178,10 @@ public:
     [[nodiscard]] bool leq(const field_counters& theirs) const;
 
     [[nodiscard]] bool is_bottom() const noexcept { return all().empty(); }
+
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const {
+        return counters_ != nullptr ? sizeof(counters) + meter(counters_->by_field) : 0;
+    }
 
     friend bool operator==(const field_counters& a, const field_counters& b) { return a.all() == b.all(); }
 

@@ -138,7 +138,7 @@ const redis_value* keyspace::value_of(const replication::stored_object& object) 
 
 void keyspace::note(std::size_t index, const summary& now) {
     if (index >= noted_.size()) {
-        noted_.resize(std::max(index + 1, 2 * noted_.size()));
+        noted_.resize(index + sweep_size);
     }
     noted_key& noted = noted_[index];
     const bool is_indexed = now.types > 0 && now.deadline != never;
@@ -167,19 +167,18 @@ void keyspace::count(std::size_t before, std::size_t now) {
 
 std::size_t keyspace::hide_expired(std::size_t most) {
     const unix_milliseconds now = clock_.now();
-    std::vector<std::size_t> back;
     if (now < hidden_until_) {
         // The cluster time was set back, so some keys in `expired_` may no longer be expired.
         swept_until_ = sweep_until_ = sweep_at_ = 0;
-        while (const auto index = expired_.pop(never)) {
-            back.push_back(*index);
-        }
+        unchecked_ = expired_.size() > 0 ? indices() : 0;
     }
     hidden_until_ = now;
-    for (const std::size_t index : back) {
-        note_object(objects_.at(index));
-    }
     std::size_t hidden = 0;
+    for (; unchecked_ > 0 && hidden < most; ++hidden) {
+        if (const replication::stored_object* const object = objects_.table().find_at(--unchecked_)) {
+            note_object(*object);
+        }
+    }
     for (; hidden < most; ++hidden) {
         const auto index = waiting_.pop(now);
         if (!index) {

@@ -18,10 +18,10 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <span>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 namespace resp {
 
@@ -221,7 +221,7 @@ private:
     const expiry_clock& clock_;
     client_clock clients_;
     /// By index in the store.
-    std::vector<noted_key> noted_;
+    std::deque<noted_key> noted_;
     std::size_t visible_ = 0;
     std::size_t clashing_ = 0;
     std::size_t hidden_slots_ = 0;
@@ -231,6 +231,8 @@ private:
     /// sweep() may delete them: the deadline, or a later time after a failed attempt.
     phoenix::replication::deadline_index expired_;
     unix_milliseconds hidden_until_ = 0;
+    /// After the time was set back: the keys below this index may be in `expired_` although they have not expired.
+    std::size_t unchecked_ = 0;
     /// sweep() deletes keys with deadlines up to `swept_until_`. At `sweep_at_`, that limit rises to `sweep_until_`.
     unix_milliseconds swept_until_ = 0;
     unix_milliseconds sweep_until_ = 0;

@@ -195,6 +195,10 @@ public:
     [[nodiscard]] static redis_value read(crdt::byte_reader& in);
     void explain(crdt::explanation& facts) const;
 
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const {
+        return meter(counted_) + meter(deadlines_) + meter(fields_counted_) + meter(content_);
+    }
+
 private:
     /// True if the replica's entry in `deadlines_` is still needed. The entry is needed if it holds a deadline that was
     /// not replaced, or if it marks a current string as covered (deadlines.hpp).

@@ -229,6 +229,8 @@ public:
 
     [[nodiscard]] bool is_bottom() const { return !mark_ && crdt::is_bottom(body_); }
 
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const { return meter(body_); }
+
     friend bool operator==(const cell&, const cell&) = default;
 
     void write(crdt::byte_writer& out) const {

@@ -92,7 +92,7 @@ private:
 
 template <crdt::delta_crdt T>
 template <class Function>
-class crdt_slot<T>::operation final : public any_operation {
+class crdt_slot<T>::operation : public any_operation {
 public:
     operation(crdt_slot& slot, Function function) : any_operation(slot), function_(std::move(function)) {}
 

@@ -11,15 +11,15 @@ namespace phoenix::replication {
 
 garbage_collector::garbage_collector(gc_context context)
     : context_(std::move(context)), collector_(context_), pruner_(context_), expiry_(context_),
-      absences_(context_) {
+      census_(context_), absences_(context_, census_) {
     context_.options.validate();
 }
 
 void garbage_collector::tick(net::monotonic_time now, protocol_output& out) {
-    next_tick_ = net::no_deadline;
+    next_tick_ = census_.serve(now);
     // A node that is loading does not know all members yet.
     if (context_.delta.acks().phase() == codec::node_phase::open) {
-        next_tick_ = expiry_.serve(now);
+        next_tick_ = std::min(next_tick_, expiry_.serve(now));
         if (context_.options.is_enabled) {
             next_tick_ =
                 std::min({next_tick_, absences_.serve(now, out), collector_.serve(now), pruner_.serve(now)});

@@ -122,9 +122,9 @@ public:
         return index ? value_hash(*index) : field_element();
     }
 
-    /// True if the object has not changed since it was hashed.
-    [[nodiscard]] bool is_current(std::size_t index) const noexcept {
-        return rows_[index].was_current && objects_.at(index).changed() <= reviewed_[index / group_size];
+    /// Returns stored_object::changed() if the object has not changed since it was hashed; otherwise 2^64 - 1.
+    [[nodiscard]] std::uint64_t changed(std::size_t index) const noexcept {
+        return is_current(index) ? objects_.at(index).changed() : std::numeric_limits<std::uint64_t>::max();
     }
 
     /// Returns the size of the object's encoded content, rounded down to a power of two of at most 2^30.
@@ -230,6 +230,11 @@ private:
     void set_value(std::size_t index, const digest256& value);
     /// Adds a row and a slot for an object that is not known yet.
     void add_row(std::size_t index, field_element key_hash);
+
+    [[nodiscard]] bool is_current(std::size_t index) const noexcept {
+        return rows_[index].was_current && objects_.at(index).changed() <= reviewed_[index / group_size];
+    }
+
     [[nodiscard]] bool covers(const object_type& type) const noexcept;
 
     object_store& objects_;

@@ -282,6 +282,14 @@ void object_store::update_restriction() noexcept {
                      !absence_error_.empty();
 }
 
+void object_store::refuse_growth() const {
+    throw_error(
+        errc::memory_full,
+        fmt::format("changing an object: the objects of node {} exceed {} bytes, their share of "
+                    "node_options::memory_max: free memory with remove() or shrink(), or raise the limit",
+                    self_.node, exceeded_share_));
+}
+
 void object_store::check_change(const object_type& type, std::string_view key) const {
     const std::string node = fmt::format("node {}", self_.node);
     if (frozen_by_ == errc::stopping) {

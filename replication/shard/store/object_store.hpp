@@ -253,6 +253,22 @@ public:
 
     [[nodiscard]] bool is_disk_full() const noexcept { return is_disk_full_; }
 
+    /// Records that the objects exceed their share of node_options::memory_max, which is `share` bytes; 0 if they fit.
+    void set_exceeded_share(std::size_t share) noexcept { exceeded_share_ = share; }
+
+    [[nodiscard]] bool is_memory_full() const noexcept { return exceeded_share_ != 0 && !allows_excess_; }
+
+    /// While this is set, is_memory_full() is false. Returns the previous setting.
+    bool allow_excess(bool allows) noexcept { return std::exchange(allows_excess_, allows); }
+
+    /// Throws errc::memory_full if is_memory_full(). Call it before a change that may add data: edit() and change()
+    /// cannot tell such a change from a removal.
+    void check_memory() const {
+        if (is_memory_full()) [[unlikely]] {
+            refuse_growth();
+        }
+    }
+
     /// True if an object with durability::disk has had a local or remote change since reset_strict_changes().
     [[nodiscard]] bool has_strict_changes() const noexcept { return has_strict_changes_; }
 
@@ -414,6 +430,7 @@ private:
     void note_replacement(const stored_object& object) const noexcept;
     void note_pending(stored_object& object);
     void update_restriction() noexcept;
+    [[noreturn]] void refuse_growth() const;
 
     void note_change(stored_object& object) noexcept {
         objects_.set_changed(object, ++changes_);
@@ -457,6 +474,8 @@ private:
     bool is_restricted_ = false;
     std::optional<errc> frozen_by_;
     std::string absence_error_;
+    std::size_t exceeded_share_ = 0;
+    bool allows_excess_ = false;
     bool is_reloading_ = false;
     bool is_disk_full_ = false;
     bool has_strict_changes_ = false;

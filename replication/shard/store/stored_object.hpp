@@ -5,6 +5,7 @@
 #pragma once
 
 #include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 #include <phoenix/crdt/short_string.hpp>
 
 #include <cstddef>
@@ -119,6 +120,9 @@ public:
     /// True if deadline() has passed at this cluster time, in microseconds. A type that implements expiry by itself can
     /// have a function of the same name, so that its expired objects count as pinned (shard/gc/memory_census.hpp).
     [[nodiscard]] virtual bool is_expired(std::uint64_t cluster_time) const = 0;
+
+    /// Estimates the memory that the state owns outside this object, in bytes.
+    [[nodiscard]] virtual std::size_t heap_bytes(crdt::heap_meter /*meter*/) const { return 0; }
 
     // --- The entry in the store.
 

@@ -264,6 +264,10 @@ public:
         return std::numeric_limits<std::uint64_t>::max();
     }
 
+    [[nodiscard, gnu::cold]] std::size_t heap_bytes(crdt::heap_meter meter) const override {
+        return meter(state_);
+    }
+
     [[nodiscard]] bool is_expired(std::uint64_t cluster_time) const override {
         if constexpr (requires { state_.is_expired(cluster_time); }) {
             return state_.is_expired(cluster_time);

@@ -589,6 +589,24 @@ BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behi
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_member_whose_memory_is_full_accepts_only_removals) {
+    const client_lab here;
+    here.put(1, "basket");
+    node& member = here.member(1);
+    member.objects().set_exceeded_share(1);
+    const auto send = [&](const words::operation& operation) {
+        codec::client_write write;
+        write.type = member.objects().types().at<words>().id();
+        write.key = "basket";
+        write.action = codec::client_action::apply;
+        write.operation = crdt::encode(operation);
+        apply_client_write<words>(member, write);
+    };
+    BOOST_CHECK_THROW(send(add_word{"milk"}), std::system_error);
+    send(words::operations::remove{"tea"});
+    BOOST_TEST(member.open<words>("basket")->empty());
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::testing
