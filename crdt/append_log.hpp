@@ -151,7 +151,9 @@ public:
 
     [[nodiscard]] bool is_bottom() const noexcept { return entries_.empty() && trimmed_.empty(); }
 
-    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(trimmed_) + meter(entries_); }
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return meter(trimmed_) + entries_.size() * sizeof(*entries_.begin()) + meter.elements(entries_);
+    }
 
     friend bool operator==(const append_log& one, const append_log& other) {
         return one.leq(other) && other.leq(one);

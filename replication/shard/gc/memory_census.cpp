@@ -159,10 +159,13 @@ std::size_t memory_census::count(const stored_object& object, std::uint64_t clus
     if (enforces_limit()) {
         record(object.index(), bytes);
     }
-    if (!pinned_.is_counted || object.is_removed()) {
+    if (!pinned_.is_counted) {
         return bytes;
     }
-    if (object.is_expired(cluster_time)) {
+    if (object.is_removed()) {
+        // The table counts only the fixed part of a removed object.
+        pass_.garbage_bytes += pass_.is_full ? object.heap_bytes({}) : 0;
+    } else if (object.is_expired(cluster_time)) {
         pass_.expired_bytes += bytes;
     } else if (pass_.is_full) {
         const std::size_t garbage = std::min(bytes, garbage_in(object));
