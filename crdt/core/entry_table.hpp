@@ -243,7 +243,8 @@ public:
         } else {
             entry& gone = tables_->entries[index];
             tables_->by_key.erase(hash_of(gone.key), index);
-            gone = entry{};
+            // After a plain assignment, a std::string would keep its buffer.
+            static_cast<void>(std::exchange(gone, entry{}));
             tables_->list_hole(index);
         }
         --size_;

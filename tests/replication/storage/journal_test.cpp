@@ -418,7 +418,12 @@ BOOST_AUTO_TEST_CASE(segments_grow_as_they_fill_but_not_with_restarts) {
     BOOST_TEST(here.read().size() == 108U);
     BOOST_TEST(here.content.used.front().bytes == 4096U);
     BOOST_TEST(here.content.used.back().bytes == 30'000U);
-    BOOST_TEST(here.content.used.size() <= 10U);
+    std::uint64_t bytes = 0;
+    for (const journal_file& each : here.content.used) {
+        bytes += each.bytes;
+    }
+    // The records, the unused ends of the full segments, and the rest of the last one.
+    BOOST_TEST(bytes < 105'000U + 10'000U + 30'000U);
 }
 
 BOOST_AUTO_TEST_CASE(a_growing_journal_survives_restarts_on_a_full_disk) {
