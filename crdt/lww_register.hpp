@@ -26,6 +26,7 @@
 #include <phoenix/crdt/core/write_stamp.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
@@ -198,6 +199,8 @@ public:
             facts.add(explanation::verdict::gone, {}, "removed, last set " + to_string(stamp_));
         }
     }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(value_); }
 
     friend bool operator==(const lww_register& a, const lww_register& b) {
         return a.value_.has_value() == b.value_.has_value() && a.is_tombstone_ == b.is_tombstone_ &&

@@ -7,6 +7,7 @@
 #include <phoenix/crdt/core/hash_segments.hpp>
 #include <phoenix/crdt/core/key_hash.hpp>
 #include <phoenix/crdt/reclaimer.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 
 #include <boost/unordered/unordered_flat_set.hpp>
 
@@ -273,6 +274,13 @@ public:
             return;
         }
         many_->segments.of(0).reserve(entries);
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        // On average, two thirds of the places are in use.
+        return (many_ ? heap_meter::block(std::max<std::size_t>(size() * 3 / 2, 30) * (sizeof(Entry) + 1))
+                      : 0) +
+               meter.elements(*this);
     }
 
     friend bool operator==(const key_table& a, const key_table& b)
