@@ -105,6 +105,16 @@ public:
         deadline_.start_above(used);
     }
 
+    void write_start(byte_writer& out) const {
+        crdt::write_start(out, value_);
+        crdt::write_start(out, deadline_);
+    }
+
+    void read_start(byte_reader& in) {
+        crdt::read_start(in, value_);
+        crdt::read_start(in, deadline_);
+    }
+
     [[nodiscard]] bool has_garbage() const { return value_.has_garbage() || deadline_.has_garbage(); }
 
     [[nodiscard]] bool has_writes_of(const replica_id& writer) const

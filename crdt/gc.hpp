@@ -79,6 +79,28 @@ concept removable =
         mine.keep_only(writers);
     };
 
+/// Saves the bounds of start(), which the encoding of a state lacks. A type that consists of several removable parts can
+/// have members with the names of these two functions, so that each part gets its own bounds back instead of the highest.
+template <class T>
+void write_start(byte_writer& out, const T& state) {
+    if constexpr (requires { state.write_start(out); }) {
+        state.write_start(out);
+    } else if constexpr (removable<T>) {
+        out.write_varint(state.start().dots);
+        out.write_varint(state.start().totals);
+    }
+}
+
+template <class T>
+void read_start(byte_reader& in, T& state) {
+    if constexpr (requires { state.read_start(in); }) {
+        state.read_start(in);
+    } else if constexpr (removable<T>) {
+        const std::uint64_t dots = in.read_varint();
+        state.start_above({dots, in.read_varint()});
+    }
+}
+
 /// A type whose counters can be folded: the shares (totals) of a node's earlier runs are merged into one new share.
 ///
 /// Folding takes two writes, and each returns its delta. With a single write, a concurrent reset would miss the new

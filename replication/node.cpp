@@ -76,6 +76,7 @@ void node_options::validate() const {
     greeting.validate("node_options");
     static_cast<void>(credentials_of(greeting));
     session.validate();
+    store.validate();
     delta.validate();
     repair.validate();
     durability.validate();

@@ -177,7 +177,7 @@ public:
             return detail::subscribe(
                 *changes_, *type_, key_,
                 [callback = std::move(callback), store = store_](const replication::change& seen) mutable {
-                    callback(visible(static_cast<const typed_object<T>&>(seen.object).state(), *store));
+                    callback(visible(typed_object<T>::from(seen.object).state(), *store));
                 });
         } else {
             return detail::watch_object<T>(*changes_, *type_, key_, state(), store_->wall_time(),
@@ -194,7 +194,7 @@ private:
     /// True if the object has local changes that are not in a batch yet.
     [[nodiscard]] bool has_delta() const {
         const stored_object* const found = store().find_object(*type_, key_);
-        return found != nullptr && static_cast<const typed_object<T>*>(found)->has_delta();
+        return found != nullptr && !found->is_packed() && typed_object<T>::from(*found).has_delta();
     }
 
     /// Returns the store, prepared for a quick lookup of this object.

@@ -256,7 +256,8 @@ void node_impl::tick() {
     shard_.notify(protocols_.tick(loop_.now(), close));
     renew_if_due();
     shard_.advance();
-    next_tick_.set(std::min({protocols_.next_tick(), shard_.life().next(), renewal_due()}));
+    const net::monotonic_time packing_due = shard_.objects().pack(loop_.now());
+    next_tick_.set(std::min({protocols_.next_tick(), shard_.life().next(), renewal_due(), packing_due}));
 }
 
 named_peers node_impl::expected_peers() const {
@@ -786,6 +787,9 @@ node_options with_memory_shares(node_options options) {
         // Presence entries count as objects.
         lower(options.presence.others_bytes_max, 8);
         lower(options.presence.own_bytes_max, 32);
+        // At about 512 bytes each, unpacked objects take an eighth.
+        lower(options.store.unpacked_objects_min, 8 * 512);
+        lower(options.store.unpacked_objects_max, 8 * 512);
     }
     if (!options.directory.empty()) {
         options.delta.buffer_bytes_kept = options.delta.buffer_bytes_max;

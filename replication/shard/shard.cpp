@@ -29,6 +29,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
       subscribers_(loop_, objects_, [this] { return host_.has_unsent_frames(); }),
       updates_(options.updates_kept) {
     objects_.set_wall_clock([this] { return clocks_.at(loop_.now()); });
+    objects_.set_packing_alert([this] { work_.set(); });
     guard().limit_incarnations([this] { return objects_.wall_time(); });
     delta_.acks().set_expects_peers([this] { return host_.expects_peers(); });
     delta_.set_corruption_check(

@@ -81,8 +81,9 @@ using namespace std::chrono_literals;
     std::size_t index = all.find_present(from);
     try {
         for (std::size_t count = 0; count < keys_max && index != replication::no_index; ++count) {
-            const redis_value* const value = objects.find<redis_value>(all.at(index).key());
-            if (value != nullptr && is_small(*value)) {
+            const replication::stored_object& object = all.at(index);
+            if (object.is_packed() || (&object.type() == objects.types().find<redis_value>() &&
+                                       is_small(*replication::state_view<redis_value>(object)))) {
                 old[count] = objects.relocate(index);
             }
             index = all.find_present(index + 1);

@@ -32,8 +32,7 @@ steps remove_all(call c) {
     const std::size_t end = c.keys().indices();
     std::size_t visited = 0;
     for (std::size_t index = c.keys().next_index(0); index < end; index = c.keys().next_index(index + 1)) {
-        if (const auto [key, value] = c.keys().at(index);
-            value != nullptr || c.keys().is_time_provisional()) {
+        if (const auto [key, is_visible] = c.keys().at(index); is_visible || c.keys().is_time_provisional()) {
             (void)c.keys().remove(key);
         }
         if (++visited % elements_a_step == 0) {
@@ -49,8 +48,8 @@ steps list_keys(call c) {
     std::size_t visited = 0;
     for (std::size_t index = c.keys().next_index(0); index != replication::no_index;
          index = c.keys().next_index(index + 1)) {
-        const auto [key, value] = c.keys().at(index);
-        if (value != nullptr && matches_glob(c[1], key)) {
+        const auto [key, is_visible] = c.keys().at(index);
+        if (is_visible && matches_glob(c[1], key)) {
             found.bulk(key);
             ++count;
         }
@@ -129,9 +128,9 @@ void run_scan(call& c) {
     std::vector<std::string_view> found;
     for (std::size_t left = std::min(options.count, indices_per_step);
          left > 0 && index != replication::no_index; --left, index = c.keys().next_index(index + 1)) {
-        const auto [key, value] = c.keys().at(index);
-        if (value != nullptr && matches_glob(options.pattern, key) &&
-            (!options.type || equals_nocase(*options.type, name_of(value->visible())))) {
+        const auto [key, is_visible] = c.keys().at(index);
+        if (is_visible && matches_glob(options.pattern, key) &&
+            (!options.type || equals_nocase(*options.type, name_of(c.keys().type_at(index))))) {
             found.push_back(key);
         }
     }

@@ -34,7 +34,7 @@ public:
     ~keyspace() override;
 
     /// Returns null if the key was never written or has expired. For a deleted key, returns a value of type none.
-    /// Valid until the key changes or this turn of the loop ends: defragmentation may move small values (heap.hpp).
+    /// Valid until the key changes or this turn of the loop ends: small values may be packed or moved (heap.hpp).
     [[nodiscard]] const redis_value* find(std::string_view key) const {
         const redis_value* const found = objects_.find<redis_value>(key);
         return found != nullptr && !has_expired(*found) ? found : nullptr;
@@ -81,7 +81,7 @@ public:
 
     [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }
 
-    /// A number that changes whenever references into the value of the key become invalid.
+    /// A number that changes whenever references into the value of the key become invalid, unless it is small.
     [[nodiscard]] std::uint64_t changed(std::string_view key) const {
         const phoenix::replication::stored_object* const found = objects_.find_object(type_, key);
         return found != nullptr ? found->changed() + objects_.table().rebuilds() : 0;
@@ -139,11 +139,13 @@ public:
 
     struct item {
         std::string_view key;
-        const redis_value* value;
+        bool is_visible;
     };
 
-    /// The value is null if the key is not visible. Precondition: next_index() has just returned the index.
+    /// These two leave packed keys packed. Precondition: next_index() has just returned the index.
     [[nodiscard]] item at(std::size_t index) const;
+    /// Precondition: the key is visible.
+    [[nodiscard]] redis_value::type type_at(std::size_t index) const;
 
 private:
     /// Maximum number of expired keys that a command removes from the counts. Removing them takes about a millisecond.
@@ -198,7 +200,6 @@ private:
     void erasing(const phoenix::replication::stored_object& object) noexcept override;
     /// Brings the counts up to date after a change of this object.
     void note_object(const phoenix::replication::stored_object& object);
-    [[nodiscard]] const redis_value* value_of(const phoenix::replication::stored_object& object) const;
     void note(std::size_t index, const summary& now);
     void count(std::size_t before, std::size_t now);
     /// Removes expired keys from the counts. Checks no more than `most` keys, and returns how many it checked.

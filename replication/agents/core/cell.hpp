@@ -164,6 +164,10 @@ public:
         body_.start_above(used);
     }
 
+    void write_start(crdt::byte_writer& out) const { crdt::write_start(out, body_); }
+
+    void read_start(crdt::byte_reader& in) { crdt::read_start(in, body_); }
+
     /// Drops the mark, too: it must not arrive anywhere without the state that was joined with it.
     void keep_only(std::span<const crdt::replica_id> writers)
         requires can_expire

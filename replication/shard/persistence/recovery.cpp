@@ -34,6 +34,7 @@ net::task<recovered_data> recovery::run() {
     const crdt::version_vector has = delta_.joined();
     const auto visit = [this](const record& each) {
         restore(each);
+        objects_.pack(loop_.now());
     };
     found_.journal = co_await read_journal(directory_, from, visit);
     for (const record_range& each : found_.journal.damaged) {

@@ -415,6 +415,7 @@ net::task<snapshot_content> read_snapshot(std::string path, snapshot_head head, 
     snapshot_reader reader(objects, formats, directory_of(path), limits, head.id, buffers);
     const frame_visitor visit = [&](const codec::received_frame& frame) {
         reader.take(frame);
+        objects.pack(here.now());
         if (here.now() >= next_report) {
             next_report = net::later(here.now(), between_reports);
             here.log(net::log_level::info, "replication.durability", "restoring",

@@ -142,6 +142,7 @@ difference object_fetcher::join(const codec::object_copy& copy) {
             is_corrupt || (wanted.why == purpose::replace && wanted.correct == copy.hash && known);
         if (is_replaced && object->changed() <= settled_) {
             objects_.restore(copy.type, key, copy.state);
+            object = &objects_.at(*known);
             index_.set_replaced(*known);
             ++repaired_;
         } else if (is_corrupt || wanted.why == purpose::replace) {

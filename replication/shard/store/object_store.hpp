@@ -14,6 +14,7 @@
 
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/time.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/shard/store/object_table.hpp>
 #include <phoenix/replication/shard/store/provisional_deadlines.hpp>
@@ -39,11 +40,21 @@
 
 namespace phoenix::replication {
 
+class working_set;
+
 struct store_options {
     /// Local changes of objects with longer keys are refused.
     std::size_t key_bytes_max = 64UL * 1024;
 
     crdt::hybrid_clock_options clock;
+
+    /// Limits for the number of recently used objects that stay unpacked (docs/guides/memory.md). Between them, the
+    /// number follows the demand. A store with at most `unpacked_objects_min` objects packs none.
+    std::size_t unpacked_objects_min = 4096;
+    std::size_t unpacked_objects_max = 256UL * 1024;
+
+    /// Throws errc::invalid_options with the name of the first invalid field.
+    void validate() const;
 };
 
 class object_store {
@@ -65,7 +76,7 @@ public:
     template <class T>
     [[nodiscard]] const T* find(std::string_view key) const {
         const stored_object* const found = find_object(types_.at<T>(), key);
-        return found != nullptr ? &static_cast<const typed_object<T>*>(found)->state() : nullptr;
+        return found != nullptr ? &static_cast<const typed_object<T>&>(use(*found)).state() : nullptr;
     }
 
     /// Returns the object's state, or the empty state (bottom) if there is no such object.
@@ -283,6 +294,23 @@ public:
         return objects_.find(type, key);
     }
 
+    // --- The compact form. Reading or changing a state unpacks its object; at() and find_object() do not.
+
+    /// Returns an object of this store as a typed_object, and keeps it in that form for a while.
+    [[nodiscard]] const stored_object& use(const stored_object& object) const {
+        return object.is_used_ ? object : begin_use(object.index());
+    }
+
+    /// Like use(), but the object does not count as being in demand.
+    [[nodiscard]] const stored_object& unpack(std::size_t index) const;
+
+    /// Packs a limited number of objects that are not in use, which invalidates references to objects and states.
+    /// Returns the time for the next call. Also call this after pending changes were settled.
+    net::monotonic_time pack(net::monotonic_time now) noexcept;
+
+    /// Sets a function that asks for an early call of pack(), after many objects were unpacked. It must not throw.
+    void set_packing_alert(std::function<void()> alert) noexcept;
+
     // --- Garbage collection. `stable` is an encoded stable state (crdt/gc.hpp); empty means the current state.
 
     /// Removes all of an object's content that this node has seen. Throws like edit().
@@ -425,7 +453,11 @@ private:
         last_removal_ = is_removed ? changes_ : last_removal_;
     }
 
+    /// These two return an unpacked object.
     [[nodiscard]] stored_object& find_or_create(const object_type& type, std::string_view key);
+    [[nodiscard]] stored_object& begin_use(std::size_t index) const;
+
+    void erase(stored_object& object) noexcept;
 
     /// Calls `write(object)`, which returns true if it has made a pending change.
     template <class Write>
@@ -443,6 +475,7 @@ private:
     crdt::replica_id self_;
     store_options options_;
     object_table objects_;
+    const std::unique_ptr<working_set> working_set_;
     std::vector<stored_object*> pending_;
     std::size_t pending_changes_ = 0;
     bool is_kept_together_ = false;
