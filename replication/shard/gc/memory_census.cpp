@@ -22,7 +22,7 @@ constexpr std::size_t size_unit_bytes = 16;
 [[nodiscard]] std::size_t memory_of(const stored_object& object) {
     // The entries in the indexes by name, by number and for repairs; and by deadline, which such a type may have.
     const std::size_t index_bytes = object.type().is_expirable() ? 64 : 56;
-    const std::size_t own_bytes = object.type().object_bytes() + object.key().size();
+    const std::size_t own_bytes = object.block_bytes() + (object.is_packed() ? 0 : object.key().size());
     return index_bytes + crdt::heap_meter::block(own_bytes) + object.heap_bytes({});
 }
 
@@ -80,6 +80,12 @@ void memory_census::track(const stored_object& object) noexcept {
 void memory_census::erasing(const stored_object& object) noexcept {
     if (sizes_[object.index()] != 0) {
         record(object.index(), 0);
+    }
+}
+
+void memory_census::packed(const stored_object& object) noexcept {
+    if (sizes_[object.index()] != 0) {
+        record(object.index(), memory_of(object));
     }
 }
 

@@ -95,6 +95,7 @@ private:
     void changed_remotely(const stored_object& object) noexcept override { track(object); }
 
     void erasing(const stored_object& object) noexcept override;
+    void packed(const stored_object& object) noexcept override;
 
     [[nodiscard]] bool enforces_limit() const noexcept { return context_.objects_share != 0 && !has_gauge(); }
 

@@ -77,7 +77,7 @@ void store_options::validate() const {
 object_store::object_store(const type_registry& types, const crdt::replica_id& self,
                            const store_options& options)
     : types_(types), self_(self), options_(options),
-      working_set_(std::make_unique<working_set>(objects_, options.unpacked_objects_min,
+      working_set_(std::make_unique<working_set>(objects_, erasure_observers_, options.unpacked_objects_min,
                                                  options.unpacked_objects_max)),
       clock_(options.clock), key_bytes_max_(options.key_bytes_max), versions_(types) {
     set_wall_time(0);

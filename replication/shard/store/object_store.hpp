@@ -492,6 +492,7 @@ private:
     crdt::replica_id self_;
     store_options options_;
     object_table objects_;
+    std::vector<erasure_observer*> erasure_observers_;
     const std::unique_ptr<working_set> working_set_;
     std::vector<stored_object*> pending_;
     std::size_t pending_changes_ = 0;
@@ -527,7 +528,6 @@ private:
     /// The highest dot and counter total that this replica used in erased objects. New objects start above them.
     crdt::used_numbers used_;
     std::vector<change_observer*> observers_;
-    std::vector<erasure_observer*> erasure_observers_;
     delta_observer* delta_observer_ = nullptr;
     store_watcher* watcher_ = nullptr;
 };

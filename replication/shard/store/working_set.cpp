@@ -131,7 +131,11 @@ std::size_t working_set::evict(unpacked_object& object) noexcept {
     }
     object.is_cleaned_ = false;
     if (packed != nullptr) {
+        const stored_object& successor = *packed;
         table_.replace(object.index(), std::move(packed)).reset();
+        for (erasure_observer* const each : observers_) {
+            each->packed(successor);
+        }
     }
     const std::size_t encoded = buffer_.size();
     buffer_.clear();

@@ -12,6 +12,7 @@
 
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/shard/store/object_table.hpp>
+#include <phoenix/replication/shard/store/store_observers.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -24,9 +25,11 @@ namespace phoenix::replication {
 
 class working_set {
 public:
-    /// `table` must outlive the set. The capacities are numbers of objects.
-    working_set(object_table& table, std::size_t capacity_min, std::size_t capacity_max) noexcept
-        : table_(table), capacity_min_(capacity_min), capacity_max_(capacity_max), capacity_(capacity_min) {}
+    /// `table` and `observers` must outlive the set. The capacities are numbers of objects.
+    working_set(object_table& table, const std::vector<erasure_observer*>& observers,
+                std::size_t capacity_min, std::size_t capacity_max) noexcept
+        : table_(table), observers_(observers), capacity_min_(capacity_min), capacity_max_(capacity_max),
+          capacity_(capacity_min) {}
 
     /// See object_store::set_packing_alert().
     void set_alert(std::function<void()> alert) noexcept { alert_ = std::move(alert); }
@@ -61,6 +64,7 @@ private:
     void adapt_capacity(net::monotonic_time now) noexcept;
 
     object_table& table_;
+    const std::vector<erasure_observer*>& observers_;
     const std::size_t capacity_min_;
     const std::size_t capacity_max_;
     std::size_t capacity_;

@@ -333,6 +333,27 @@ BOOST_AUTO_TEST_CASE(nodes_keep_objects_packed_through_transfers_repairs_and_res
     BOOST_TEST(seen == 7);
 }
 
+BOOST_AUTO_TEST_CASE(packed_objects_count_with_their_packed_size_towards_the_memory_limit) {
+    sim_lab here;
+    node_options settings = sim_lab::options(1);
+    settings.memory_max = 16UL << 20;
+    settings.store.unpacked_objects_min = 0;
+    settings.gc.interval = 10s;
+    sim_peer& one = here.add(settings);
+    one.add_types = add_packed_types;
+    one.has_usual_types = false;
+    here.all.run_for(2s);
+    for (int key = 0; key < 1000; ++key) {
+        one->open<replication::counter>(std::to_string(key)).update([](auto hits) { hits.increment(); });
+        if (key == 0) {
+            here.all.run_for(100ms);
+        }
+    }
+    const std::size_t before = one->status().memory.objects_used;
+    here.all.run_for(100ms);
+    BOOST_TEST(one->status().memory.objects_used < before / 2);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::testing
