@@ -135,6 +135,7 @@ struct node_status {
     std::size_t objects = 0;
     /// Objects with local changes that are in no batch yet.
     std::size_t pending_objects = 0;
+    /// The joined batches. A number above 2^62 stands for all batches of a node up to a retired incarnation.
     crdt::version_vector has;
     std::vector<link_status> links;
     /// One row for each known node except this one, sorted by id.

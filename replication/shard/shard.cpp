@@ -31,6 +31,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     objects_.set_wall_clock([this] { return clocks_.at(loop_.now()); });
     guard().limit_incarnations([this] { return objects_.wall_time(); });
     delta_.acks().set_expects_peers([this] { return host_.expects_peers(); });
+    delta_.retired().set_overtake([this](std::uint64_t highest) { host_.overtake(highest); });
     delta_.set_corruption_check(
         [this](const stored_object& object) { return repair_.is_corrupt(object.index()); });
     if (!options.directory.empty()) {
@@ -218,7 +219,9 @@ void shard::advance_life() {
         return;
     }
     const bool was_blocked = life_.is_blocked();
-    const std::string obstacle = host_.loading_obstacle();
+    const std::string obstacle = delta_.retired().has_refused()
+                                     ? "its data differs from the incarnations that a peer has retired"
+                                     : host_.loading_obstacle();
     if (life_.advance(loop_.now(), host_.expected_peers(), !obstacle.empty())) {
         work_.set();
         return life_.is_over() ? end_stopping() : end_loading();
@@ -422,7 +425,7 @@ void shard::set_fenced(bool is_fenced) noexcept {
     }
 }
 
-std::optional<crdt::version_vector> shard::refuse_writes() {
+std::optional<batch_vector> shard::refuse_writes() {
     refuses_writes_ = true;
     freeze();
     const bool is_reloading = reloads_ > 0 && !delta_.acks().has_opened();

@@ -71,6 +71,8 @@ public:
     [[nodiscard]] virtual bool has_unsent_frames() const noexcept = 0;
     /// Closes all links, and calls shard::begin_incarnation() with a later incarnation.
     virtual void renew_incarnation() = 0;
+    /// Like renew_incarnation(), for a node that has already run in the incarnation `highest`.
+    virtual void overtake(std::uint64_t highest) = 0;
 };
 
 class shard final : private change_observer {
@@ -156,7 +158,7 @@ public:
     [[nodiscard]] bool is_fenced() const noexcept { return is_fenced_; }
 
     /// See member_host for these two.
-    [[nodiscard]] std::optional<crdt::version_vector> refuse_writes();
+    [[nodiscard]] std::optional<batch_vector> refuse_writes();
     void accept_writes() noexcept;
 
     // --- These implement the functions of `node` that have the same names.

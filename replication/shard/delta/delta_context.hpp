@@ -40,7 +40,7 @@ struct delta_context {
     /// For each origin other than this process, the links whose peers have subscribed to its batches.
     std::map<crdt::replica_id, std::set<link_id>> subscribers = {};
     /// For each origin, the last batch that is known to keep the changes of several objects together.
-    crdt::version_vector kept_together = {};
+    batch_vector kept_together = {};
     unsent_changes unsent{*this};
 };
 

@@ -77,7 +77,7 @@ std::uint64_t transfer_target::take(const codec::transfer_part& message, object_
     return ++messages_;
 }
 
-const crdt::version_vector& transfer_target::finish(const codec::transfer_end& message) const {
+const batch_vector& transfer_target::finish(const codec::transfer_end& message) const {
     expect_begun();
     if (message.messages != messages_ || message.objects != objects_ || !part_.empty()) {
         throw_error(errc::protocol_violation,

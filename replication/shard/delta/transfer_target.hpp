@@ -4,8 +4,8 @@
 
 #include <phoenix/codec/batch.hpp>
 #include <phoenix/codec/messages.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/delta/delta_status.hpp>
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
@@ -40,10 +40,10 @@ public:
                        std::vector<std::size_t>& changed, crdt::buffer_allocator* buffers = nullptr);
 
     /// Returns has() if the transfer is complete. Throws errc::protocol_violation if frames or objects are missing.
-    [[nodiscard]] const crdt::version_vector& finish(const codec::transfer_end& message) const;
+    [[nodiscard]] const batch_vector& finish(const codec::transfer_end& message) const;
 
     /// The batches that the sender had at the start of the transfer and that this node may lack.
-    [[nodiscard]] const crdt::version_vector& has() const noexcept { return has_; }
+    [[nodiscard]] const batch_vector& has() const noexcept { return has_; }
 
     /// The latest timestamp that the sender knew at the start of the transfer.
     [[nodiscard]] const crdt::timestamp& latest() const noexcept { return latest_; }
@@ -67,7 +67,7 @@ private:
     link_id from_;
     net::monotonic_time began_;
     bool has_begun_ = false;
-    crdt::version_vector has_;
+    batch_vector has_;
     crdt::timestamp latest_;
     part_assembly part_;
     std::uint64_t messages_ = 0;

@@ -110,7 +110,7 @@ bool persistence::is_healed() const {
     // The damage is considered repaired once this node has every batch that one of its peers has.
     return delta_.covered().leq(delta_.joined()) &&
            std::ranges::any_of(delta_.links(), [&](const auto& each) {
-               const crdt::version_vector& has = each.second.peer.has;
+               const batch_vector& has = each.second.peer.has;
                return each.second.peer.has_acked && !has.empty() && has.leq(delta_.joined());
            });
 }
@@ -461,7 +461,7 @@ net::task<> persistence::write_snapshot() {
     content.watermarks = delta_.marks().all();
     content.unsent = delta_.unsent().parts();
     next_ = coverage{content.has, {}};
-    const crdt::version_vector has = content.has;
+    const batch_vector has = content.has;
     const bool heals = is_damaged_ && is_healed();
     const snapshot_gate gate = [this] {
         return end_snapshot();
@@ -492,11 +492,11 @@ net::task<> persistence::write_snapshot() {
     journal_progressed();
 }
 
-net::task<crdt::version_vector> persistence::end_snapshot() {
+net::task<batch_vector> persistence::end_snapshot() {
     // The snapshot may contain changes made after its start. Their batches must be durable before the snapshot is
     // complete: if a crash lost the batches, no other node would ever receive these changes.
     delta_.close_batch(loop_.now());
-    const crdt::version_vector covered = delta_.covered();
+    const batch_vector covered = delta_.covered();
     journal_->use_reserve(true);
     if (journal_->is_full() && !journal_->fits_reserve()) {
         // Avoids a deadlock: the snapshot waits for the journal, but the journal has no space until the snapshot ends.

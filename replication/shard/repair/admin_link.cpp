@@ -89,6 +89,8 @@ codec::frame admin_link::digest() const {
     codec::state_digest made{context_.objects.wall_time(), all.scope, all.objects, all.root,
                              to_wire(context_.others.joined())};
     const std::size_t room = std::min<std::size_t>(bounds_.vector_entries_max, bounds_.frame_bytes_max / 32);
+    // Clients count batches, and a summary has no count.
+    std::erase_if(made.has, [](const auto& each) { return batch_vector::is_summary(each.number); });
     made.has.resize(std::min(made.has.size(), room));
     return codec::encode(made, bounds_);
 }
