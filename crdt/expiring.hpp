@@ -231,6 +231,7 @@ public:
         part.deadline_ = deadline_;
         return part;
     }
+
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(value_) + meter(deadline_); }
 
     friend bool operator==(const expiring&, const expiring&) = default;

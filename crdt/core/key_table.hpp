@@ -6,8 +6,8 @@
 
 #include <phoenix/crdt/core/hash_segments.hpp>
 #include <phoenix/crdt/core/key_hash.hpp>
-#include <phoenix/crdt/reclaimer.hpp>
 #include <phoenix/crdt/heap_meter.hpp>
+#include <phoenix/crdt/reclaimer.hpp>
 
 #include <boost/unordered/unordered_flat_set.hpp>
 

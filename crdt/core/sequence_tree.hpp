@@ -263,6 +263,7 @@ public:
 
     /// Attaches the first element of each span as that span says. Rebuilds the tree.
     void reattach(std::vector<sequence_span> moved, const causal_context& context);
+
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
         const std::size_t all = meter(nodes_) + meter(by_dot_) + meter(waiting_);
         // Each live element needs at most one node.

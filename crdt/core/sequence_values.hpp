@@ -84,6 +84,7 @@ public:
         }
         replicas_ = std::move(moved);
     }
+
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(replicas_); }
 
 private:
