@@ -33,6 +33,7 @@ class Run:
     def __init__(self, cluster, pair, clients, is_phoenix, count):
         self.cluster, self.pair, self.clients, self.is_phoenix, self.count = cluster, pair, clients, is_phoenix, count
         self.figures, self.last_ns, self.held_ns = {}, 0, 0
+        clients[0]("FLUSHALL") # PeerPair has written a key
         if is_phoenix:
             clients[0]("PHOENIX.RAFT", "FOUND")
             clients[0]("PHOENIX.RAFT", "ADD", 2)
