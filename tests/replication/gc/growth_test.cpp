@@ -1,11 +1,15 @@
 // With constant live data, neither removals nor restarts make a cluster grow.
 //
 // `PHOENIX_TEST_RESTARTS=1000` runs the long version, and `--log_level=message` prints the sizes.
+#include <phoenix/crdt/append_log.hpp>
 #include <phoenix/crdt/flag.hpp>
+#include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/crdt/mv_register.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/crdt/rw_set.hpp>
+#include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/types.hpp>
 
 #include "../../net/heap_in_use.hpp"
@@ -33,7 +37,8 @@ using namespace std::chrono_literals;
 
 /// Calls visit(type, name, edit) for each removable type. The edit replaces the content `before` by `next`.
 template <class Visit>
-void for_each_removable(const std::string& before, const std::string& next, Visit visit) {
+void for_each_removable(const std::string& before, const std::string& next, crdt::timestamp now,
+                        Visit visit) {
     using std::string;
     using std::type_identity;
     const auto replace_element = [&](auto edited) {
@@ -64,10 +69,26 @@ void for_each_removable(const std::string& before, const std::string& next, Visi
         edited.remove(before);
         edited.update(next, [&](auto inner) { inner.add(next); });
     });
+    visit(type_identity<crdt::lww_register<string>>(), "lww_register",
+          [&](auto edited) { edited.set(next, now); });
+    visit(type_identity<crdt::lww_map<string, string>>(), "lww_map", [&](auto edited) {
+        edited.remove(before, now);
+        edited.put(next, next, now);
+    });
+    visit(type_identity<crdt::append_log<string>>(), "append_log", [&](auto edited) {
+        edited.append(next);
+        edited.trim(1);
+    });
+    visit(type_identity<crdt::sequence<string>>(), "sequence",
+          [&](crdt::sequence<string>& list, const crdt::replica_id& self) {
+              auto delta = list.insert(self, list.size(), next);
+              delta.join(list.erase(self, 0, list.size() - 1));
+              return delta;
+          });
 }
 
 void add_removable_types(type_registry& types) {
-    for_each_removable({}, {},
+    for_each_removable({}, {}, {},
                        [&]<class T>(std::type_identity<T>, const char* name, auto) { types.add<T>(name); });
 }
 
@@ -75,11 +96,12 @@ void add_removable_types(type_registry& types) {
 void churn(node& writer, std::uint64_t round) {
     const std::string before = std::to_string(1'000'000 + round);
     const std::string next = std::to_string(1'000'001 + round);
-    for_each_removable(before, next, [&]<class T>(std::type_identity<T>, const char* name, auto edit) {
-        writer.open<T>(name).update(edit);
-        writer.open<T>(name + next).update(edit);
-        BOOST_TEST(writer.open<T>(name + before).remove() == (round > 0));
-    });
+    for_each_removable(before, next, writer.stamp(),
+                       [&]<class T>(std::type_identity<T>, const char* name, auto edit) {
+                           writer.open<T>(name).update(edit);
+                           writer.open<T>(name + next).update(edit);
+                           BOOST_TEST(writer.open<T>(name + before).remove() == (round > 0));
+                       });
 }
 
 } // namespace
