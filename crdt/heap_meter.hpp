@@ -21,6 +21,13 @@
 
 namespace phoenix::crdt {
 
+namespace detail {
+
+template <class Range>
+concept has_random_access = requires(const Range& all) { all.begin()[0]; };
+
+} // namespace detail
+
 struct heap_meter {
     /// The number of elements from which the size of a larger collection is extrapolated; at least 2.
     std::size_t samples = 256;
@@ -37,7 +44,11 @@ struct heap_meter {
     [[nodiscard]] std::size_t operator()([[maybe_unused]] const T& value) const {
         if constexpr (requires { value.heap_bytes(heap_meter()); }) {
             return value.heap_bytes(*this);
-        } else if constexpr (requires { value.get_allocator(), value.size(), value.begin(); }) {
+        } else if constexpr (requires {
+                                 value.get_allocator();
+                                 value.size();
+                                 value.begin();
+                             }) {
             return of_container(value);
         } else if constexpr (std::is_trivially_destructible_v<T> || !byte_value<T>) {
             return 0;
@@ -95,7 +106,7 @@ struct heap_meter {
         auto next = all.begin();
         return extrapolate(all.size(),
                            [&](heap_meter inner, [[maybe_unused]] std::size_t position) -> std::size_t {
-                               if constexpr (requires { next[0]; }) {
+                               if constexpr (detail::has_random_access<Range>) {
                                    return inner(next[static_cast<std::ptrdiff_t>(position)]);
                                } else {
                                    return inner(*next++);
@@ -109,7 +120,7 @@ private:
         constexpr std::size_t element_bytes = sizeof(typename Container::value_type);
         if constexpr (requires { all.capacity(); }) {
             return block(all.capacity() * element_bytes) + elements(all);
-        } else if constexpr (requires { all.begin()[0]; }) {
+        } else if constexpr (detail::has_random_access<Container>) {
             return block(all.size() * element_bytes) + elements(all);
         } else {
             constexpr std::size_t node_bytes = 4 * sizeof(void*);
@@ -119,7 +130,10 @@ private:
 
     template <class T>
     [[nodiscard]] std::size_t of_encoding(const T& value) const {
-        if constexpr (requires(T state) { T().join(value), state.collect(value, replica_id()); }) {
+        if constexpr (requires(T state) {
+                          T().join(value);
+                          state.collect(value, replica_id());
+                      }) {
             if (!counts_garbage) {
                 T live;
                 live.join(value);
