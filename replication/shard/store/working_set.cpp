@@ -165,6 +165,13 @@ void working_set::adapt_capacity(net::monotonic_time now) noexcept {
 
 net::monotonic_time working_set::pack(net::monotonic_time now) noexcept {
     adapt_capacity(now);
+    // The first use earns no second round, or new members could push out those in constant use.
+    unpacked_object* recent = hand_;
+    for (std::size_t left = std::min({admitted_, size_, packing_work_max / packing_work_per_visit}); left > 0;
+         --left) {
+        recent = recent->previous_;
+        recent->is_used_ = false;
+    }
     const std::size_t work_max = std::min(
         packing_work_min + packing_work_per_admission * std::exchange(admitted_, 0), packing_work_max);
     std::size_t work = 0;

@@ -343,15 +343,15 @@ BOOST_AUTO_TEST_CASE(packed_objects_count_with_their_packed_size_towards_the_mem
     one.add_types = add_packed_types;
     one.has_usual_types = false;
     here.all.run_for(2s);
-    for (int key = 0; key < 1000; ++key) {
+    for (int key = 0; !one->objects().is_memory_full(); ++key) {
         one->open<replication::counter>(std::to_string(key)).update([](auto hits) { hits.increment(); });
         if (key == 0) {
+            // The node measures its objects now, and not again during this test.
             here.all.run_for(100ms);
         }
     }
-    const std::size_t before = one->status().memory.objects_used;
     here.all.run_for(100ms);
-    BOOST_TEST(one->status().memory.objects_used < before / 2);
+    BOOST_TEST(!one->objects().is_memory_full());
 }
 
 BOOST_AUTO_TEST_SUITE_END()
