@@ -39,9 +39,8 @@ delta_options group_domain::options_for(delta_options node, const placement_opti
 
 // The domain's own member list has only this node, so its log keeps batches for linked copies alone. A copy that
 // returns gets the objects that have changed meanwhile.
-group_domain::group_domain(const service_state& shared, const crdt::replica_id& self)
-    : shared_(shared),
-      objects_(shared.node.types, self, share_of_shard(shared.node.store, shared.options.shards)),
+group_domain::group_domain(const service_state& shared, std::uint32_t shards, const crdt::replica_id& self)
+    : shared_(shared), objects_(shared.node.types, self, share_of_shard(shared.node.store, shards)),
       members_(self.node, {self.node}),
       delta_(objects_, members_, options_for(shared.node.delta, shared.options)),
       repair_(objects_, delta_.acks(), shared.node.repair, delta_.options().frames, shared.node.repair_key) {
