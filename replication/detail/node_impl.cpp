@@ -238,10 +238,14 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
 }
 
 net::task<> node_impl::synchronize() {
-    for (;;) {
+    for (bool is_repeated = false;;) {
         co_await work_.wait();
         work_.reset();
         tick();
+        // Ticks that keep causing further ones, as the collection of packed objects does, must not share a turn.
+        if (std::exchange(is_repeated, work_.is_set()) && is_repeated) {
+            co_await net::next_turn();
+        }
     }
 }
 
