@@ -48,7 +48,7 @@ void for_each_removable(const std::string& before, const std::string& next, crdt
     const auto assign = [&](auto edited) {
         edited.set(next);
     };
-    visit(type_identity<counter>(), "counter", [](auto edited) { edited.increment(1); });
+    visit(type_identity<replication::counter>(), "counter", [](auto edited) { edited.increment(1); });
     visit(type_identity<set<string>>(), "set", replace_element);
     visit(type_identity<value<string>>(), "value", assign);
     visit(type_identity<map<string, string>>(), "map", [&](auto edited) {
@@ -146,7 +146,7 @@ BOOST_AUTO_TEST_CASE(memory_and_transfers_stop_growing_under_churn_and_restarts)
         churn(*restarted, round);
         here.all.run_for(4s);
         for (sim_peer* const each : peers) {
-            BOOST_TEST_REQUIRE((*each)->open<counter>("counter")->value() ==
+            BOOST_TEST_REQUIRE((*each)->open<replication::counter>("counter")->value() ==
                                static_cast<std::int64_t>(round + 1));
             const node_status status = (*each)->status();
             record("objects", status.objects);
