@@ -103,6 +103,8 @@ public:
         return box_ != nullptr ? boxed_store(box_->restricted(slots, wanted)) : boxed_store();
     }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(box_); }
+
     [[nodiscard]] bool equals(const boxed_store& theirs, const detail::slot_map& slots) const {
         return get().equals(theirs.get(), slots);
     }

@@ -25,6 +25,7 @@
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <array>
@@ -56,6 +57,8 @@ public:
 
     [[nodiscard]] std::vector<Derived> decompose() const;
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(store_) + meter(context_); }
+
     /// True if both states have seen the same dots, and their stores are equal.
     friend bool operator==(const Derived& a, const Derived& b) {
         return a.context_ == b.context_ &&
@@ -75,6 +78,9 @@ public:
             throw;
         }
         changes.finish();
+        if (changes.mine.detached != nullptr) [[unlikely]] {
+            add_detached(changes.mine, delta.context_);
+        }
     }
 
     /// Drops data that is kept only for replicas that lag behind (lattice.hpp).
@@ -119,10 +125,31 @@ public:
         store_.compact(detail::stable_dots(seen, context_), changes);
         Derived delta;
         delta.context_.insert(changes.removed.all(), context_);
+        changes.copy_detached(delta.context_, context_);
         return delta;
     }
 
     void keep_only(std::span<const replica_id> writers);
+
+    // --- The requirements of `sliceable` (slice.hpp), for stores that have keys.
+
+    [[nodiscard]] bool is_large(slice_purpose purpose) const noexcept {
+        // The dots of a compactable store differ between replicas that have the same content.
+        return detail::nested_keys(store_) > unsliced_entries_max &&
+               (purpose != slice_purpose::hash || !detail::compactable_store<Store>);
+    }
+
+    [[nodiscard, gnu::cold]] Derived slice(slice_cursor& cursor) const
+        requires requires(const Store& keyed) { keyed.nested_keys(); }
+    {
+        detail::dot_walk::step dots =
+            cursor.next_dots(context_, [this](detail::dot_search& search) { store_.for_each_dot(search); });
+        Derived part;
+        part.store_ = store_.restricted(detail::slot_map(context_, dots.live), dots.live);
+        part.context_ = std::move(dots.live);
+        part.context_.join(dots.removed);
+        return part;
+    }
 
     // --- The hooks of diff.hpp.
 
@@ -197,10 +224,20 @@ private:
         store_.write(out, detail::slot_ranks(context_, standing));
     }
 
+    /// Adds the dots of removed large tables to the context of a delta.
+    [[gnu::cold]] void add_detached(const detail::dot_changes& changes, causal_context& removed) const {
+        if (detail::nested_keys(store_) == 0) {
+            // Repeating all earlier removals closes the gaps between the dots, so the delta has few intervals.
+            removed.join(context_.without(live()));
+        } else {
+            changes.copy_detached(removed, context_);
+        }
+    }
+
     /// Returns the number of live dots in each slot of the context.
     [[nodiscard]] std::vector<std::size_t> count_live() const {
         std::vector<std::size_t> counts(context_.slot_count());
-        store_.for_each_dot([&](detail::compact_dot each) { ++counts[each.slot()]; });
+        store_.for_each_dot(detail::dot_counter{counts});
         return counts;
     }
 
@@ -306,6 +343,7 @@ Derived causal<Derived, Store>::delta_and_merge(const Derived& theirs) {
     fresh.store_ = theirs.store_.restricted(detail::slot_map(theirs.context_, unseen), unseen);
     fresh.context_ = std::move(unseen);
     fresh.context_.insert(changes.removed.all(), context_);
+    changes.copy_detached(fresh.context_, context_);
     return fresh;
 }
 
@@ -362,7 +400,7 @@ bool causal<Derived, Store>::has_garbage() const {
         Store copy = store_;
         detail::dot_changes changes;
         copy.compact(detail::stable_dots(context_, context_), changes);
-        if (changes.removed.size() > 0) {
+        if (changes.removed.size() > 0 || changes.detached != nullptr) {
             return true;
         }
     }
@@ -412,11 +450,10 @@ void causal<Derived, Store>::explain(explanation& facts) const {
 
 template <class Derived, detail::dot_store Store>
 causal_context causal<Derived, Store>::live() const {
-    std::vector<detail::compact_dot> dots;
-    store_.for_each_dot([&](detail::compact_dot each) { dots.push_back(each); });
-    causal_context made;
-    made.insert(std::move(dots), context_);
-    return made;
+    detail::dot_collector all{context_};
+    store_.for_each_dot(all);
+    all.found.insert(std::move(all.single), context_);
+    return std::move(all.found);
 }
 
 template <class Derived, detail::dot_store Store>

@@ -72,6 +72,10 @@ public:
     /// Returns the dots that both contexts contain.
     [[nodiscard]] causal_context common_with(const causal_context& other) const;
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return meter(entries_) + meter(by_replica_);
+    }
+
     friend bool operator==(const causal_context& a, const causal_context& b) noexcept {
         return a.includes(b) && b.includes(a);
     }
@@ -199,6 +203,8 @@ private:
     struct entry {
         replica_id replica;
         detail::dot_intervals known;
+
+        [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(known); }
     };
 
     static constexpr std::size_t most_scanned = 8;

@@ -54,6 +54,10 @@ class composite_store : public detail::store_members<composite_store<Fields>> {
                               struct_diff<Fields>, void>
     diff_of_fields(const std::tuple<Field...>&);
 
+    template <class... Field>
+    static std::bool_constant<(... && detail::resets_to_empty<typename Field::member_type>)>
+    all_reset_to_empty(const std::tuple<Field...>&);
+
 public:
     class editor;
     class view;
@@ -184,6 +188,8 @@ private:
 template <class Fields>
 class composite_store<Fields>::editor {
 public:
+    static constexpr bool resets_to_empty = decltype(all_reset_to_empty(Fields::fields()))::value;
+
     editor(composite_store& mine, composite_store& delta, detail::causal_edit& edit) noexcept
         : mine_(mine), delta_(delta), edit_(edit) {}
 

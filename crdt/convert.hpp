@@ -215,8 +215,9 @@ private:
     void fill(lww_register<To>& to, const lww_register<From>& from) const {
         if (from.value_) {
             to.assign(make<value_slot<To>>(from.slot()));
-            to.stamp_ = from.stamp_;
         }
+        to.stamp_ = from.stamp_;
+        to.is_tombstone_ = from.is_tombstone_;
     }
 
     template <class ToKey, class To, class FromKey, class From, lww_bias Bias>
@@ -260,7 +261,7 @@ private:
     void fill(append_log<To>& to, const append_log<From>& from) const {
         to.trimmed_ = from.trimmed_;
         for (const auto& [position, entry] : from.entries_) {
-            to.entries_.emplace_hint(to.entries_.end(), position, make<value_slot<To>>(entry));
+            to.entries_.assign(position, make<value_slot<To>>(entry));
         }
     }
 

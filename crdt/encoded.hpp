@@ -12,6 +12,7 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 
 #include <algorithm>
 #include <array>
@@ -89,6 +90,11 @@ public:
 
     [[nodiscard]] std::span<const std::byte> bytes() const noexcept {
         return content_ ? content_->bytes : std::span<const std::byte>();
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter /*meter*/) const {
+        return content_ != nullptr ? heap_meter::block(sizeof(content)) + heap_meter::block(bytes().size())
+                                   : 0;
     }
 
     friend bool operator==(const encoded& a, const encoded& b) noexcept {

@@ -14,6 +14,7 @@
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/mv_register.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -41,6 +42,7 @@ public:
     using value_type = T;
     using digest_type = std::pair<typename detail::digest_of<T>::type, causal_digest>;
 
+    static constexpr bool has_tombstones = keeps_tombstones<T>;
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
     /// Returns the state that readers see at `now`. It is bottom (empty) once the deadline is reached.
@@ -103,6 +105,16 @@ public:
     void start_above(const used_numbers& used) noexcept {
         value_.start_above(used);
         deadline_.start_above(used);
+    }
+
+    void write_start(byte_writer& out) const {
+        crdt::write_start(out, value_);
+        crdt::write_start(out, deadline_);
+    }
+
+    void read_start(byte_reader& in) {
+        crdt::read_start(in, value_);
+        crdt::read_start(in, deadline_);
     }
 
     [[nodiscard]] bool has_garbage() const { return value_.has_garbage() || deadline_.has_garbage(); }
@@ -203,6 +215,24 @@ public:
         }
         return parts;
     }
+
+    [[nodiscard]] bool is_large(slice_purpose purpose) const
+        requires sliceable<T>
+    {
+        return value_.is_large(purpose);
+    }
+
+    /// Every slice has the deadline, so that no data arrives under an outdated one.
+    [[nodiscard]] expiring slice(slice_cursor& cursor) const
+        requires sliceable<T>
+    {
+        expiring part;
+        part.value_ = value_.slice(cursor);
+        part.deadline_ = deadline_;
+        return part;
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(value_) + meter(deadline_); }
 
     friend bool operator==(const expiring&, const expiring&) = default;
 

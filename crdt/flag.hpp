@@ -72,6 +72,8 @@ public:
 
 class enable_wins_flag_store::editor {
 public:
+    static constexpr bool resets_to_empty = true;
+
     editor(enable_wins_flag_store& mine, enable_wins_flag_store& delta, detail::causal_edit& edit) noexcept
         : mine_(mine), delta_(delta), edit_(edit) {}
 
@@ -122,6 +124,8 @@ public:
 
 class disable_wins_flag_store::editor {
 public:
+    static constexpr bool resets_to_empty = true;
+
     editor(disable_wins_flag_store& mine, disable_wins_flag_store& delta, detail::causal_edit& edit) noexcept
         : mine_(mine), delta_(delta), edit_(edit) {}
 

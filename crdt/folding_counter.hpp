@@ -84,6 +84,8 @@ public:
     [[nodiscard]] folding_counter delta_since(const folding_counter& theirs) const;
     [[nodiscard]] std::vector<folding_counter> decompose() const;
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(shares_); }
+
     friend bool operator==(const folding_counter& a, const folding_counter& b) noexcept {
         return a.shares_ == b.shares_;
     }

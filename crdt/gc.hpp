@@ -8,9 +8,8 @@
 //   again.start_above(mine.start());        // its writes get numbers that `here` has never used for this object
 //
 // An earlier state of an object is stable once two conditions hold. First, every replica that may still write has
-// joined that state. Second, the local object contains everything that those replicas wrote before they joined the
-// state. A node (replication/node.hpp) finds stable states and calls the functions below by itself. All of these
-// concepts are optional.
+// joined that state. Second, all of them have everything that any of them wrote before it joined the state. A node
+// (replication/node.hpp) finds stable states and calls the functions below by itself. All of these concepts are optional.
 #pragma once
 
 #include <phoenix/crdt/lattice.hpp>
@@ -45,6 +44,11 @@ concept collectable = delta_crdt<T> && requires(T& mine, const T& stable, const 
     mine.collect(stable, here);
 };
 
+/// A type that keeps a record for each removal, so that an object can be large although readers see little or nothing.
+/// It declares `static constexpr bool has_tombstones = true`. A node then collects inside removed objects, too.
+template <class T>
+concept keeps_tombstones = collectable<T> && T::has_tombstones;
+
 /// `has_writes_of(writer)` is true if the state contains data from that replica, or the record that such data was
 /// removed. A node keeps these records for as long as a former member may return with the removed write.
 template <class T>
@@ -78,6 +82,28 @@ concept removable =
         mine.start_above(numbers);
         mine.keep_only(writers);
     };
+
+/// Saves the bounds of start(), which the encoding of a state lacks. A type that consists of several removable parts can
+/// have members with the names of these two functions, so that each part gets its own bounds back instead of the highest.
+template <class T>
+void write_start(byte_writer& out, const T& state) {
+    if constexpr (requires { state.write_start(out); }) {
+        state.write_start(out);
+    } else if constexpr (removable<T>) {
+        out.write_varint(state.start().dots);
+        out.write_varint(state.start().totals);
+    }
+}
+
+template <class T>
+void read_start(byte_reader& in, T& state) {
+    if constexpr (requires { state.read_start(in); }) {
+        state.read_start(in);
+    } else if constexpr (removable<T>) {
+        const std::uint64_t dots = in.read_varint();
+        state.start_above({dots, in.read_varint()});
+    }
+}
 
 /// A type whose counters can be folded: the shares (totals) of a node's earlier runs are merged into one new share.
 ///

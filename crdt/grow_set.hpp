@@ -63,6 +63,12 @@ public:
 
     [[nodiscard]] iterator end() const noexcept { return elements_.end(); }
 
+    /// Calls visit(element) for about `count` entries, with the cursors and guarantees of or_set::scan().
+    template <class Visitor>
+    [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        return elements_.scan(cursor, count, visit);
+    }
+
     void join(const grow_set& theirs) {
         if (this != &theirs) {
             elements_.reserve(theirs.size());
@@ -131,6 +137,8 @@ public:
             facts.add(explanation::verdict::stands, value_text(*each), "added");
         }
     }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(elements_); }
 
     friend bool operator==(const grow_set& a, const grow_set& b) { return a.elements_ == b.elements_; }
 

@@ -14,6 +14,7 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/core/writer_bytes.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 
 #include <concepts>
 #include <type_traits>
@@ -55,6 +56,8 @@ public:
         next.bytes_.update(next.value_, std::forward<Edit>(edit));
         *this = std::move(next);
     }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(value_); }
 
     friend bool operator==(const kept& a, const kept& b) {
         if (!a.bytes_.empty() || !b.bytes_.empty()) {

@@ -37,6 +37,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <type_traits>
 #include <utility>
 #include <variant>
@@ -51,6 +52,8 @@ class lww_map {
         write_stamp stamp;
         /// Empty for a removal.
         std::optional<value_slot<Value>> value;
+
+        [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(key) + meter(value); }
     };
 
     struct key_of {
@@ -61,6 +64,7 @@ class lww_map {
 
 public:
     static constexpr bool keeps_values = true;
+    static constexpr bool has_tombstones = true;
 
     class editor;
 
@@ -72,6 +76,11 @@ public:
         const Key& key;
         const Value& value;
     };
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        const std::size_t all = meter(entries_);
+        return meter.counts_garbage || entries_.empty() ? all : all - all / entries_.size() * tombstones();
+    }
 
 private:
     template <class...>
@@ -175,6 +184,16 @@ public:
 
     [[nodiscard]] iterator end() const noexcept { return {entries_.end(), entries_.end()}; }
 
+    /// Calls visit(item) for about `count` entries, with the cursors and guarantees of or_set::scan().
+    template <class Visitor>
+    [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        return entries_.scan(cursor, count, [&](const entry& each) {
+            if (shape::wanted(each)) {
+                visit(shape::show(each));
+            }
+        });
+    }
+
     /// Drops the tombstones that are also in `stable`. Every replica that may write again must have joined `stable`
     /// (lattice.hpp). After a tombstone is dropped, any put of its key must have a later timestamp than the tombstone.
     /// Otherwise, replicas that still have the tombstone hide the new value, but the other replicas show it.
@@ -189,10 +208,41 @@ public:
         PHOENIX_ASSERT(live_ <= entries_.size(), "compaction drops only tombstones", live_, entries_.size());
     }
 
+    // --- The requirements of `removable` (gc.hpp).
+
+    /// Removes each key at the earliest time that wins over its value. So puts with later timestamps survive.
+    lww_map remove_all(const replica_id& here) {
+        lww_map delta;
+        for (auto each = entries_.begin(); delta.entries_.size() < live_; ++each) {
+            if (const entry& put = *each; put.value) {
+                const timestamp time = Bias == lww_bias::remove ? put.stamp.time : successor(put.stamp.time);
+                delta.take({put.key, {time, here}, std::nullopt});
+            }
+        }
+        join(delta);
+        return delta;
+    }
+
+    [[nodiscard]] bool is_removed() const noexcept { return empty(); }
+
+    [[nodiscard]] used_numbers start() const noexcept { return {}; }
+
+    void start_above(const used_numbers& /*used*/) noexcept {}
+
+    void keep_only(std::span<const replica_id> writers) {
+        const std::size_t removed = tombstones();
+        entries_.erase_if([&](const entry& each) {
+            return each.value && !std::ranges::binary_search(writers, each.stamp.by);
+        });
+        live_ = entries_.size() - removed;
+    }
+
     [[nodiscard]] bool has_garbage() const noexcept { return tombstones() > 0; }
 
     /// The same as compact(): see gc.hpp.
     void collect(const lww_map& stable, const replica_id& /*here*/) { compact(stable); }
+
+    // --- Other functions.
 
     void write_content(byte_writer& out) const {
         out.write_varint(live_);
@@ -343,6 +393,12 @@ public:
     }
 
 private:
+    /// The greatest timestamp has no successor, and is returned as it is.
+    [[nodiscard]] static timestamp successor(const timestamp& time) noexcept {
+        return std::max(time, time.logical + 1 != 0 ? timestamp{time.wall_us, time.logical + 1}
+                                                    : timestamp{time.wall_us + 1, 0});
+    }
+
     static void write_entry(byte_writer& out, const entry& each) {
         write_value(out, each.key);
         each.stamp.write(out);

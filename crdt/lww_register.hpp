@@ -25,11 +25,16 @@
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/core/write_stamp.hpp>
 #include <phoenix/crdt/explain.hpp>
+#include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
+#include <algorithm>
 #include <concepts>
+#include <cstdint>
 #include <optional>
+#include <span>
 #include <tuple>
 #include <variant>
 #include <vector>
@@ -94,6 +99,7 @@ public:
     template <std::invocable<Value&> Edit>
     lww_register update(const replica_id& here, Edit&& edit, const timestamp& time) {
         lww_register written = *this;
+        written.is_tombstone_ = false;
         written.bytes_.update(written.value_ ? *written.value_ : written.value_.emplace(),
                               std::forward<Edit>(edit));
         written.stamp_ = {time, here};
@@ -104,6 +110,36 @@ public:
 
     /// The time and replica of the write; null if no value was set. Valid until the register changes.
     [[nodiscard]] const write_stamp* stamp() const noexcept { return value_ ? &stamp_ : nullptr; }
+
+    // --- The requirements of `removable` (gc.hpp).
+
+    /// Replaces the value by a tombstone with the same stamp. So writes with later stamps survive.
+    lww_register remove_all(const replica_id& /*here*/) {
+        return value_ ? delta_and_merge(tombstone(stamp_)) : lww_register();
+    }
+
+    [[nodiscard]] bool is_removed() const noexcept { return !value_; }
+
+    [[nodiscard]] used_numbers start() const noexcept { return {}; }
+
+    void start_above(const used_numbers& /*used*/) noexcept {}
+
+    [[nodiscard]] bool has_garbage() const noexcept { return is_tombstone_; }
+
+    /// Afterwards, a write must have a later timestamp than the removed one, as in lww_map::compact().
+    void collect(const lww_register& stable, const replica_id& /*here*/) {
+        if (is_tombstone_ && leq(stable)) {
+            *this = lww_register();
+        }
+    }
+
+    void keep_only(std::span<const replica_id> writers) {
+        if (value_ && !std::ranges::binary_search(writers, stamp_.by)) {
+            *this = lww_register();
+        }
+    }
+
+    // --- Other functions.
 
     void join(const lww_register& theirs) {
         if (!theirs.leq(*this)) {
@@ -120,22 +156,25 @@ public:
     }
 
     [[nodiscard]] bool leq(const lww_register& theirs) const {
-        if (!value_ || !theirs.value_) {
-            return !value_;
+        if (is_bottom() || theirs.is_bottom()) {
+            return is_bottom();
         }
         if (stamp_ != theirs.stamp_) {
             return stamp_ < theirs.stamp_;
+        }
+        if (!value_ || !theirs.value_) {
+            return theirs.is_tombstone_;
         }
         return (bytes_ == theirs.bytes_ && *value_ == *theirs.value_) ||
                detail::compare_values(slot(), theirs.slot()) <= 0;
     }
 
-    [[nodiscard]] bool is_bottom() const noexcept { return !value_; }
+    [[nodiscard]] bool is_bottom() const noexcept { return !value_ && !is_tombstone_; }
 
-    [[nodiscard]] digest_type digest() const { return {value_ ? std::optional(mark()) : std::nullopt}; }
+    [[nodiscard]] digest_type digest() const { return {is_bottom() ? std::nullopt : std::optional(mark())}; }
 
     [[nodiscard]] lww_register delta_since(const digest_type& theirs) const {
-        return value_ && (!theirs.last || *theirs.last < mark()) ? *this : lww_register();
+        return !is_bottom() && (!theirs.last || *theirs.last < mark()) ? *this : lww_register();
     }
 
     [[nodiscard]] std::vector<lww_register> decompose() const {
@@ -156,15 +195,29 @@ public:
     void explain(explanation& facts) const {
         if (value_) {
             facts.add(explanation::verdict::stands, value_text(slot()), "last set " + to_string(stamp_));
+        } else if (is_tombstone_) {
+            facts.add(explanation::verdict::gone, {}, "removed, last set " + to_string(stamp_));
         }
     }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(value_); }
+
     friend bool operator==(const lww_register& a, const lww_register& b) {
-        return a.value_.has_value() == b.value_.has_value() && a.stamp_ == b.stamp_ && a.bytes_ == b.bytes_ &&
+        return a.value_.has_value() == b.value_.has_value() && a.is_tombstone_ == b.is_tombstone_ &&
+               a.stamp_ == b.stamp_ && a.bytes_ == b.bytes_ &&
                (!a.value_ || detail::same_value(*a.value_, *b.value_));
     }
 
     void write(byte_writer& out) const {
+        if (is_tombstone_) {
+            out.write_varint(tombstone_tag);
+            stamp_.write(out);
+        } else {
+            write_content(out);
+        }
+    }
+
+    void write_content(byte_writer& out) const {
         write_value(out, value_.has_value());
         if (value_) {
             stamp_.write(out);
@@ -174,7 +227,10 @@ public:
 
     [[nodiscard]] static lww_register read(byte_reader& in) {
         lww_register made;
-        if (read_value<bool>(in)) {
+        const std::uint64_t tag = in.read_varint(tombstone_tag, "the tag of a register");
+        if (tag == tombstone_tag) {
+            made = tombstone(write_stamp::read(in));
+        } else if (tag != 0) {
             made.stamp_ = write_stamp::read(in);
             made.value_ = made.bytes_.read(in);
         }
@@ -185,7 +241,19 @@ private:
     template <class...>
     friend class detail::converter;
 
-    [[nodiscard]] lww_register_digest::write_mark mark() const { return {stamp_, bytes_hash(slot())}; }
+    static constexpr std::uint64_t tombstone_tag = 2;
+
+    [[nodiscard]] static lww_register tombstone(const write_stamp& removed) {
+        lww_register made;
+        made.stamp_ = removed;
+        made.is_tombstone_ = true;
+        return made;
+    }
+
+    /// A tombstone has the greatest hash, since it wins over the values with its stamp.
+    [[nodiscard]] lww_register_digest::write_mark mark() const {
+        return {stamp_, value_ ? bytes_hash(slot()) : ~std::uint64_t{0}};
+    }
 
     /// Precondition: there is a value.
     [[nodiscard]] decltype(auto) slot() const { return bytes_.slot(*value_); }
@@ -198,6 +266,8 @@ private:
     std::optional<Value> value_;
     [[no_unique_address]] detail::writer_bytes<Value> bytes_;
     write_stamp stamp_;
+    /// If true, there is no value, and `stamp_` belongs to the removed write.
+    bool is_tombstone_ = false;
 };
 
 template <register_value Value>

@@ -133,6 +133,8 @@ public:
         return erased;
     }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(entries_); }
+
     friend bool operator==(const max_map& a, const max_map& b) noexcept {
         return std::equal(a.begin(), a.end(), b.begin(), b.end());
     }

@@ -105,6 +105,8 @@ template <std::regular Value>
     requires byte_value<Value>
 class mv_register_store<Value>::editor {
 public:
+    static constexpr bool resets_to_empty = true;
+
     editor(mv_register_store& mine, mv_register_store& delta, detail::causal_edit& edit) noexcept
         : mine_(mine), delta_(delta), edit_(edit) {}
 

@@ -49,11 +49,13 @@
 #include <phoenix/crdt/causal_context.hpp>
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/explain.hpp>
+#include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -84,6 +86,8 @@ struct logged_operation {
     Operation what;
     /// The dots that the writer had seen; std::nullopt if compact() has marked the operation as stable.
     std::optional<causal_context> timestamp;
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(what) + meter(timestamp); }
 
     friend bool operator==(const logged_operation&, const logged_operation&) = default;
 };
@@ -199,6 +203,10 @@ public:
 
     [[nodiscard]] std::vector<operation_log> decompose() const;
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return meter(seen_) + meter(entries_) + meter(folded_);
+    }
+
     friend bool operator==(const operation_log&, const operation_log&) = default;
 
     void write(byte_writer& out) const;
@@ -211,7 +219,74 @@ public:
 
     [[nodiscard]] const causal_context& context() const noexcept { return seen_; }
 
+    // --- The requirements of `removable` (gc.hpp). With a folding policy, every operation counts forever.
+
+    operation_log remove_all(const replica_id& /*here*/)
+        requires(!folds)
+    {
+        operation_log delta;
+        for (const auto& each : entries_) {
+            delta.seen_.insert(each.first);
+        }
+        entries_.clear();
+        return delta;
+    }
+
+    [[nodiscard]] bool is_removed() const noexcept { return entries_.empty() && folded_.empty(); }
+
+    [[nodiscard]] used_numbers start() const noexcept { return {.dots = seen_.start()}; }
+
+    void start_above(const used_numbers& used) noexcept
+        requires(!folds)
+    {
+        seen_.start_above(used.dots);
+    }
+
+    [[nodiscard]] bool has_garbage() const { return !folds && seen_.has_unused(count_live()); }
+
+    [[nodiscard]] bool has_writes_of(const replica_id& writer) const noexcept {
+        return seen_.max(writer) > 0;
+    }
+
+    /// Forgets each replica that has no operations in `stable`, and no later ones.
+    void collect(const operation_log& stable, const replica_id& here)
+        requires(!folds)
+    {
+        if (seen_.drop_unused(stable.seen_, stable.count_live(), here)) {
+            forget({});
+        }
+    }
+
+    void keep_only(std::span<const replica_id> writers)
+        requires(!folds)
+    {
+        causal_context others;
+        for (const auto& each : entries_) {
+            if (!std::ranges::binary_search(writers, each.first.replica)) {
+                others.insert(each.first);
+            }
+        }
+        forget(others);
+    }
+
 private:
+    /// Returns the number of operations for each slot of `seen_`.
+    [[nodiscard]] std::vector<std::size_t> count_live() const {
+        std::vector<std::size_t> counts(seen_.slot_count());
+        for (const auto& each : entries_) {
+            ++counts[seen_.find_slot(each.first.replica)];
+        }
+        return counts;
+    }
+
+    /// Drops these operations as if they had never arrived, and frees the unused slots of `seen_`.
+    void forget(const causal_context& dots) {
+        causal_context rest = seen_.without(dots);
+        rest.start_above(seen_.start());
+        seen_ = std::move(rest);
+        std::erase_if(entries_, [&](const auto& each) { return dots.contains(each.first); });
+    }
+
     void merge(const operation_log& theirs, operation_log* fresh);
     void keep(const dot& d, logged entry);
     void keep_folded(const replica_id& replica, folded prefix);
@@ -237,7 +312,7 @@ void operation_log<Policy>::keep_folded(const replica_id& replica, folded prefix
 template <class Policy>
 operation_log<Policy> operation_log<Policy>::apply(const replica_id& here, const operation& what) {
     const bool kept = prepare(here, what);
-    const dot mine{here, seen_.max(here) + 1};
+    const dot mine{here, std::max(seen_.max(here), seen_.start()) + 1};
     if (mine.counter > detail::max_counter) {
         throw_error(errc::limit_exceeded,
                     "expected at most 2^47 - 1 writes of one incarnation to one object: restart the node");

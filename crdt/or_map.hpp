@@ -231,6 +231,17 @@ public:
         return {store_->inner_.end(), store_->inner_.end(), {context_}};
     }
 
+    /// See or_map::scan().
+    template <class Visitor>
+    [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        const shape items{context_};
+        return store_->inner_.scan(cursor, count, [&](const typename table::entry& each) {
+            if (items.wanted(each)) {
+                visit(items.show(each));
+            }
+        });
+    }
+
 private:
     const or_map_store* store_;
     const causal_context* context_;
@@ -239,6 +250,8 @@ private:
 template <map_key Key, detail::dot_store Child>
 class or_map_store<Key, Child>::editor {
 public:
+    static constexpr bool resets_to_empty = detail::resets_to_empty<Child>;
+
     editor(or_map_store& mine, or_map_store& delta, detail::causal_edit& edit) noexcept
         : mine_(mine), delta_(delta), edit_(edit) {}
 
@@ -262,14 +275,18 @@ public:
 
     /// Removes all keys that this replica sees.
     void clear() {
-        std::vector<Key> keys;
-        for (const auto& each : mine_.inner_) {
-            if (detail::is_present(each.store)) {
-                keys.push_back(each.key);
+        if constexpr (resets_to_empty) {
+            edit_.clear(mine_.inner_, delta_.inner_);
+        } else {
+            std::vector<Key> keys;
+            for (const auto& each : mine_.inner_) {
+                if (detail::is_present(each.store)) {
+                    keys.push_back(each.key);
+                }
             }
-        }
-        for (const Key& each : keys) {
-            remove(each);
+            for (const Key& each : keys) {
+                remove(each);
+            }
         }
     }
 
@@ -336,6 +353,12 @@ public:
     [[nodiscard]] iterator begin() const noexcept { return seen().begin(); }
 
     [[nodiscard]] iterator end() const noexcept { return seen().end(); }
+
+    /// Calls visit(item) for about `count` keys, with the cursors and guarantees of or_set::scan().
+    template <class Visitor>
+    [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        return seen().scan(cursor, count, visit);
+    }
 
 private:
     [[nodiscard]] auto seen() const noexcept {

@@ -76,6 +76,12 @@ public:
 
     [[nodiscard]] iterator end() const noexcept { return {this->inner_.end(), this->inner_.end()}; }
 
+    /// See causal_set::scan().
+    template <class Visitor>
+    [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        return this->inner_.scan(cursor, count, [&](const typename table::entry& each) { visit(each.key); });
+    }
+
     /// See joins_new_dots in core/dot_store.hpp.
     void join_new_dot(const or_set_store& theirs, detail::compact_dot d) {
         if (!theirs.empty()) {
@@ -122,6 +128,8 @@ public:
 template <map_key Element>
 class or_set_store<Element>::editor {
 public:
+    static constexpr bool resets_to_empty = true;
+
     editor(or_set_store& mine, or_set_store& delta, detail::causal_edit& edit) noexcept
         : mine_(mine), delta_(delta), edit_(edit) {}
 
@@ -173,9 +181,7 @@ void or_set_store<Element>::editor::remove(detail::sought<Element> element) {
 
 template <map_key Element>
 void or_set_store<Element>::editor::clear() {
-    mine_.for_each_dot([&](detail::compact_dot each) { edit_.supersede(each); });
-    mine_.inner_.clear(edit_.mine);
-    delta_.inner_.clear(edit_.delta);
+    edit_.clear(mine_.inner_, delta_.inner_);
 }
 
 template <map_key Element>

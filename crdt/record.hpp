@@ -1,7 +1,7 @@
 // A CRDT made of a struct whose fields are CRDTs. In a delta, all fields that did not change are empty.
 //
 //   struct account {
-//       pn_counter balance;
+//       resettable_counter balance;
 //       lww_map<std::string, std::string> settings;
 //       sequence<char32_t> notes;
 //       static constexpr auto fields() {
@@ -18,6 +18,8 @@
 // (lattice.hpp). If all fields are causal types (causal.hpp), composite.hpp is an alternative: a composite can also be
 // the value of an or_map, and removing that key resets all fields. Fields are serialized in the order of fields().
 //
+// If all fields are `removable` (gc.hpp), so is the record. Only then does a node collect the fields' tombstones.
+//
 // A later release may append fields. An older one cannot join them, so it collects their deltas and passes them on. Its
 // memory grows with each such delta until drop_unknown_fields() (lattice.hpp); in a node, until its upgrade.
 #pragma once
@@ -28,13 +30,17 @@
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
+#include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <tuple>
 #include <utility>
 #include <variant>
@@ -86,6 +92,8 @@ struct record_types<std::tuple<Field...>> {
     using digest = record_digest<typename Field::member_type::digest_type...>;
     using operation = std::variant<typename Field::member_type::operation...>;
     static constexpr std::size_t size = sizeof...(Field);
+    static constexpr bool are_removable = (... && removable<typename Field::member_type>);
+    static constexpr bool any_keeps_tombstones = (... || keeps_tombstones<typename Field::member_type>);
 };
 
 } // namespace detail
@@ -96,6 +104,8 @@ class record {
 
 public:
     class editor;
+
+    static constexpr bool has_tombstones = types::any_keeps_tombstones;
 
     using digest_type = typename types::digest;
 
@@ -248,6 +258,10 @@ public:
         });
     }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return over([&](auto... each) { return (std::size_t{0} + ... + meter(fields_.*each.member)); });
+    }
+
     friend bool operator==(const record& a, const record& b) {
         return a.unknown_ == b.unknown_ && over([&](auto... field) {
                    return (... && (a.fields_.*field.member == b.fields_.*field.member));
@@ -281,6 +295,115 @@ public:
             });
         }
         return made;
+    }
+
+    // --- The requirements of the concepts in gc.hpp and slice.hpp. Unknown fields stay as they are.
+
+    record remove_all(const replica_id& here)
+        requires types::are_removable
+    {
+        record delta;
+        over([&](auto... field) {
+            (..., (delta.fields_.*field.member = (fields_.*field.member).remove_all(here)));
+        });
+        return delta;
+    }
+
+    [[nodiscard]] bool is_removed() const noexcept
+        requires types::are_removable
+    {
+        return unknown_.empty() &&
+               over([&](auto... field) { return (... && (fields_.*field.member).is_removed()); });
+    }
+
+    [[nodiscard]] used_numbers start() const noexcept
+        requires types::are_removable
+    {
+        used_numbers all;
+        over([&](auto... field) { (..., all.raise((fields_.*field.member).start())); });
+        return all;
+    }
+
+    void start_above(const used_numbers& used) noexcept
+        requires types::are_removable
+    {
+        over([&](auto... field) { (..., (fields_.*field.member).start_above(used)); });
+    }
+
+    void keep_only(std::span<const replica_id> writers)
+        requires types::are_removable
+    {
+        over([&](auto... field) { (..., (fields_.*field.member).keep_only(writers)); });
+    }
+
+    [[nodiscard]] bool has_garbage() const
+        requires types::are_removable
+    {
+        return over([&](auto... field) { return (... || (fields_.*field.member).has_garbage()); });
+    }
+
+    [[nodiscard]] bool has_writes_of(const replica_id& writer) const {
+        bool found = false;
+        over_each([&]<std::size_t Index>(auto field) {
+            if constexpr (attributable<typename decltype(field)::member_type>) {
+                found = found || (fields_.*field.member).has_writes_of(writer);
+            }
+        });
+        return found;
+    }
+
+    [[nodiscard]] bool is_large(slice_purpose purpose) const {
+        bool found = false;
+        over_each([&]<std::size_t Index>(auto field) {
+            if constexpr (sliceable<typename decltype(field)::member_type>) {
+                found = found || (fields_.*field.member).is_large(slice_purpose::collect);
+            }
+        });
+        return found && purpose == slice_purpose::collect;
+    }
+
+    [[nodiscard]] record slice(slice_cursor& cursor) const
+        requires types::are_removable
+    {
+        cursor.is_done = true;
+        record part;
+        over_each([&]<std::size_t Index>(auto field) {
+            if constexpr (sliceable<typename decltype(field)::member_type>) {
+                if (slice_cursor whole(slice_purpose::collect);
+                    cursor.purpose == whole.purpose && (fields_.*field.member).is_large(whole.purpose)) {
+                    part.fields_.*field.member = (fields_.*field.member).slice(whole);
+                    return;
+                }
+            }
+            part.fields_.*field.member = fields_.*field.member;
+        });
+        part.unknown_ = unknown_;
+        return part;
+    }
+
+    void collect(const record& stable, const replica_id& here)
+        requires types::are_removable
+    {
+        over_each([&]<std::size_t Index>(auto field) {
+            if (auto& mine = fields_.*field.member; mine.is_removed() || mine.has_garbage()) {
+                mine.collect(stable.fields_.*field.member, here);
+            }
+        });
+        // With one bound for all fields, the encoding and start() describe the record completely.
+        start_above(start());
+    }
+
+    record retire(const replica_id& here, const record& stable)
+        requires types::are_removable
+    {
+        record delta;
+        over_each([&]<std::size_t Index>(auto field) {
+            if constexpr (retiring<typename decltype(field)::member_type>) {
+                delta.fields_.*field.member =
+                    (fields_.*field.member).retire(here, stable.fields_.*field.member);
+            }
+        });
+        return delta;
     }
 
 private:

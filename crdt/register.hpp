@@ -48,6 +48,8 @@ struct stamped {
     timestamp time;
     value_slot<Value> value{};
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(value); }
+
     friend bool operator==(const stamped&, const stamped&) = default;
 
     void write(byte_writer& out) const {
@@ -198,6 +200,8 @@ template <std::regular Value>
     requires byte_value<Value>
 class causal_register_store<Value>::editor {
 public:
+    static constexpr bool resets_to_empty = true;
+
     editor(causal_register_store& mine, causal_register_store& delta, detail::causal_edit& edit) noexcept
         : mine_(mine), delta_(delta), edit_(edit) {}
 

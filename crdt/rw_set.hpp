@@ -108,6 +108,16 @@ public:
 
     [[nodiscard]] iterator end() const noexcept { return {this->inner_.end(), this->inner_.end()}; }
 
+    /// See causal_set::scan().
+    template <class Visitor>
+    [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        return this->inner_.scan(cursor, count, [&](const typename table::entry& each) {
+            if (shape::wanted(each)) {
+                visit(each.key);
+            }
+        });
+    }
+
     /// See core/store_diff.hpp.
     using diff_type = set_diff<Element>;
 
@@ -158,11 +168,7 @@ public:
     void remove(const Element& element) { write(element, &detail::rw_element::removes); }
 
     /// Drops all additions and removals that this replica sees.
-    void clear() {
-        mine_.for_each_dot([&](detail::compact_dot each) { edit_.supersede(each); });
-        mine_.inner_.clear(edit_.mine);
-        delta_.inner_.clear(edit_.delta);
-    }
+    void clear() { edit_.clear(mine_.inner_, delta_.inner_); }
 
     void apply(const operation& what) {
         std::visit(

@@ -20,14 +20,13 @@
 //
 // Tombstones. Erased elements lose their values but keep their ids, because other replicas may still insert next to
 // them. Consecutive ids are stored together, so a passage that was typed and erased as a whole costs as much as one
-// erased element. Tombstones are never removed: each erased passage takes 90 to 150 bytes in memory and about 6 bytes
-// when serialized.
+// erased element. A node collects them once all members know of the erasure (gc.hpp), except for at most three erased
+// passages for each live one. A sequence of more than 1,024 passages is collected only once 80 % of them are erased.
 //
 // Costs. A run consists of elements that one replica inserted in a row, each directly behind the previous one.
 // Inserting into a run later, or erasing a part of it, splits the run into passages. With n passages, at(), index_of(),
-// and inserting, erasing or joining one passage take O(log n). Memory is one value per element and 90 to 150 bytes per
-// passage; the serialized form is one value per element and about 5 bytes per run. If many replicas insert at exactly
-// the same place, each insertion takes time linear in the number of these replicas.
+// and inserting, erasing or joining one passage take O(log n). Memory is one value per element and 100 to 160 bytes per
+// passage; the serialized form is one value per element and about 5 bytes per run.
 //
 // Source: M. Weidner, M. Kleppmann, The Art of the Fugue: Minimizing Interleaving in Collaborative Text Editing (2023).
 #pragma once
@@ -200,7 +199,7 @@ public:
     }
 
     /// Iterates over the elements in order. Valid until the sequence changes.
-    [[nodiscard]] iterator begin() const { return iterator(*this, tree_.first()); }
+    [[nodiscard]] iterator begin() const { return iterator(*this, tree_.first_live()); }
 
     [[nodiscard]] iterator end() const { return iterator(*this, detail::sequence_tree::none); }
 
@@ -221,7 +220,8 @@ public:
                                        position::neighbour stays_with = position::neighbour::next) const;
 
     /// Returns the current index of a position, from 0 to size(). If the position's neighbour was erased, returns the
-    /// index where that element would be. Returns nothing if the neighbour has not arrived yet or is hidden.
+    /// index where that element would be. Returns nothing if the neighbour has not arrived yet, is hidden, or was
+    /// erased and collected. To keep a cursor valid, renew it with position_at() after each change.
     [[nodiscard]] std::optional<std::uint64_t> index_of(const position& slot) const;
 
     /// See diff.hpp.
@@ -249,12 +249,11 @@ private:
     /// Calls `visit(span, values)` for each contiguous part of the visible elements, in order.
     template <class Visitor>
     void for_each_live(Visitor&& visit) const {
-        for (auto node = tree_.first(); node != detail::sequence_tree::none; node = tree_.next(node)) {
+        for (auto node = tree_.first_live(); node != detail::sequence_tree::none;
+             node = tree_.next_live(node)) {
             const detail::sequence_span& span = tree_[node];
-            if (span.live) {
-                values_.for_each_part(span.slot(), span.counters(),
-                                      [&](std::span<const stored> part) { visit(span, part); });
-            }
+            values_.for_each_part(span.slot(), span.counters(),
+                                  [&](std::span<const stored> part) { visit(span, part); });
         }
     }
 
@@ -305,8 +304,8 @@ private:
 
     void open_part() noexcept {
         const detail::sequence_tree& tree = of_->tree_;
-        while (node_ != tree.none && (!tree[node_].live || offset_ == tree[node_].length)) {
-            node_ = tree.next(node_);
+        if (node_ != tree.none && offset_ == tree[node_].length) {
+            node_ = tree.next_live(node_);
             offset_ = 0;
         }
         if (node_ != tree.none) {
@@ -344,8 +343,8 @@ sequence<Value> sequence<Value>::insert_values(const replica_id& here, std::uint
         return delta;
     }
     const detail::replica_slot slot = seen_.slot_of(here);
-    const std::uint64_t first = seen_.known(slot).max() + 1;
-    if (values.size() > detail::max_counter - first + 1) {
+    const std::uint64_t first = std::max(seen_.known(slot).max(), this->start().dots) + 1;
+    if (first > detail::max_counter || values.size() > detail::max_counter - first + 1) {
         throw_error(errc::limit_exceeded,
                     "expected at most 2^47 - 1 writes of one incarnation to one object: restart the node");
     }
@@ -370,28 +369,19 @@ template <class Value>
     requires std::regular<Value> && byte_value<Value>
 sequence<Value> sequence<Value>::erase(const replica_id& /*here*/, std::uint64_t index, std::uint64_t count) {
     check_range(index, count);
-    sequence delta;
     if (count == 0) {
-        return delta;
+        return {};
     }
     std::vector<detail::sequence_span> erased;
     auto [node, offset] = tree_.at(index);
-    for (std::uint64_t left = count; left > 0; node = tree_.next(node), offset = 0) {
+    for (std::uint64_t left = count; left > 0; node = tree_.next_live(node), offset = 0) {
         const detail::sequence_span& span = tree_[node];
-        if (span.live) {
-            const std::uint64_t first = span.first.counter() + offset;
-            const std::uint64_t length = std::min(left, span.length - offset);
-            erased.push_back(span.part({first, first + length - 1}));
-            erased.back().live = false;
-            left -= length;
-        }
+        const std::uint64_t first = span.first.counter() + offset;
+        const std::uint64_t length = std::min(left, span.length - offset);
+        erased.push_back(span.part({first, first + length - 1}));
+        left -= length;
     }
-    for (const detail::sequence_span& each : erased) {
-        tree_.erase(each.slot(), each.counters(),
-                    [&](detail::interval part) { values_.erase(each.slot(), part); });
-        delta.take(*this, each);
-    }
-    return delta;
+    return this->erase_spans(erased);
 }
 
 template <class Value>
@@ -428,9 +418,10 @@ std::optional<std::uint64_t> sequence<Value>::index_of(const position& chosen_po
 template <class Value>
     requires std::regular<Value> && byte_value<Value>
 list_diff<Value> sequence<Value>::join_and_diff(const sequence& delta) {
-    if (this->is_bottom()) {
+    if (this->is_bottom() || !tree_.other_parents(seen_, delta.tree_, delta.seen_).empty()) {
+        const sequence before = *this;
         this->join(delta);
-        return sequence().diff_to(*this);
+        return before.diff_to(*this);
     }
     detail::splice_builder<Value> splices;
     delta.tree_.for_each([&](const detail::sequence_span& span) {

@@ -46,6 +46,10 @@ public:
     /// The characters of a large string; null for a small one. Valid until the string changes.
     [[nodiscard]] const shared_bytes* shared() const noexcept { return large_ ? &large_ : nullptr; }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return large_ ? large_.bytes().size() : meter(small_);
+    }
+
     friend bool operator==(const shared_string& a, std::string_view b) noexcept {
         const std::string_view text = a;
         return text.size() == b.size() && (text.data() == b.data() || text == b);

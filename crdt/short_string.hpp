@@ -9,6 +9,7 @@
 #pragma once
 
 #include <phoenix/crdt/core/key_hash.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 
 #include <array>
 #include <compare>
@@ -72,6 +73,10 @@ public:
             return heap_text();
         }
         return {bytes_.data(), static_cast<std::size_t>(bytes_.back())};
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter /*meter*/) const {
+        return is_long() ? heap_meter::block(heap_text().size()) : 0;
     }
 
     friend bool operator==(const short_string& a, std::string_view b) noexcept {

@@ -88,6 +88,12 @@ public:
 
     [[nodiscard]] iterator end() const noexcept { return live_.end(); }
 
+    /// Calls visit(element) for about `count` entries, with the cursors and guarantees of or_set::scan().
+    template <class Visitor>
+    [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        return live_.scan(cursor, count, visit);
+    }
+
     void join(const two_phase_set& theirs) {
         join_and_tell(theirs, [](const Element&) {}, [](const Element&) {});
     }
@@ -173,6 +179,8 @@ public:
             facts.add(explanation::verdict::gone, value_text(*each), "removed for good");
         }
     }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(live_) + meter(removed_); }
 
     friend bool operator==(const two_phase_set& a, const two_phase_set& b) {
         return a.live_ == b.live_ && a.removed_ == b.removed_;

@@ -16,7 +16,7 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint8_t token_format = 1;
+constexpr std::uint8_t token_format = 2;
 constexpr std::size_t token_checksum_bytes = 4;
 constexpr std::string_view base64_digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 

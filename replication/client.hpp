@@ -180,7 +180,7 @@ public:
         if (found == nullptr || found->is_expired(now)) {
             return bottom;
         }
-        const auto& state = static_cast<const typed_object<stored_type<T>>*>(found)->state();
+        const auto& state = typed_object<stored_type<T>>::from(owner_->objects().use(*found)).state();
         if constexpr (expirable<stored_type<T>>) {
             return state.at(now);
         } else {

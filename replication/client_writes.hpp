@@ -31,6 +31,22 @@ void restamp(Operation& operation, node& member) {
     }
 }
 
+template <class Operation, class Value>
+concept is_remove = std::is_same_v<Operation, typename Value::operations::remove>;
+
+template <class Operation, class Value>
+concept is_clear = std::is_same_v<Operation, typename Value::operations::clear>;
+
+/// True if the operation is one of the alternatives `remove` and `clear` of its type.
+template <class Value>
+[[nodiscard]] bool is_removal([[maybe_unused]] const typename Value::operation& operation) {
+    if constexpr (requires { operation.valueless_by_exception(); }) {
+        return std::visit([]<class One>(const One&) { return is_remove<One, Value> || is_clear<One, Value>; },
+                          operation);
+    }
+    return false;
+}
+
 template <class T, class PreviousOperation>
 void apply_client_operation(node& member, object<T>& target, const codec::client_write& write) {
     using value = std::remove_cvref_t<decltype(*target)>;
@@ -52,7 +68,10 @@ void apply_client_operation(node& member, object<T>& target, const codec::client
         // A trial, so that a refused operation neither creates the object nor clears an expired one.
         static_cast<void>(value().apply(member.self(), operation));
     }
-    target.update([&](value& state, const crdt::replica_id& here) { return state.apply(here, operation); });
+    if (member.objects().is_memory_full() && !is_removal<value>(operation)) {
+        member.objects().check_memory();
+    }
+    target.shrink([&](value& state, const crdt::replica_id& here) { return state.apply(here, operation); });
 }
 
 } // namespace detail

@@ -76,6 +76,7 @@ void node_options::validate() const {
     greeting.validate("node_options");
     static_cast<void>(credentials_of(greeting));
     session.validate();
+    store.validate();
     delta.validate();
     repair.validate();
     durability.validate();
@@ -183,7 +184,7 @@ std::vector<node_id> node::absent_members() const {
 }
 
 void node::set_memory_gauge(std::function<std::size_t()> gauge) {
-    impl_->data().absences().set_memory_gauge(std::move(gauge));
+    impl_->data().census().set_gauge(std::move(gauge));
 }
 
 bool node::is_time_provisional() const noexcept {

@@ -149,8 +149,8 @@ struct node_options {
     /// keeps everything in memory, and gets its data from its peers after a restart.
     std::string directory = {};
     /// Memory limit of this node, in bytes: 0 for none, or at least 16 MiB. Each buffer gets a share of the limit, and
-    /// the objects get the remainder (node_status::memory). The node cannot measure the size of objects, so your
-    /// program must stop adding data at the limit, as phoenix-peer does.
+    /// the objects get the remainder (node_status::memory). While they exceed it, local writes that may add data
+    /// throw errc::memory_full.
     std::size_t memory_max = 0;
     /// Number of local writes that recent_updates() remembers, at 128 bytes each: 0 for none, at most 100,000.
     std::size_t updates_kept = 1000;
@@ -297,6 +297,7 @@ public:
     /// Sets a function that returns the bytes in use, for a program that enforces node_options::memory_max. Above three
     /// quarters of the limit, a majority then excludes absent members early. A minority leaves it to the program to
     /// refuse writes. The function is called on the loop's thread, about once a second while a member is absent.
+    /// With such a function, the node itself never throws errc::memory_full.
     void set_memory_gauge(std::function<std::size_t()> gauge);
 
     /// Opens an object; types.hpp has the usual types. Throws errc::unknown_type if the node's registry lacks T.
@@ -386,8 +387,13 @@ public:
     /// they arrive in a state transfer.
     template <class Change>
     void batch(Change&& change) {
+        // The memory limit must not stop a batch halfway.
+        const bool allowed = objects_.allow_excess(!objects_.is_memory_full());
         // If change() throws, the changes that it has made are kept together, too.
-        const scope_exit at_end([this] { objects_.keep_together(); });
+        const scope_exit at_end([this, allowed] {
+            objects_.allow_excess(allowed);
+            objects_.keep_together();
+        });
         std::forward<Change>(change)();
     }
 

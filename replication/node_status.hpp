@@ -90,6 +90,11 @@ struct memory_status {
     buffer_status gc;
     /// The rest of the limit, less the buffer of a recording, for the objects and the links; 0 without a limit.
     std::size_t objects_share = 0;
+    /// One row for each registered type, and the sum of their bytes. Both are counted in the background.
+    std::vector<type_memory> types;
+    std::size_t objects_used = 0;
+    /// True while writes that may add data throw errc::memory_full.
+    bool is_full = false;
 };
 
 /// The clients (client.hpp) of a node.
@@ -135,6 +140,7 @@ struct node_status {
     std::size_t objects = 0;
     /// Objects with local changes that are in no batch yet.
     std::size_t pending_objects = 0;
+    /// The joined batches. A number above 2^62 stands for all batches of a node up to a retired incarnation.
     crdt::version_vector has;
     std::vector<link_status> links;
     /// One row for each known node except this one, sorted by id.

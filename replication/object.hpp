@@ -71,10 +71,17 @@ public:
 
     /// Calls change(editor), whose methods change the object. Alternatively, and for types without an editor, calls
     /// change(state, self), which changes the state and returns the delta. If the node cannot accept the change, throws
-    /// errc::stopping, `fenced`, `reloading`, `storage_full`, `members_absent`, `unsupported_type`, `limit_exceeded` or
-    /// `provisional_time`.
+    /// errc::stopping, `fenced`, `reloading`, `storage_full`, `members_absent`, `unsupported_type`, `limit_exceeded`,
+    /// `memory_full` or `provisional_time`.
     template <class Change>
     void update(Change&& change) {
+        store_->check_memory();
+        shrink(std::forward<Change>(change));
+    }
+
+    /// Like update(), for a change that only removes data, such as elements of a set. Never throws errc::memory_full.
+    template <class Change>
+    void shrink(Change&& change) {
         using value_type = std::remove_cvref_t<decltype(read())>;
         constexpr bool returns_delta = std::is_invocable_v<Change, value_type&, const crdt::replica_id&>;
         if constexpr (!returns_delta && !has_editor<value_type>) {
@@ -111,6 +118,7 @@ public:
             if (!store_->can_change(*type_, key_)) {
                 store_->check_change(*type_, key_);
             }
+            store_->check_memory();
             check_time();
         } catch (const std::system_error& e) {
             return reject(e.code(), e.what());
@@ -126,7 +134,7 @@ public:
     bool remove() {
         static_assert(crdt::removable<T>,
                       "remove() expects a removable type (crdt/gc.hpp): a counter instead of a "
-                      "pn_counter, or a map instead of an lww_map, for example");
+                      "pn_counter, or a set instead of a grow_set, for example");
         const stored_object* const found = store().find_object(*type_, key_);
         if (found == nullptr || found->is_removed()) {
             return false;
@@ -177,7 +185,7 @@ public:
             return detail::subscribe(
                 *changes_, *type_, key_,
                 [callback = std::move(callback), store = store_](const replication::change& seen) mutable {
-                    callback(visible(static_cast<const typed_object<T>&>(seen.object).state(), *store));
+                    callback(visible(typed_object<T>::from(seen.object).state(), *store));
                 });
         } else {
             return detail::watch_object<T>(*changes_, *type_, key_, state(), store_->wall_time(),
@@ -194,7 +202,7 @@ private:
     /// True if the object has local changes that are not in a batch yet.
     [[nodiscard]] bool has_delta() const {
         const stored_object* const found = store().find_object(*type_, key_);
-        return found != nullptr && static_cast<const typed_object<T>*>(found)->has_delta();
+        return found != nullptr && !found->is_packed() && typed_object<T>::from(*found).has_delta();
     }
 
     /// Returns the store, prepared for a quick lookup of this object.

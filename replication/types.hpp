@@ -13,7 +13,8 @@
 // members know of them. A removal affects only the writes that its node has seen, so concurrent writes survive it.
 //
 // Elements, keys and values must be serializable (crdt/bytes.hpp, crdt/memberwise.hpp) and equal to themselves, which
-// excludes NaN. Elements and keys also need an order. Pointers and iterators are valid until the state changes.
+// excludes NaN. Elements and keys also need an order. Pointers and iterators are valid until the state changes or
+// the caller is suspended.
 #pragma once
 
 #include <phoenix/crdt/expiring.hpp>

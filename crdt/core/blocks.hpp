@@ -10,7 +10,7 @@
 
 namespace phoenix::crdt::detail {
 
-template <class Value>
+template <class Value, std::size_t BlockBytes = 1024>
 class blocks {
 public:
     [[nodiscard]] std::size_t size() const noexcept { return size_; }
@@ -35,14 +35,31 @@ public:
         return {&(*this)[index], std::min(length - index % length, size_ - index)};
     }
 
-    void pop_back() { (*this)[--size_] = Value(); }
+    [[nodiscard]] Value& back() noexcept { return (*this)[size_ - 1]; }
+
+    /// The element is not reset, and grow() may return it again. One unused block is kept.
+    void pop_back() noexcept {
+        if (--size_ + 2 * length <= all_.size() * length) {
+            all_.pop_back();
+        }
+    }
+
+    /// Frees the last blocks, with about `count` elements. Returns false if none was left.
+    bool free_some(std::size_t count) noexcept {
+        const bool had_any = !all_.empty();
+        for (std::size_t freed = 0; freed < count && !all_.empty(); freed += length) {
+            all_.pop_back();
+        }
+        size_ = std::min(size_, all_.size() * length);
+        return had_any;
+    }
 
 private:
     void add_block() { all_.push_back(std::make_unique<Value[]>(length)); }
 
-    /// Elements per block: the largest power of two for which a block takes at most 1 KiB, but at least 2.
+    /// Elements per block: the largest power of two for which a block takes at most `BlockBytes`, but at least 2.
     static constexpr std::size_t length =
-        std::bit_ceil(sizeof(Value) < 512 ? 1024 / sizeof(Value) / 2 + 1 : 2);
+        std::bit_ceil(sizeof(Value) < BlockBytes / 2 ? BlockBytes / sizeof(Value) / 2 + 1 : 2);
 
     std::vector<std::unique_ptr<Value[]>> all_;
     std::size_t size_ = 0;

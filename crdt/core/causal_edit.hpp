@@ -34,7 +34,17 @@ public:
     /// Records that this edit removes a dot. finish() adds it to the delta's context, so that receivers remove it too.
     void supersede(compact_dot d) { superseded_.push_back(d); }
 
-    /// Must be called once, after a successful edit.
+    /// Removes all dots of a dot_map, and of its counterpart in the delta.
+    template <class Map>
+    void clear(Map& map, Map& delta_map) {
+        if (!map.can_detach()) {
+            map.for_each_dot([this](compact_dot each) { supersede(each); });
+        }
+        map.clear(mine);
+        delta_map.clear(delta);
+    }
+
+    /// Must be called once, after a successful edit. The caller must add `mine.detached` to the delta's context.
     void finish() { tell_removed(superseded_); }
 
     /// Must be called instead of finish() if the edit threw. If `delta_store` lacks the last minted dot, removes that
@@ -49,6 +59,7 @@ public:
             delta_context_.remove_max(minted);
         }
         tell_removed(mine.removed);
+        mine.copy_detached(delta_context_, context_);
     }
 
     [[nodiscard]] replica_slot here() const noexcept { return here_; }

@@ -38,6 +38,14 @@ public:
     [[nodiscard]] iterator begin() const noexcept { return this->store().begin(); }
 
     [[nodiscard]] iterator end() const noexcept { return this->store().end(); }
+
+    /// Calls visit(element) for about `count` elements, and returns the cursor for the next call. The cursor 0 starts
+    /// and ends a scan. The set may change between calls, but not in `visit`. An element that is present throughout is
+    /// visited exactly once, and others at most once. A cursor is valid only in this process.
+    template <class Visitor>
+    [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        return this->store().scan(cursor, count, visit);
+    }
 };
 
 } // namespace phoenix::crdt::detail

@@ -21,6 +21,8 @@ public:
 
         compact_dot under;
         Value value;
+
+        [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(value); }
     };
 
     using storage = short_vector<entry, 1>;
@@ -99,6 +101,8 @@ public:
         }
         return kept;
     }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(entries_); }
 
     [[nodiscard]] bool equals(const dot_fun& theirs, const slot_map& slots) const {
         return size() == theirs.size() && std::ranges::all_of(entries_, [&](const entry& each) {

@@ -6,13 +6,17 @@
 
 #include <phoenix/crdt/core/blocks.hpp>
 #include <phoenix/crdt/core/compact_dot.hpp>
+#include <phoenix/crdt/core/dot_store.hpp>
 #include <phoenix/crdt/core/hash_index.hpp>
 #include <phoenix/crdt/core/position_index.hpp>
 #include <phoenix/crdt/core/short_vector.hpp>
+#include <phoenix/crdt/reclaimer.hpp>
 
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
+#include <span>
 #include <vector>
 
 namespace phoenix::crdt::detail {
@@ -56,11 +60,41 @@ public:
     /// Does nothing if the dot is absent.
     void erase(compact_dot d) noexcept;
 
+    /// Changes the position of a dot. Does nothing if the dot is absent.
+    void move(compact_dot d, std::uint32_t position) noexcept;
+
+    // --- The next functions handle whole pages or chapters where they can, and never read the map's entries.
+
+    /// Precondition: this index has all dots of `part`.
+    void erase_all(const dot_index& part) noexcept;
+
+    /// Returns the sorted positions of the dots for which `scope.they_saw(dot) == seen`, or nothing if there are more
+    /// than `limit` such dots.
+    [[nodiscard]] std::optional<index_list> select(const join_scope& scope, bool seen,
+                                                   std::size_t limit) const;
+
+    /// Returns all dots. Their slots refer to the context `named`.
+    [[nodiscard]] causal_context to_context(const causal_context& named) const;
+
+    /// Adds the number of dots in each slot to `counts`.
+    void count_by_slot(std::span<std::size_t> counts) const noexcept;
+
+    /// Appends the lowest `count` dots from `first` to `last`.
+    void find_lowest(compact_dot first, compact_dot last, std::size_t count,
+                     std::vector<compact_dot>& found) const;
+
+    // --- See reclaimed_ptr.
+
+    [[nodiscard]] bool is_large() const noexcept { return pages_.size() > freed_at_once; }
+
+    bool free_some() noexcept { return pages_.free_some() || chapters_.free_some(); }
+
 private:
     static constexpr std::uint64_t page_bits = 5;
     static constexpr std::uint64_t chapter_bits = 4;
     static constexpr std::size_t page_size = std::size_t(1) << page_bits;
     static constexpr std::size_t chapter_size = std::size_t(1) << chapter_bits;
+    static constexpr std::size_t freed_at_once = 1024;
 
     using page = std::array<std::uint32_t, page_size>;
 
@@ -90,6 +124,11 @@ private:
             return taken;
         }
 
+        /// Includes the values that were given back.
+        [[nodiscard]] std::size_t size() const noexcept { return all_.size(); }
+
+        bool free_some() noexcept { return all_.free_some(freed_at_once); }
+
         void give_back(std::uint32_t number) noexcept { free_.push_back(number); }
 
         [[nodiscard]] Value& operator[](std::uint32_t number) noexcept { return all_[number]; }
@@ -113,7 +152,17 @@ private:
         return page & (chapter_size - 1);
     }
 
+    [[nodiscard]] static compact_dot dot_at(const chapter& in, std::size_t place,
+                                            std::size_t index = 0) noexcept {
+        return compact_dot::from_word((in.number << chapter_bits | place) << page_bits | index);
+    }
+
+    /// Calls visit(dot, position) for each dot of a page, in ascending order.
+    template <class Visitor>
+    void for_each_in_page(const chapter& in, std::size_t place, Visitor&& visit) const;
+
     void open_page(std::uint64_t number);
+    void close_page(std::uint32_t chapter_index, std::size_t place) noexcept;
 
     /// Returns a pointer to the chapter's index in `chapters_`, or null.
     [[nodiscard]] const std::uint32_t* find_chapter(std::uint64_t number) const noexcept;
@@ -125,6 +174,11 @@ private:
     std::uint64_t recent_number_ = ~std::uint64_t(0);
     page* recent_page_ = nullptr;
     std::uint8_t* recent_used_ = nullptr;
+};
+
+struct detached_dots {
+    reclaimed_ptr<dot_index> dots;
+    detached_list next;
 };
 
 } // namespace phoenix::crdt::detail

@@ -94,6 +94,11 @@ void dot_intervals::join_parts(const dot_intervals& other) {
         }
     }
     parts_.erase(last + 1, parts_.end());
+    // A state that arrives in slices has many gaps until the last ones (dot_walk.hpp).
+    constexpr std::size_t spare_max = 4096;
+    if (parts_.capacity() > 8 * parts_.size() + spare_max) {
+        parts_.shrink_to_fit();
+    }
 }
 
 void dot_intervals::remove_max(std::uint64_t counter) noexcept {

@@ -120,6 +120,8 @@ public:
 
     [[nodiscard]] std::size_t interval_count() const noexcept { return parts_.size(); }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(parts_); }
+
     friend bool operator==(const dot_intervals& a, const dot_intervals& b) noexcept {
         return std::equal(a.begin(), a.end(), b.begin(), b.end());
     }

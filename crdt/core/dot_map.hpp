@@ -14,6 +14,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -73,6 +74,14 @@ public:
 
     [[nodiscard]] bool contains(sought<Key> key) const { return entries_.find(key) != no_position; }
 
+    /// See entry_table::scan().
+    template <class Visitor>
+    std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        return entries_.scan(cursor, count, visit);
+    }
+
+    [[nodiscard]] static std::uint64_t cursor_of(sought<Key> key) { return table::cursor_of(key); }
+
     /// Prefetches the entries of the first 16 keys, to speed up the lookups that follow.
     void prefetch(std::span<const std::string_view> keys) const
         requires std::same_as<sought<Key>, std::string_view>
@@ -80,8 +89,15 @@ public:
         (void)entries_.prefetch(keys.begin(), keys.end(), std::identity());
     }
 
+    /// A large map passes its index instead, if the visitor accepts that (dot_walk.hpp).
     template <class Visitor>
     void for_each_dot(Visitor&& visit) const {
+        if constexpr (requires(const dot_index& all) { visit.add_all(all); }) {
+            if (const dot_index* const dots = entries_.large_index()) {
+                visit.add_all(*dots);
+                return;
+            }
+        }
         for (const entry& each : entries_) {
             each.store.for_each_dot(visit);
         }
@@ -163,8 +179,15 @@ public:
         erase(key, changes, [](compact_dot) {});
     }
 
+    /// True if clear() records the dots in `changes.detached`, and takes constant time.
+    [[nodiscard]] bool can_detach() const noexcept { return entries_.large_index() != nullptr; }
+
     void clear(dot_changes& changes) {
         expect_idle();
+        if (can_detach()) {
+            detach(index_list(), changes);
+            return;
+        }
         changes.removed.make_room_for(*this);
         for_each_dot([&](compact_dot each) { changes.removed.push_back(each); });
         *this = dot_map();
@@ -185,6 +208,9 @@ public:
     }
 
     void join(const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
+        if (can_detach() && scope.their_count() > size() / 2) [[unlikely]] {
+            detach_removed(theirs, scope, changes);
+        }
         const bool drops = !empty() && scope.overlap();
         const bool drops_later = drops && entries_.prepare_index(scope.their_count());
         if (drops && !drops_later) {
@@ -280,6 +306,11 @@ public:
             }
         }
         return kept;
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        const std::size_t all = meter(entries_);
+        return meter.counts_garbage || empty() ? all : all - all / size() * (size() - present_);
     }
 
     [[nodiscard]] bool equals(const dot_map& theirs, const slot_map& slots) const {
@@ -391,6 +422,35 @@ private:
         for (std::size_t i = mark.removed; i < changes.removed.size(); ++i) {
             entries_.unindex_dot(changes.removed[i]);
         }
+        for (const detached_dots* each = changes.detached.get(); each != mark.detached;
+             each = each->next.get()) {
+            entries_.unindex_dots(*each->dots);
+        }
+    }
+
+    [[gnu::cold]] void detach(const index_list& kept, dot_changes& changes) {
+        entries_.detach(kept, changes);
+        present_ = 0;
+        for (const entry& each : entries_) {
+            present_ += is_present(each.store);
+        }
+    }
+
+    /// If few entries can survive the join, removes all others at once. Precondition: can_detach().
+    [[gnu::cold]] void detach_removed(const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
+        const std::size_t few = size() / 4;
+        if (!scope.overlap() || theirs.size() > few) {
+            return;
+        }
+        if (std::optional<index_list> kept = entries_.large_index()->select(scope, false, few)) {
+            for (const entry& each : theirs) {
+                if (const std::uint32_t index = entries_.find(each.key); index != no_position) {
+                    kept->push_back(index);
+                }
+            }
+            sort_indices(*kept);
+            detach(*kept, changes);
+        }
     }
 
     /// If `theirs` lacks the key of this entry, removes from the entry all dots that `theirs` has seen.
@@ -414,8 +474,17 @@ private:
         return any;
     }
 
-    /// Scans all entries, and calls drop_at() for each entry that may hold a dot seen by `theirs`.
+    /// Calls drop_at() for each entry that may hold a dot seen by `theirs`.
     void drop_removed(const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
+        // The removal of another large collection has many dots, but few of this map.
+        if (const dot_index* const dots = entries_.large_index()) [[unlikely]] {
+            if (const std::optional<index_list> affected = dots->select(scope, true, size() / 16)) {
+                for (const std::uint32_t index : *affected) {
+                    drop_at(index, theirs, scope, changes);
+                }
+                return;
+            }
+        }
         // Backwards, because in a small map the last entry takes the place of a removed one.
         for (auto index = static_cast<std::uint32_t>(entries_.indices()); index-- > 0;) {
             if (may_lose_dots(entries_.at(index).store, scope)) {

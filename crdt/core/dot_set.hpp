@@ -80,6 +80,11 @@ public:
     void write(byte_writer& out, const slot_ranks& ranks) const;
     [[nodiscard]] static dot_set read(byte_reader& in, const causal_context& context);
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter /*meter*/) const {
+        return size() > 1 ? heap_meter::block(sizeof(list)) + heap_meter::block(size() * sizeof(compact_dot))
+                          : 0;
+    }
+
 private:
     using list = std::vector<compact_dot>;
 

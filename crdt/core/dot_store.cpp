@@ -1,5 +1,7 @@
 #include <phoenix/crdt/core/dot_store.hpp>
 
+#include <phoenix/crdt/core/dot_index.hpp>
+
 #include <algorithm>
 
 namespace phoenix::crdt::detail {
@@ -47,6 +49,19 @@ void dot_list::reserve(std::size_t more) {
     }
     if (more_->capacity() < more) {
         more_->reserve(std::max(more, 2 * more_->capacity()));
+    }
+}
+
+void detached_dots_deleter::operator()(detached_dots* first) const noexcept {
+    while (first != nullptr) {
+        const std::unique_ptr<detached_dots> gone(first);
+        first = gone->next.release();
+    }
+}
+
+void dot_changes::copy_detached(causal_context& target, const causal_context& named) const {
+    for (const detached_dots* each = detached.get(); each != nullptr; each = each->next.get()) {
+        target.join(each->dots->to_context(named));
     }
 }
 

@@ -173,17 +173,32 @@ private:
     std::unique_ptr<std::vector<compact_dot>> more_;
 };
 
+/// The dots of large tables that were removed as a whole. See dot_index.hpp.
+struct detached_dots;
+
+struct detached_dots_deleter {
+    void operator()(detached_dots* first) const noexcept;
+};
+
+using detached_list = std::unique_ptr<detached_dots, detached_dots_deleter>;
+
 /// The dots that an operation added to a store or removed from it. The enclosing store uses them to update its index.
 struct dot_changes {
     dot_list added;
     dot_list removed;
+    /// Further removed dots, the latest first.
+    detached_list detached;
 
     struct mark {
         std::size_t added;
         std::size_t removed;
+        const detached_dots* detached;
     };
 
-    [[nodiscard]] mark now() const noexcept { return {added.size(), removed.size()}; }
+    [[nodiscard]] mark now() const noexcept { return {added.size(), removed.size(), detached.get()}; }
+
+    /// Inserts the detached dots into `target`. Their slots refer to the context `named`.
+    void copy_detached(causal_context& target, const causal_context& named) const;
 };
 
 /// The position of each replica in the sorted order that serialized states use.

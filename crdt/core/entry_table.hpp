@@ -2,9 +2,12 @@
 //
 // Entries are in no particular order; the place of an entry is its position in the table. Up to eight entries are kept
 // in a plain array and scanned. Larger tables use blocks (blocks.hpp), with two indexes that give the place of a key or
-// of a dot. The index by dot is built when a join first needs it, so purely local changes never create it. Removing an
-// entry from a larger table leaves a hole, which the next new key reuses. A table that consists mostly of holes is
-// rebuilt without them. References to entries are valid until the table changes.
+// of a dot. The index by dot is built when a join first needs it. Removing an entry from a larger table leaves a hole,
+// which the next new key reuses. A table that consists mostly of holes is rebuilt without them. References to entries
+// are valid until the table changes.
+//
+// A table with more than 4,096 entries is large, and avoids all work in proportion to its size. It always keeps the index
+// by dot, fills its holes one by one instead of being rebuilt, is removed by detach(), and is freed by a reclaimer.
 //
 // When a key is added, all memory is allocated before anything changes. Removing a key never fails for lack of memory:
 // a hole that cannot be recorded is not reused, and a rebuild that does not fit into memory is skipped. If there is no
@@ -18,6 +21,7 @@
 #include <phoenix/crdt/core/one_or_many.hpp>
 #include <phoenix/crdt/core/position_index.hpp>
 #include <phoenix/crdt/core/prefetch.hpp>
+#include <phoenix/crdt/reclaimer.hpp>
 
 #include <algorithm>
 #include <array>
@@ -38,6 +42,8 @@ public:
     struct entry {
         Key key{};
         Store store{};
+
+        [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(key) + meter(store); }
     };
 
     using value_type = entry;
@@ -141,7 +147,7 @@ public:
     /// Prepares the table for this many keys. Precondition: the table is empty.
     void reserve(std::size_t keys) {
         if (keys > most_scanned) {
-            tables_ = std::make_unique<tables>(keys);
+            tables_ = make_reclaimed<tables>(keys);
         }
     }
 
@@ -150,6 +156,18 @@ public:
     [[nodiscard]] iterator begin() const noexcept { return iterator(*this); }
 
     [[nodiscard]] iterator end() const noexcept { return {}; }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        if (tables_ == nullptr) {
+            return meter(few_);
+        }
+        // The averages of the indexes for each entry, and of the unused part of the last block.
+        const std::size_t index_bytes = has_dot_index() ? 20 : 14;
+        constexpr std::size_t unused_bytes = 512;
+        return sizeof(tables) + unused_bytes + indices() * (sizeof(entry) + index_bytes) +
+               meter.extrapolate(indices(),
+                                 [this](heap_meter inner, std::size_t index) { return inner(at(index)); });
+    }
 
     /// Precondition: the table is not empty.
     [[nodiscard]] const entry& front() const noexcept { return tables_ == nullptr ? few_.front() : *begin(); }
@@ -168,7 +186,27 @@ public:
     }
 
     [[nodiscard, gnu::always_inline]] std::uint32_t find(sought<Key> key) const {
-        return tables_ != nullptr ? tables_->find(key, hash_of(key)) : scan(key);
+        return tables_ != nullptr ? tables_->find(key, hash_of(key)) : find_among_few(key);
+    }
+
+    /// The cursor at which scan() reaches a key. A scan has passed the key once its cursor is greater.
+    [[nodiscard]] static std::uint64_t cursor_of(sought<Key> key) { return upper_half(hash_of(key)); }
+
+    /// Calls visit(entry) for the next `count` entries, and returns the cursor for the next call. The cursor 0 starts
+    /// and ends a scan; all cursors are below 2^32. Between calls, the table may be changed or replaced by a copy: a
+    /// key that is present throughout is visited exactly once, and no key is visited twice. Keys with the same
+    /// cursor_of() are visited by one call, even if that exceeds `count`.
+    template <class Visitor>
+    std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        scan_page page(cursor, count);
+        if (tables_ != nullptr) {
+            tables_->by_key.fill(page, tables_->entries);
+        } else {
+            for (const entry& each : *this) {
+                page.offer(upper_half(hash_of(each.key)), &each);
+            }
+        }
+        return page.finish<entry>(visit);
     }
 
     /// Prefetches the entries of the next few keys, starting with `key_of(*next)`, so that their cache misses overlap.
@@ -229,13 +267,38 @@ public:
         } else {
             entry& gone = tables_->entries[index];
             tables_->by_key.erase(hash_of(gone.key), index);
-            gone = entry{};
+            // After a plain assignment, a std::string would keep its buffer.
+            static_cast<void>(std::exchange(gone, entry{}));
             tables_->list_hole(index);
         }
         --size_;
     }
 
-    [[nodiscard]] bool has_dot_index() const noexcept { return tables_ != nullptr && tables_->has_dots; }
+    [[nodiscard]] bool has_dot_index() const noexcept {
+        return tables_ != nullptr && tables_->by_dot != nullptr;
+    }
+
+    /// Returns the index by dot if the table is large; otherwise null.
+    [[nodiscard]] const dot_index* large_index() const noexcept {
+        return size_ > most_walked ? tables_->by_dot.get() : nullptr;
+    }
+
+    /// Removes all entries except those at the distinct places `kept`, and records their dots in `changes`. If this
+    /// throws, nothing changes. Precondition: large_index() is not null.
+    [[gnu::cold]] void detach(const index_list& kept, dot_changes& changes) {
+        detached_list gone(new detached_dots());
+        entry_table rest;
+        for (const std::uint32_t index : kept) {
+            rest.add(at(index).key, Store(at(index).store));
+        }
+        for (const entry& each : rest) {
+            each.store.for_each_dot([this](compact_dot d) { unindex_dot(d); });
+        }
+        gone->dots = std::move(tables_->by_dot);
+        gone->next = std::move(changes.detached);
+        changes.detached = std::move(gone);
+        *this = std::move(rest);
+    }
 
     /// Call index_dot() for each dot that was added to an entry, and unindex_dot() for each dot that was removed.
     void index_dot(compact_dot d, std::uint32_t index) noexcept {
@@ -246,7 +309,13 @@ public:
 
     void unindex_dot(compact_dot d) noexcept {
         if (has_dot_index()) {
-            tables_->by_dot.erase(d);
+            tables_->by_dot->erase(d);
+        }
+    }
+
+    void unindex_dots(const dot_index& dots) noexcept {
+        if (has_dot_index()) {
+            tables_->by_dot->erase_all(dots);
         }
     }
 
@@ -257,7 +326,7 @@ public:
 
     /// Like prefers_index(), but first builds `by_dot` if that index is missing and would be faster than a scan.
     [[nodiscard]] bool prepare_index(std::uint64_t dots) noexcept {
-        if (tables_ != nullptr && !tables_->has_dots && dots <= size_ / scan_ratio) [[unlikely]] {
+        if (tables_ != nullptr && !has_dot_index() && dots <= size_ / scan_ratio) [[unlikely]] {
             index_dots();
         }
         return prefers_index(dots);
@@ -270,7 +339,7 @@ public:
                                         Wanted&& wanted) const {
         index_list found;
         for_each_translated(dots, to_mine, [&](compact_dot each) {
-            const std::uint32_t index = wanted(each) ? tables_->by_dot.find(each) : no_position;
+            const std::uint32_t index = wanted(each) ? tables_->by_dot->find(each) : no_position;
             if (index != no_position) {
                 found.push_back(index);
             }
@@ -287,19 +356,19 @@ public:
         if (size_ >= least_prefetched) {
             for_each_translated(scope.theirs(), scope.to_mine(), [&](compact_dot each) {
                 if (scope.we_saw(each)) {
-                    tables_->by_dot.prefetch(each);
+                    tables_->by_dot->prefetch(each);
                 }
             });
         }
     }
 
-    /// Rebuilds the table if it has too many holes. This invalidates all places.
+    /// Removes holes if there are too many. This invalidates all places.
     void tidy() noexcept {
-        if (tables_ != nullptr && tables_->entries.size() > 2 * size_ + most_scanned) [[unlikely]] {
+        if (tables_ != nullptr && has_many_holes()) [[unlikely]] {
             try {
-                rebuild();
+                remove_holes();
             } catch (const std::bad_alloc&) {
-                // The table is unchanged. The next call of tidy() tries again.
+                // The table is valid. The next call of tidy() tries again.
             }
         }
     }
@@ -318,29 +387,51 @@ private:
 
         void insert_dot(compact_dot d, std::uint32_t index) noexcept {
             try {
-                by_dot.insert(d, index);
+                by_dot->insert(d, index);
             } catch (const std::bad_alloc&) {
-                by_dot = dot_index();
-                has_dots = false;
+                by_dot.reset();
             }
         }
 
         void list_hole(std::uint32_t index) noexcept {
             try {
-                holes.push_back(index);
+                holes.grow() = index;
             } catch (const std::bad_alloc&) {
                 // The hole stays unused until the next rebuild.
             }
         }
 
+        /// Restores the invariant of `holes`.
+        void skip_stale_holes() noexcept {
+            while (holes.size() > 0 && holes.back() >= entries.size()) {
+                holes.pop_back();
+            }
+        }
+
+        void pop_hole() noexcept {
+            holes.pop_back();
+            skip_stale_holes();
+        }
+
+        [[nodiscard]] bool is_large() const noexcept { return entries.size() + holes.size() > freed_at_once; }
+
+        bool free_some() noexcept {
+            return by_key.free_some() || holes.free_some(16 * freed_at_once) ||
+                   entries.free_some(freed_at_once);
+        }
+
         blocks<entry> entries;
         position_index by_key;
-        dot_index by_dot;
-        std::vector<std::uint32_t> holes;
-        bool has_dots = false;
+        /// Null until it is needed.
+        reclaimed_ptr<dot_index> by_dot;
+        /// The last place is below `entries.size()`. Earlier ones may be stale, because `entries` has shrunk.
+        number_blocks holes;
     };
 
     static constexpr std::size_t most_scanned = 8;
+    /// A table with more entries is large.
+    static constexpr std::size_t most_walked = 4096;
+    static constexpr std::size_t freed_at_once = 1024;
     /// Smaller tables are not prefetched, because they are usually in the CPU caches anyway.
     static constexpr std::size_t least_prefetched = 1024;
     /// Looking up one dot costs about as much as scanning this many entries.
@@ -364,7 +455,7 @@ private:
         }
     }
 
-    [[nodiscard]] std::uint32_t scan(sought<Key> key) const {
+    [[nodiscard]] std::uint32_t find_among_few(sought<Key> key) const {
         const std::span<const entry> all = few_;
         for (std::uint32_t index = 0; index < all.size(); ++index) {
             if (all[index].key == key) {
@@ -388,13 +479,16 @@ private:
     /// Stores a new key in a hole or at the end of `tables_`.
     [[nodiscard, gnu::always_inline]] added add_to_tables(Key&& key, std::uint64_t hash) {
         tables& in = *tables_;
-        const bool appends = in.holes.empty();
+        if (size_ % (freed_at_once / 4) == 0) [[unlikely]] {
+            prepare_growth();
+        }
+        const bool appends = in.holes.size() == 0;
         const std::uint32_t index = appends ? next_index() : in.holes.back();
-        in.by_key.make_room(std::size_t{index} + 1);
+        in.by_key.make_room(hash, index);
         entry& here = appends ? in.entries.grow() : in.entries[index];
         here.key = std::move(key);
         if (!appends) {
-            in.holes.pop_back();
+            in.pop_hole();
         }
         in.by_key.insert(hash, index);
         ++size_;
@@ -413,10 +507,48 @@ private:
         throw_error(errc::limit_exceeded, "expected at most 2^32 - 1 keys in one map");
     }
 
+    [[gnu::noinline]] void prepare_growth() noexcept {
+        reclaimer::keep_pace();
+        if (size_ == most_walked && !has_dot_index()) {
+            index_dots();
+        }
+    }
+
     [[gnu::noinline]] void index_dots() noexcept {
-        tables_->has_dots = true;
-        for (std::uint32_t index = 0; index < tables_->entries.size() && tables_->has_dots; ++index) {
+        try {
+            tables_->by_dot = make_reclaimed<dot_index>();
+        } catch (const std::bad_alloc&) {
+            return;
+        }
+        for (std::uint32_t index = 0; index < tables_->entries.size() && has_dot_index(); ++index) {
             tables_->entries[index].store.for_each_dot([&](compact_dot each) { index_dot(each, index); });
+        }
+    }
+
+    [[nodiscard]] bool has_many_holes() const noexcept {
+        return tables_->entries.size() > 2 * size_ + most_scanned;
+    }
+
+    /// Unless the table is small enough to be rebuilt, gives up two places for each removed key.
+    [[gnu::noinline]] void remove_holes() {
+        tables& in = *tables_;
+        while (size_ > most_walked / 2 && in.holes.size() > 0 && has_many_holes()) {
+            if (entry& last = in.entries.back(); !last.store.empty()) {
+                const std::uint32_t to = in.holes.back();
+                in.entries[to] = std::move(last);
+                last = entry{};
+                in.pop_hole();
+                in.by_key.move(static_cast<std::uint32_t>(in.entries.size() - 1), to);
+                if (has_dot_index()) {
+                    in.entries[to].store.for_each_dot([&](compact_dot each) { in.by_dot->move(each, to); });
+                }
+            }
+            in.entries.pop_back();
+            in.skip_stale_holes();
+        }
+        in.by_key.truncate(in.entries.size());
+        if (has_many_holes()) {
+            rebuild();
         }
     }
 
@@ -441,14 +573,14 @@ private:
             tables_.reset();
             return;
         }
-        auto made = std::make_unique<tables>(size_ + 1);
-        while (made->entries.size() < size_) {
+        auto made = make_reclaimed<tables>(size_ + 1);
+        for_each_entry([&](const entry& each, std::uint32_t to) {
+            const std::uint64_t hash = hash_of(each.key);
             made->entries.grow();
-        }
-        for_each_entry([&](entry& each, std::uint32_t to) {
-            made->entries[to].key = std::move(each.key);
-            made->by_key.insert(hash_of(made->entries[to].key), to);
+            made->by_key.make_room(hash, to);
+            made->by_key.insert(hash, to);
         });
+        for_each_entry([&](entry& each, std::uint32_t to) { made->entries[to].key = std::move(each.key); });
         for_each_entry(
             [&](entry& each, std::uint32_t to) { made->entries[to].store = std::move(each.store); });
         few_.clear();
@@ -456,7 +588,7 @@ private:
     }
 
     one_or_many<entry> few_;
-    std::unique_ptr<tables> tables_;
+    reclaimed_ptr<tables> tables_;
     std::size_t size_ = 0;
 };
 

@@ -3,6 +3,8 @@
 // With at most one element, the vector is nearly as fast to construct, move and destroy as the element itself.
 #pragma once
 
+#include <phoenix/crdt/heap_meter.hpp>
+
 #include <algorithm>
 #include <concepts>
 #include <cstddef>
@@ -94,6 +96,15 @@ public:
         }
     }
 
+    /// Frees unused memory. Does nothing if that fails.
+    void shrink_to_fit() {
+        if (many_) {
+            many_->shrink_to_fit();
+        }
+    }
+
+    [[nodiscard]] std::size_t capacity() const noexcept { return many_ ? many_->capacity() : 1; }
+
     void append(const one_or_many& added) {
         reserve(size() + added.size());
         for (const Value& each : added) {
@@ -125,6 +136,10 @@ public:
         many_.reset();
         one_ = Value();
         has_one_ = false;
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return many_ ? meter(many_) : meter(one_);
     }
 
 private:

@@ -87,6 +87,8 @@ public:
 
     [[nodiscard]] std::vector<Derived> decompose() const;
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(totals_); }
+
     friend bool operator==(const Derived& a, const Derived& b) noexcept { return a.totals_ == b.totals_; }
 
     void write(byte_writer& out) const;

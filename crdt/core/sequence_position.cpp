@@ -4,11 +4,10 @@ namespace phoenix::crdt::detail {
 
 namespace {
 
-/// Orders the children on one side of an element by replica id and counter. Slots cannot be used, because their order
-/// differs between states.
-bool dot_less(compact_dot a, compact_dot b, const causal_context& context) noexcept {
-    return a.slot() == b.slot() ? a.counter() < b.counter()
-                                : context.replica(a.slot()) < context.replica(b.slot());
+/// Orders the children on one side of an element. Slots cannot be used, because their order differs between states.
+bool sibling_less(const sequence_span& a, const sequence_span& b, const causal_context& context) noexcept {
+    return a.precedence != b.precedence ? a.precedence > b.precedence
+                                        : context.expand(a.first) < context.expand(b.first);
 }
 
 } // namespace
@@ -37,15 +36,18 @@ void sequence_tree::list_placed_by(const sequence_span& added, std::vector<seque
     }
     placed.push_back(added);
     for (std::size_t index = placed.size() - 1; index < placed.size(); ++index) {
-        const sequence_span parents = placed[index];
-        waiting_.for_each_from(parents.first.word(), [&](const span_index::entry& each) {
-            const bool is_child = each.key < parents.first.word() + parents.length;
-            if (is_child) {
-                placed.push_back(nodes_[each.node].span);
-            }
-            return is_child;
-        });
+        list_waiting_for(placed[index], placed);
     }
+}
+
+void sequence_tree::list_waiting_for(sequence_span parents, std::vector<sequence_span>& children) const {
+    waiting_.for_each_from(parents.first.word(), [&](const span_index::entry& each) {
+        const bool is_child = each.key < parents.first.word() + parents.length;
+        if (is_child) {
+            children.push_back(nodes_[each.node].span);
+        }
+        return is_child;
+    });
 }
 
 /// Extends the parent's span if the new elements continue it, as in continued typing. Otherwise returns false.
@@ -71,7 +73,8 @@ sequence_span sequence_tree::insert(std::uint64_t index, compact_dot first, std:
                                     const causal_context& context) {
     // The left origin is the element before the index. The right origin is the left origin's successor, live or erased.
     // If the left origin has no right child, the new element becomes its right child. Otherwise, the new element
-    // becomes a left child of the right origin. Either way, it ends up between the two origins.
+    // becomes a left child of the right origin or, if that is erased, the first right child of the left origin.
+    // Either way, it ends up between the two origins.
     sequence_span span{first, length, compact_dot(0, 0), tree_side::right, true};
     position before;
     node_index after = none;
@@ -93,6 +96,12 @@ sequence_span sequence_tree::insert(std::uint64_t index, compact_dot first, std:
                 after = none;
             }
         }
+    }
+    if (after != none && !nodes_[after].span.live) {
+        const position first_child = ancestor({after, 0}, depth_of(before) + 1);
+        span.precedence = std::min(element(first_child).precedence + 1, max_counter);
+        add(span, context);
+        return span;
     }
     std::uint64_t right_depth = 1;
     std::uint32_t left_depth = 0;
@@ -165,6 +174,7 @@ void sequence_tree::erase_part(position from, std::uint64_t length) {
         split(here, length);
     }
     nodes_[here].span.live = false;
+    --live_spans_;
     if (nodes_[here].placed) {
         count_up(here, 0 - length);
     }
@@ -194,28 +204,45 @@ void sequence_tree::put(node_index added, position parent, const causal_context&
     }
 }
 
-void sequence_tree::put_right(node_index added, position parent, const causal_context& context) {
-    const compact_dot mine = nodes_[added].span.first;
-    const std::uint64_t depth = nodes_[added].right_depth + nodes_[added].left_depth;
-    // Visit the parent's right children from last to first. previous_of() skips the other nodes of the
-    // parent's right subtree, because they are deeper than the new node, and finally returns the parent
-    // itself. A right child that lies inside the parent's span has no node of its own; it is handled after the loop.
-    node_index from =
-        parent.node == none ? none : next_of_right_depth(parent.node, nodes_[added].right_depth - 1);
-    while (true) {
-        const node_index sibling = previous_of<measure::depth>(from, depth);
-        if (sibling == parent.node) {
-            break;
-        }
-        if (dot_less(nodes_[sibling].span.first, mine, context)) {
-            insert_before(next_of_right_depth(sibling, nodes_[sibling].right_depth), added);
-            return;
-        }
-        from = sibling;
+/// Places a node behind the subtree of the last sibling that sorts before it. Returns false if there is no such sibling.
+/// `end` is the node that follows the subtrees of all siblings.
+bool sequence_tree::put_after_sibling(node_index added, node_index end, const causal_context& context) {
+    const sequence_span& mine = nodes_[added].span;
+    const std::uint64_t depth = depth_of({added, 0});
+    const auto is_sibling = [&](node_index at) {
+        return at != none && nodes_[at].span.parent == mine.parent && nodes_[at].span.side == mine.side;
+    };
+    // previous_of() skips the descendants of the siblings, because they are deeper than the new node.
+    const node_index last = previous_of<measure::depth>(end, depth);
+    if (!is_sibling(last)) {
+        return false;
     }
+    node_index found = sibling_less(nodes_[last].span, mine, context) ? last : none;
+    // A binary search, since a list that is often emptied gives the root many erased children.
+    for (node_index at = root_; at != none && found != last;) {
+        const node_index probe = depth_of({at, 0}) <= depth ? at : previous_of<measure::depth>(at, depth);
+        const bool is_before = is_sibling(probe) ? sibling_less(nodes_[probe].span, mine, context)
+                                                 : probe == none || precedes({probe, 0}, {last, 0});
+        found = is_before && is_sibling(probe) ? probe : found;
+        at = is_before ? nodes_[at].right : nodes_[at].left;
+    }
+    if (found != none) {
+        insert_before(next_of<measure::right_depth>(found, nodes_[found].right_depth), added);
+    }
+    return found != none;
+}
+
+void sequence_tree::put_right(node_index added, position parent, const causal_context& context) {
+    const node_index end = parent.node == none
+                               ? none
+                               : next_of<measure::right_depth>(parent.node, nodes_[added].right_depth - 1);
+    if (put_after_sibling(added, end, context)) {
+        return;
+    }
+    // A right child that lies inside the parent's span has no node of its own.
     if (parent.node != none && parent.offset + 1 < nodes_[parent.node].span.length) {
-        if (dot_less(nodes_[parent.node].span.at(parent.offset + 1), mine, context)) {
-            insert_before(next_of_right_depth(parent.node, nodes_[added].right_depth), added);
+        if (sibling_less(element({parent.node, parent.offset + 1}), nodes_[added].span, context)) {
+            insert_before(next_of<measure::right_depth>(parent.node, nodes_[added].right_depth), added);
             return;
         }
         split(parent.node, parent.offset + 1);
@@ -229,21 +256,8 @@ void sequence_tree::put_left(node_index added, position parent, const causal_con
         insert_before(split(parent.node, parent.offset), added);
         return;
     }
-    const compact_dot mine = nodes_[added].span.first;
-    const compact_dot above = nodes_[parent.node].span.first;
-    const std::uint64_t depth = nodes_[added].right_depth + nodes_[added].left_depth;
-    node_index from = parent.node;
-    while (true) {
-        const node_index sibling = previous_of<measure::depth>(from, depth);
-        if (sibling == none || nodes_[sibling].span.parent != above ||
-            nodes_[sibling].span.side != tree_side::left) {
-            break;
-        }
-        if (dot_less(nodes_[sibling].span.first, mine, context)) {
-            insert_before(next_of_right_depth(sibling, nodes_[sibling].right_depth), added);
-            return;
-        }
-        from = sibling;
+    if (put_after_sibling(added, parent.node, context)) {
+        return;
     }
     insert_after(previous_of<measure::left_depth>(parent.node, nodes_[parent.node].left_depth), added);
 }

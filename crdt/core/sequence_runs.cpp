@@ -68,10 +68,13 @@ void write_run(byte_writer& out, const sequence_run& run, std::uint64_t before,
     if (gap > 0) {
         out.write_varint(gap - 1);
     }
-    if (is_root(span.parent)) {
-        out.write_varint(0);
-    } else {
-        out.write_varint(replicas.ranks[span.parent.slot()] + std::uint64_t(1));
+    const std::uint64_t replica =
+        is_root(span.parent) ? 0 : replicas.ranks[span.parent.slot()] + std::uint64_t(1);
+    out.write_varint(span.precedence > 0 ? replicas.sorted.size() + 1 + replica : replica);
+    if (span.precedence > 0) {
+        out.write_varint(span.precedence - 1);
+    }
+    if (replica != 0) {
         out.write_varint(span.parent.counter());
     }
     if (erased) {
@@ -118,7 +121,11 @@ sequence_run read_run(byte_reader& in, replica_slot slot, std::uint64_t before, 
     run.span.length = length;
     run.span.side = (head & on_the_left) != 0 ? tree_side::left : tree_side::right;
     const std::size_t parent_at = in.position();
-    const std::uint64_t replica = in.read_varint(used.size(), "the number of a parent's replica");
+    std::uint64_t replica = in.read_varint(2 * used.size() + 1, "the number of a parent's replica");
+    if (replica > used.size()) {
+        replica -= used.size() + 1;
+        run.span.precedence = 1 + in.read_varint(max_counter - 1, "a precedence");
+    }
     if (replica == 0) {
         if (run.span.side == tree_side::left) {
             byte_reader::fail_at(parent_at, "a parent for a left child");

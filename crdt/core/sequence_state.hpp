@@ -6,6 +6,7 @@
 #include <phoenix/crdt/causal.hpp>
 #include <phoenix/crdt/core/sequence_tree.hpp>
 #include <phoenix/crdt/core/sequence_values.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <concepts>
@@ -21,6 +22,8 @@ template <class Derived, class Value>
 class sequence_state {
 public:
     using digest_type = causal_digest;
+
+    static constexpr bool has_tombstones = true;
 
     void join(const Derived& theirs) { merge(theirs, nullptr); }
 
@@ -41,33 +44,60 @@ public:
     /// One part for each element, live or erased.
     [[nodiscard]] std::vector<Derived> decompose() const;
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return meter(seen_) + meter(tree_) + meter(values_);
+    }
+
     friend bool operator==(const Derived& a, const Derived& b) { return a.equals(b); }
 
     void write(byte_writer& out) const;
     [[nodiscard]] static Derived read(byte_reader& in);
 
-    /// The dots of all elements seen, including erased ones. live() omits the dots of erased elements.
+    /// Writes the dots and values of the live elements in list order. Their parents differ after garbage collection.
+    void write_content(byte_writer& out) const;
+
+    // --- The requirements of `removable`, `retiring` (gc.hpp) and `sliceable` (slice.hpp).
+
+    Derived remove_all(const replica_id& /*here*/) { return erase_spans(tree_.live_spans()); }
+
+    [[nodiscard]] bool is_removed() const noexcept { return !tree_.has_live(); }
+
+    [[nodiscard]] used_numbers start() const noexcept { return {.dots = start_}; }
+
+    void start_above(const used_numbers& used) noexcept { start_ = std::max(start_, used.dots); }
+
+    [[nodiscard]] bool has_garbage() const { return tree_.has_garbage(seen_); }
+
+    [[nodiscard]] bool has_writes_of(const replica_id& writer) const noexcept {
+        return seen_.max(writer) > 0;
+    }
+
+    [[nodiscard]] bool is_large(slice_purpose purpose) const noexcept {
+        return purpose == slice_purpose::collect && tree_.span_count() + tree_.size() > unsliced_entries_max;
+    }
+
+    [[nodiscard]] Derived slice(slice_cursor& cursor) const;
+
+    /// Rebuilds the tree without visiting the tombstones that it drops.
+    void collect(const Derived& stable, const replica_id& here);
+
+    /// Attaches the elements of `stable` that still wait to the root, since their parents were collected or lost.
+    Derived retire(const replica_id& here, const Derived& stable);
+
+    void keep_only(std::span<const replica_id> writers);
+
+    // --- Other functions.
+
+    /// The dots of all elements, including tombstones. live() omits the dots of erased elements.
     [[nodiscard]] const causal_context& context() const noexcept { return seen_; }
 
-    [[nodiscard]] causal_context live() const {
-        causal_context made;
-        tree_.for_each([&](const sequence_span& each) {
-            if (each.live) {
-                made.insert(seen_.replica(each.slot()), each.first.counter(), each.last());
-            }
-        });
-        return made;
-    }
+    [[nodiscard]] causal_context live() const { return tree_.live(seen_); }
 
     /// True if no element waits for a missing parent (sequence_tree.hpp).
     [[nodiscard]] bool complete() const noexcept { return tree_.complete(); }
 
-    /// Number of spans (sequence_tree.hpp) that store the elements, live or erased. Takes linear time.
-    [[nodiscard]] std::size_t passage_count() const {
-        std::size_t count = 0;
-        tree_.for_each([&](const sequence_span&) { ++count; });
-        return count;
-    }
+    /// Number of spans (sequence_tree.hpp) that store the elements, live or erased.
+    [[nodiscard]] std::size_t passage_count() const noexcept { return tree_.span_count(); }
 
 protected:
     /// True for types whose values are serialized as one raw byte each.
@@ -80,6 +110,9 @@ protected:
 
     /// Copies the elements of `span` from another state. Precondition: none of them is present here.
     void take(const sequence_state& from, const sequence_span& span);
+
+    /// Erases live spans, and returns the delta.
+    Derived erase_spans(const std::vector<sequence_span>& spans);
 
     /// Converts a dot of `from` into a dot of this state, where the same replica may have another slot.
     [[nodiscard]] compact_dot slotted(compact_dot theirs, const sequence_state& from) {
@@ -101,6 +134,9 @@ private:
     }
 
     [[nodiscard]] bool equals(const sequence_state& other) const;
+    void write_values(byte_writer& out, const sequence_span& span) const;
+
+    std::uint64_t start_ = 0;
 };
 
 template <class Derived, class Value>
@@ -126,7 +162,9 @@ void sequence_state<Derived, Value>::merge(const Derived& theirs, Derived* fresh
         return;
     }
     if (is_bottom()) {
+        const std::uint64_t used = start_;
         *this = static_cast<const sequence_state&>(theirs);
+        start_ = used;
         if (fresh != nullptr) {
             *fresh = theirs;
         }
@@ -168,6 +206,97 @@ void sequence_state<Derived, Value>::merge(const Derived& theirs, Derived* fresh
             next = last + 1;
         }
     });
+    for (auto moved = tree_.better_parents(seen_, theirs.tree_, theirs.seen_); !moved.empty();
+         moved = tree_.better_parents(seen_, theirs.tree_, theirs.seen_)) {
+        tree_.reattach(std::move(moved), seen_);
+        if (fresh != nullptr) {
+            *fresh = theirs;
+        }
+    }
+}
+
+template <class Derived, class Value>
+Derived sequence_state<Derived, Value>::erase_spans(const std::vector<sequence_span>& spans) {
+    Derived delta;
+    for (sequence_span span : spans) {
+        tree_.erase(span.slot(), span.counters(), [&](interval part) { values_.erase(span.slot(), part); });
+        span.live = false;
+        delta.take(*this, span);
+    }
+    return delta;
+}
+
+template <class Derived, class Value>
+Derived sequence_state<Derived, Value>::slice(slice_cursor& cursor) const {
+    cursor.is_done = true;
+    if (cursor.purpose != slice_purpose::collect) {
+        return static_cast<const Derived&>(*this);
+    }
+    Derived made;
+    // collect() needs only the dots, so each interval becomes one run.
+    seen_.without(live()).for_each_interval(
+        [&](const replica_id& replica, std::uint64_t first, std::uint64_t last) {
+            made.take(*this, {.first = compact_dot(seen_.find_slot(replica), first),
+                              .length = last - first + 1,
+                              .live = false});
+        });
+    for (const sequence_span& span : tree_.orphans()) {
+        made.take(*this, span);
+    }
+    return made;
+}
+
+template <class Derived, class Value>
+void sequence_state<Derived, Value>::collect(const Derived& stable, const replica_id& here) {
+    const causal_context tombstones = seen_.without(live());
+    const causal_context erased = stable.seen_.without(stable.live()).common_with(tombstones);
+    // After a slow barrier, most tombstones may be recent. The next collection drops them without visiting them.
+    const std::uint64_t recent = tombstones.count() - erased.count();
+    if (erased.empty() || (recent > unsliced_entries_max && recent > erased.count())) {
+        return;
+    }
+    sequence_state rebuilt;
+    for (sequence_span span : tree_.needed_for(seen_.without(erased), seen_)) {
+        if (span.parent.slot() == span.slot() && span.parent.counter() > span.first.counter()) {
+            return; // Only a forged element descends from a later one of its writer. read() refuses such a parent.
+        }
+        span.first = rebuilt.slotted(span.first, *this);
+        span.parent = rebuilt.slotted(span.parent, *this);
+        rebuilt.seen_.insert(span.slot(), span.counters());
+        rebuilt.tree_.add(span, rebuilt.seen_);
+    }
+    std::vector<replica_slot> former(rebuilt.seen_.slot_count());
+    for (std::size_t slot = 0; slot < former.size(); ++slot) {
+        former[slot] = seen_.find_slot(rebuilt.seen_.replica(static_cast<replica_slot>(slot)));
+    }
+    values_.renumber(former);
+    start_ = std::max(start_, seen_.max(here));
+    seen_ = std::move(rebuilt.seen_);
+    tree_ = std::move(rebuilt.tree_);
+}
+
+template <class Derived, class Value>
+Derived sequence_state<Derived, Value>::retire(const replica_id& /*here*/, const Derived& stable) {
+    Derived delta;
+    for (const sequence_span& span : tree_.orphans()) {
+        if (stable.seen_.contains(seen_.expand(span.first))) {
+            delta.take(*this, {.first = span.first, .length = 1});
+        }
+    }
+    join(delta);
+    return delta;
+}
+
+template <class Derived, class Value>
+void sequence_state<Derived, Value>::keep_only(std::span<const replica_id> writers) {
+    sequence_state kept;
+    kept.start_ = start_;
+    tree_.for_each([&](const sequence_span& span) {
+        if (!span.live || std::ranges::binary_search(writers, seen_.replica(span.slot()))) {
+            kept.take(*this, span);
+        }
+    });
+    *this = std::move(kept);
 }
 
 template <class Derived, class Value>
@@ -183,7 +312,7 @@ bool sequence_state<Derived, Value>::leq(const Derived& theirs) const {
                 [&](const sequence_span& other) { erased_there = erased_there && !other.live; });
         }
     });
-    return erased_there;
+    return erased_there && theirs.tree_.better_parents(theirs.seen_, tree_, seen_).empty();
 }
 
 template <class Derived, class Value>
@@ -225,7 +354,8 @@ bool sequence_state<Derived, Value>::equals(const sequence_state& other) const {
         const auto theirs = other.tree_.runs(their_slot);
         const bool same_runs = std::ranges::equal(mine, theirs, [&](const auto& a, const auto& b) {
             return a.span.counters() == b.span.counters() && a.span.side == b.span.side &&
-                   same_dot(a.span.parent, b.span.parent) && std::ranges::equal(a.stretches, b.stretches);
+                   a.span.precedence == b.span.precedence && same_dot(a.span.parent, b.span.parent) &&
+                   std::ranges::equal(a.stretches, b.stretches);
         });
         if (!same_runs) {
             return false;
@@ -267,22 +397,39 @@ void sequence_state<Derived, Value>::write(byte_writer& out) const {
         for (const sequence_run& run : runs) {
             write_run(out, run, before, replicas);
             run.for_each_stretch([&](const sequence_span& part) {
-                if (!part.live) {
-                    return;
+                if (part.live) {
+                    write_values(out, part);
                 }
-                values_.for_each_part(slot, part.counters(), [&](std::span<const Value> values) {
-                    if constexpr (raw) {
-                        out.write_raw(std::as_bytes(values));
-                    } else {
-                        for (const Value& each : values) {
-                            write_value(out, each);
-                        }
-                    }
-                });
             });
             before = run.span.last();
         }
     }
+}
+
+template <class Derived, class Value>
+void sequence_state<Derived, Value>::write_content(byte_writer& out) const {
+    out.write_varint(tree_.size());
+    for (const sequence_span& span : tree_.content(seen_)) {
+        out.write_varint(span.length);
+        out.write_varint(seen_.replica(span.slot()).node);
+        out.write_varint(seen_.replica(span.slot()).incarnation);
+        out.write_varint(span.first.counter());
+        write_values(out, span);
+    }
+    out.write_varint(0);
+}
+
+template <class Derived, class Value>
+void sequence_state<Derived, Value>::write_values(byte_writer& out, const sequence_span& span) const {
+    values_.for_each_part(span.slot(), span.counters(), [&](std::span<const Value> values) {
+        if constexpr (raw) {
+            out.write_raw(std::as_bytes(values));
+        } else {
+            for (const Value& each : values) {
+                write_value(out, each);
+            }
+        }
+    });
 }
 
 template <class Derived, class Value>

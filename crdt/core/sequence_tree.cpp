@@ -27,11 +27,15 @@ sequence_tree::node_index sequence_tree::make_node(const sequence_span& span) {
     }
     nodes_[made].span = span;
     by_dot_.insert({span.first.word(), made});
+    ++spans_;
+    live_spans_ += span.live ? 1U : 0U;
     return made;
 }
 
 void sequence_tree::free_node(node_index gone) noexcept {
     by_dot_.erase({nodes_[gone].span.first.word(), gone});
+    --spans_;
+    live_spans_ -= nodes_[gone].span.live ? 1U : 0U;
     nodes_[gone].up = std::exchange(free_, gone);
 }
 
@@ -236,21 +240,20 @@ sequence_tree::node_index sequence_tree::last_in(node_index at, std::uint64_t mo
     }
 }
 
-sequence_tree::node_index sequence_tree::next_of_right_depth(node_index at,
-                                                             std::uint64_t most) const noexcept {
-    constexpr measure by = measure::right_depth;
-    if (below<by>(nodes_[at].right, most)) {
-        return first_in<by>(nodes_[at].right, most);
+template <sequence_tree::measure Measure>
+sequence_tree::node_index sequence_tree::next_of(node_index at, std::uint64_t most) const noexcept {
+    if (below<Measure>(nodes_[at].right, most)) {
+        return first_in<Measure>(nodes_[at].right, most);
     }
     for (node_index above = nodes_[at].up; above != none; at = above, above = nodes_[at].up) {
         if (nodes_[above].left != at) {
             continue;
         }
-        if (own<by>(above) <= most) {
+        if (own<Measure>(above) <= most) {
             return above;
         }
-        if (below<by>(nodes_[above].right, most)) {
-            return first_in<by>(nodes_[above].right, most);
+        if (below<Measure>(nodes_[above].right, most)) {
+            return first_in<Measure>(nodes_[above].right, most);
         }
     }
     return none;
@@ -280,9 +283,74 @@ sequence_tree::node_index sequence_tree::previous_of(node_index at, std::uint64_
 
 // Explicit instantiations for sequence_position.cpp.
 template sequence_tree::node_index
+sequence_tree::next_of<sequence_tree::measure::right_depth>(node_index, std::uint64_t) const noexcept;
+template sequence_tree::node_index
 sequence_tree::previous_of<sequence_tree::measure::depth>(node_index, std::uint64_t) const noexcept;
 template sequence_tree::node_index
 sequence_tree::previous_of<sequence_tree::measure::left_depth>(node_index, std::uint64_t) const noexcept;
+
+sequence_tree::node_index sequence_tree::first_live_in(node_index at) const noexcept {
+    while (at != none && nodes_[at].live_below > 0) {
+        const node& mine = nodes_[at];
+        if (mine.left != none && nodes_[mine.left].live_below > 0) {
+            at = mine.left;
+        } else if (mine.span.live) {
+            return at;
+        } else {
+            at = mine.right;
+        }
+    }
+    return none;
+}
+
+sequence_tree::node_index sequence_tree::next_live(node_index at) const noexcept {
+    node_index found = first_live_in(nodes_[at].right);
+    for (; found == none && nodes_[at].up != none; at = nodes_[at].up) {
+        if (const node& above = nodes_[nodes_[at].up]; above.left == at) {
+            found = above.span.live ? nodes_[at].up : first_live_in(above.right);
+        }
+    }
+    return found;
+}
+
+bool sequence_tree::precedes(position one, position other) const noexcept {
+    const auto level_of = [this](node_index at) {
+        std::size_t level = 0;
+        for (; at != root_; at = nodes_[at].up) {
+            ++level;
+        }
+        return level;
+    };
+    // Both climb the treap until they meet. The side from which the last step came decides.
+    bool is_before = one.offset < other.offset;
+    for (std::size_t mine = level_of(one.node), theirs = level_of(other.node); one.node != other.node;) {
+        const bool is_mine = mine >= theirs;
+        node_index& at = is_mine ? one.node : other.node;
+        is_before = (nodes_[nodes_[at].up].left == at) == is_mine;
+        at = nodes_[at].up;
+        --(is_mine ? mine : theirs);
+    }
+    return is_before;
+}
+
+sequence_tree::position sequence_tree::ancestor(position of, std::uint64_t depth) const noexcept {
+    if (depth == 0) {
+        return {};
+    }
+    if (const std::uint64_t first = own<measure::depth>(of.node); first <= depth) {
+        return {of.node, depth - first};
+    }
+    // All elements between `of` and the ancestor are deeper than the ancestor. So each side has only one candidate.
+    if (const node_index before = previous_of<measure::depth>(of.node, depth); before != none) {
+        const std::uint64_t offset = depth - own<measure::depth>(before);
+        const std::uint64_t right_depth = nodes_[before].right_depth + offset;
+        if (offset < nodes_[before].span.length && nodes_[of.node].right_depth > right_depth &&
+            previous_of<measure::right_depth>(of.node, right_depth) == before) {
+            return {before, offset};
+        }
+    }
+    return {next_of<measure::depth>(of.node, depth), 0};
+}
 
 sequence_tree::position sequence_tree::find(compact_dot d) const noexcept {
     const span_index::entry* const found = by_dot_.at_or_before(d.word());

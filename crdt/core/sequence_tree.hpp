@@ -1,7 +1,11 @@
 // The structure of a sequence: the order of its elements, and which elements are erased. Values are stored elsewhere.
 //
 // The elements form the tree of Fugue (M. Weidner, M. Kleppmann 2023). Each is a left or right child of its parent.
-// Children on one side are sorted by dot. The list is the in-order traversal: left children, element, right children.
+// Children on one side are sorted by descending precedence, and then by dot. The list is the in-order traversal: left
+// children, element, right children.
+//
+// Unlike in Fugue, a writer never chooses an erased parent, so that tombstones can be dropped. The new element gets the
+// same place by becoming the first right child of its left neighbour. Only such elements have a precedence above 0.
 //
 // In a run, the elements have consecutive dots of one replica, and each is a right child of the one before. Adjacent
 // elements of a run that are all live or all erased form one span. The spans are the nodes of a treap in list order.
@@ -45,6 +49,14 @@ struct sequence_span {
     compact_dot parent{0, 0};
     tree_side side = tree_side::right;
     bool live = true;
+    /// Precedence of the first element over its siblings; at most `max_counter`.
+    std::uint64_t precedence = 0;
+
+    void attach_like(const sequence_span& other) noexcept {
+        parent = other.parent;
+        side = other.side;
+        precedence = other.precedence;
+    }
 
     [[nodiscard]] replica_slot slot() const noexcept { return first.slot(); }
 
@@ -58,7 +70,8 @@ struct sequence_span {
 
     /// True if the first element continues a run.
     [[nodiscard]] bool continues() const noexcept {
-        return side == tree_side::right && !is_root(parent) && parent.word() + 1 == first.word();
+        return side == tree_side::right && precedence == 0 && !is_root(parent) &&
+               parent.word() + 1 == first.word();
     }
 
     [[nodiscard]] sequence_span part(interval counters) const noexcept {
@@ -68,6 +81,7 @@ struct sequence_span {
         if (made.first != first) {
             made.parent = compact_dot(slot(), counters.first - 1);
             made.side = tree_side::right;
+            made.precedence = 0;
         }
         return made;
     }
@@ -103,6 +117,8 @@ public:
     struct position {
         node_index node = none;
         std::uint64_t offset = 0;
+
+        friend bool operator==(const position&, const position&) = default;
     };
 
     sequence_tree() = default;
@@ -110,12 +126,7 @@ public:
     sequence_tree& operator=(const sequence_tree&) = default;
     ~sequence_tree() = default;
 
-    sequence_tree(sequence_tree&& other) noexcept
-        : nodes_(std::move(other.nodes_)), by_dot_(std::move(other.by_dot_)),
-          waiting_(std::move(other.waiting_)), root_(std::exchange(other.root_, none)),
-          free_(std::exchange(other.free_, none)) {
-        other = sequence_tree();
-    }
+    sequence_tree(sequence_tree&& other) noexcept { *this = std::move(other); }
 
     sequence_tree& operator=(sequence_tree&& other) noexcept {
         nodes_ = std::move(other.nodes_);
@@ -123,6 +134,8 @@ public:
         waiting_ = std::move(other.waiting_);
         root_ = std::exchange(other.root_, none);
         free_ = std::exchange(other.free_, none);
+        spans_ = std::exchange(other.spans_, 0);
+        live_spans_ = std::exchange(other.live_spans_, 0);
         other.nodes_.clear();
         other.by_dot_ = {};
         other.waiting_ = {};
@@ -133,6 +146,11 @@ public:
     [[nodiscard]] std::uint64_t size() const noexcept { return root_ == none ? 0 : nodes_[root_].live_below; }
 
     [[nodiscard]] bool complete() const noexcept { return waiting_.empty(); }
+
+    [[nodiscard]] std::size_t span_count() const noexcept { return spans_; }
+
+    /// True if any element is live, whether it is placed or waiting.
+    [[nodiscard]] bool has_live() const noexcept { return live_spans_ > 0; }
 
     /// Adds new elements. They are placed once their parent is in the list, and wait until then.
     void add(const sequence_span& added, const causal_context& context);
@@ -176,6 +194,11 @@ public:
     [[nodiscard]] node_index first() const noexcept;
     [[nodiscard]] node_index next(node_index at) const noexcept;
 
+    /// Like first() and next(), but skip any number of erased spans in logarithmic time.
+    [[nodiscard]] node_index first_live() const noexcept { return first_live_in(root_); }
+
+    [[nodiscard]] node_index next_live(node_index at) const noexcept;
+
     /// Calls visit(span) for the elements with these counters, in ascending order. Skips elements not in the tree.
     template <class Visitor>
     void for_each_in(replica_slot slot, interval counters, Visitor&& visit) const {
@@ -207,6 +230,46 @@ public:
     /// The maximal runs of one replica, sorted by counter, regardless of how they are split into spans.
     [[nodiscard]] std::vector<sequence_run> runs(replica_slot slot) const;
 
+    // --- Garbage collection. Only reattach() visits the erased spans that are placed in this tree.
+
+    /// Returns the live spans, placed or waiting, sorted by slot and counter.
+    [[nodiscard]] std::vector<sequence_span> live_spans() const;
+    [[nodiscard]] std::vector<sequence_span> waiting_live_spans() const;
+    [[nodiscard]] causal_context live(const causal_context& context) const;
+
+    /// Returns the dots of the live elements in list order, and then those of the waiting ones, as maximal intervals.
+    [[nodiscard]] std::vector<sequence_span> content(const causal_context& context) const;
+
+    /// Returns the spans of a smaller tree that orders the elements in `kept`, and their future descendants, like this
+    /// one. They are sorted by slot and counter. Precondition: `kept` is a subset of `context` with all live elements.
+    [[nodiscard]] std::vector<sequence_span> needed_for(const causal_context& kept,
+                                                        const causal_context& context) const;
+
+    [[nodiscard]] bool has_garbage(const causal_context& context) const;
+
+    /// Returns the live spans that wait for a missing element, either directly or only through erased ones.
+    [[nodiscard]] std::vector<sequence_span> orphans() const;
+
+    /// Returns the elements of this tree that `theirs` has placed under other parents, with those parents.
+    [[nodiscard]] std::vector<sequence_span> other_parents(const causal_context& context,
+                                                           const sequence_tree& theirs,
+                                                           const causal_context& their_context) const;
+
+    /// Returns those other_parents() that a join adopts: any parent of a waiting element, the root, and, if the trees
+    /// disagree on the order, parents that are nearer to the root. Precondition: this tree has all of their elements.
+    [[nodiscard]] std::vector<sequence_span> better_parents(const causal_context& context,
+                                                            const sequence_tree& theirs,
+                                                            const causal_context& their_context) const;
+
+    /// Attaches the first element of each span as that span says. Rebuilds the tree.
+    void reattach(std::vector<sequence_span> moved, const causal_context& context);
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        const std::size_t all = meter(nodes_) + meter(by_dot_) + meter(waiting_);
+        // Each live element needs at most one node.
+        return meter.counts_garbage || size() >= nodes_.size() ? all : all / nodes_.size() * size();
+    }
+
 private:
     enum class measure : std::uint8_t { right_depth, left_depth, depth };
 
@@ -223,6 +286,15 @@ private:
         node_index up = none;
         bool placed = false;
     };
+
+    [[nodiscard]] std::uint64_t depth_of(position at) const noexcept {
+        return at.node == none ? 0 : nodes_[at.node].right_depth + nodes_[at.node].left_depth + at.offset;
+    }
+
+    [[nodiscard]] sequence_span element(position at) const noexcept {
+        const std::uint64_t counter = nodes_[at.node].span.first.counter() + at.offset;
+        return nodes_[at.node].span.part({counter, counter});
+    }
 
     // Defined in sequence_tree.cpp: the treap.
     [[nodiscard]] node_index make_node(const sequence_span& span);
@@ -243,8 +315,14 @@ private:
     [[nodiscard]] node_index first_in(node_index at, std::uint64_t most) const noexcept;
     template <measure Measure>
     [[nodiscard]] node_index last_in(node_index at, std::uint64_t most) const noexcept;
-    /// Returns the next node whose `right_depth` is at most `most`, or `none`.
-    [[nodiscard]] node_index next_of_right_depth(node_index at, std::uint64_t most) const noexcept;
+    [[nodiscard]] node_index first_live_in(node_index at) const noexcept;
+    /// Compares two placed elements by list order.
+    [[nodiscard]] bool precedes(position one, position other) const noexcept;
+    /// Returns the ancestor of a placed element at a depth from 0, which is the root's, to the element's own.
+    [[nodiscard]] position ancestor(position of, std::uint64_t depth) const noexcept;
+    /// Returns the next node whose `Measure` is at most `most`, or `none`.
+    template <measure Measure>
+    [[nodiscard]] node_index next_of(node_index at, std::uint64_t most) const noexcept;
     /// Returns the previous node whose `Measure` is at most `most`, or `none`. If `at` is `none`, starts at the end.
     template <measure Measure>
     [[nodiscard]] node_index previous_of(node_index at, std::uint64_t most) const noexcept;
@@ -255,9 +333,18 @@ private:
     void join_next(node_index at);
     void erase_part(position from, std::uint64_t length);
     void put(node_index added, position parent, const causal_context& context);
+    [[nodiscard]] bool put_after_sibling(node_index added, node_index end, const causal_context& context);
     void put_right(node_index added, position parent, const causal_context& context);
     void put_left(node_index added, position parent, const causal_context& context);
     void release(replica_slot slot, interval counters, const causal_context& context);
+    void list_waiting_for(sequence_span parents, std::vector<sequence_span>& children) const;
+
+    // Defined in sequence_gc.cpp.
+    [[nodiscard]] position common_ancestor(position one, position other) const noexcept;
+    /// Returns one span that replaces all ancestors of `below` from `depth` on, and attaches `below` to it.
+    [[nodiscard]] sequence_span bridge(sequence_span& below, std::uint64_t depth) const;
+    [[nodiscard]] bool has_order_of(const causal_context& context, const sequence_tree& theirs,
+                                    const causal_context& their_context) const;
 
     std::vector<node> nodes_;
     span_index by_dot_;
@@ -265,6 +352,9 @@ private:
     span_index waiting_;
     node_index root_ = none;
     node_index free_ = none;
+    /// Numbers of spans, placed or waiting.
+    std::uint32_t spans_ = 0;
+    std::uint32_t live_spans_ = 0;
 };
 
 /// The replicas named in a serialized sequence: those that wrote an element or the parent of an element.

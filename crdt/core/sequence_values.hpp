@@ -6,6 +6,7 @@
 
 #include <phoenix/crdt/core/compact_dot.hpp>
 #include <phoenix/crdt/core/dot_intervals.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 
 #include <boost/container/vector.hpp>
 
@@ -73,6 +74,19 @@ public:
         }
     }
 
+    /// Gives each slot `i` the values of the slot `former[i]`. Precondition: all slots with values are listed, once.
+    void renumber(std::span<const replica_slot> former) {
+        std::vector<chunks> moved(former.size());
+        for (std::size_t slot = 0; slot < former.size(); ++slot) {
+            if (former[slot] < replicas_.size()) {
+                moved[slot] = std::move(replicas_[former[slot]]);
+            }
+        }
+        replicas_ = std::move(moved);
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(replicas_); }
+
 private:
     struct chunk {
         std::uint64_t first = 0;
@@ -81,6 +95,8 @@ private:
         boost::container::vector<Value> values;
 
         [[nodiscard]] std::uint64_t end() const noexcept { return first + values.size(); }
+
+        [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(values); }
     };
 
     using chunks = std::vector<chunk>;

@@ -159,6 +159,8 @@ public:
         }
     }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(shares_); }
+
 private:
     /// A share has the total and the floor of each lane, and then the two starts. Starts are stored bitwise inverted,
     /// so that taking the maximum keeps the lower start. A stored 0 means that no units have arrived.

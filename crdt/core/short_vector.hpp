@@ -5,6 +5,8 @@
 // valid until the vector grows, is moved or is assigned to.
 #pragma once
 
+#include <phoenix/crdt/heap_meter.hpp>
+
 #include <algorithm>
 #include <cstddef>
 #include <memory>
@@ -117,6 +119,11 @@ public:
     }
 
     void clear() noexcept { truncate(data_); }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return (capacity_ > Inline ? heap_meter::block(capacity_ * sizeof(Value)) : 0) +
+               meter.elements(*this);
+    }
 
 private:
     void reserve(std::size_t size) {

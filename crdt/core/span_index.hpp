@@ -50,6 +50,8 @@ public:
         }
     }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(chunks_); }
+
 private:
     using chunk = std::vector<entry>;
 

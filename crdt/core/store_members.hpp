@@ -38,6 +38,11 @@ void reset(Editor&& editor) {
     }
 }
 
+/// A store whose editor declares that reset() removes all dots and writes nothing, and that any dot makes the store
+/// present. A map of such stores is cleared without visiting them. A counter, in contrast, must record its reset.
+template <class Store>
+concept resets_to_empty = requires { requires Store::editor::resets_to_empty; };
+
 /// Returns true if any member store can be compacted. Only the argument's type matters; its value may be null.
 template <class Whole, class... Store>
 [[nodiscard]] consteval bool any_compactable(const std::tuple<Store Whole::*...>* /*members*/) noexcept {
@@ -83,6 +88,10 @@ public:
             (..., (part.parts().*member = (mine().*member).restricted(slots, wanted)));
         });
         return part;
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return over([&](auto... member) { return (std::size_t{0} + ... + meter(mine().*member)); });
     }
 
     [[nodiscard]] bool equals(const Derived& theirs, const slot_map& slots) const {

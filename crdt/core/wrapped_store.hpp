@@ -43,6 +43,8 @@ public:
         return part;
     }
 
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(inner_); }
+
     [[nodiscard]] bool equals(const Derived& theirs, const slot_map& slots) const {
         return inner_.equals(theirs.inner_, slots);
     }

@@ -1,4 +1,5 @@
 // phoenix-peer: a node that serves stock Redis clients.
+#include <phoenix/config.hpp>
 #include <phoenix/crdt/hash_seed.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/listener.hpp>
@@ -47,8 +48,8 @@ using namespace resp;
 class node_cluster final : public cluster {
 public:
     node_cluster(net::loop& here, replication::node& node, const raft_frontend& consensus)
-        : loop_(here), node_(node), consensus_(consensus), heap_(here, node.buffers()), started_(here.now()) {
-        node_.set_memory_gauge([this] { return heap_.used(); });
+        : loop_(here), node_(node), consensus_(consensus), started_(here.now()) {
+        node_.set_memory_gauge([this] { return used_memory(); });
     }
 
     node_cluster(const node_cluster&) = delete;
@@ -100,7 +101,7 @@ public:
                    : cluster::describe_loading();
     }
 
-    [[nodiscard]] std::size_t used_memory() override { return heap_.used(); }
+    [[nodiscard]] std::size_t used_memory() override { return allocated_bytes() + node_.buffers().bytes(); }
 
     void measure_turns(net::histogram* into) override { loop_.measure_turns(into); }
 
@@ -126,7 +127,6 @@ private:
     net::loop& loop_;
     replication::node& node_;
     const raft_frontend& consensus_;
-    heap_gauge heap_;
     net::monotonic_time started_;
     bool has_rejoined_ = false;
 };
@@ -288,6 +288,27 @@ int run_program(peer_options options) {
 }
 
 } // namespace
+
+#if defined(__has_feature)
+#if __has_feature(thread_sanitizer)
+#define PHOENIX_PEER_UNDER_TSAN
+#endif
+#endif
+
+// Sanitizers bring their own operators. The forms for arrays and without exceptions call these.
+#if !PHOENIX_UNDER_ASAN && !defined(__SANITIZE_THREAD__) && !defined(PHOENIX_PEER_UNDER_TSAN)
+void* operator new(std::size_t bytes) {
+    return resp::allocate_counted(bytes);
+}
+
+void operator delete(void* block) noexcept {
+    resp::free_counted(block);
+}
+
+void operator delete(void* block, std::size_t /*bytes*/) noexcept {
+    resp::free_counted(block);
+}
+#endif
 
 int main(int argc, char** argv) try {
     keep_standard_streams();

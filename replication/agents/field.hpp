@@ -90,6 +90,15 @@ public:
         return update(std::forward<Change>(change), consistency_level::local, timeout);
     }
 
+    /// Like update(), for a change that only removes data. It is never rejected with errc::memory_full.
+    template <class Change>
+    net::task<result<>> shrink(Change&& change, const consistency_level& wanted = consistency_level::local,
+                               net::nanoseconds timeout = default_timeout) {
+        detail::check_argument<Change>();
+        using operation = typename slot_type::template operation<std::decay_t<Change>>;
+        return apply<detail::shrinking_operation<operation>>(std::forward<Change>(change), wanted, timeout);
+    }
+
     /// Replaces a plain value.
     template <class Value>
     net::task<result<>> set(Value&& value, const consistency_level& wanted = consistency_level::local,

@@ -43,6 +43,9 @@ public:
     /// Applies one whole entry, for example from a repair. Throws like apply().
     void store(const codec::copy_entry& entry);
 
+    /// Calls object_store::pack() for the store that receives the entries.
+    void pack(net::monotonic_time now) noexcept { (is_complete() ? current_ : next_)->pack(now); }
+
 private:
     [[nodiscard]] std::unique_ptr<object_store> make_store() const;
     /// Joins the parts of large states, and leaves only whole entries in the message.

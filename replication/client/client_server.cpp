@@ -38,7 +38,7 @@ constexpr std::uint32_t client_timeout_ms = 5000;
 [[nodiscard]] bool is_temporary_refusal(const std::error_code& code) noexcept {
     return code == errc::unavailable || code == errc::stopping || code == errc::fenced ||
            code == errc::reloading || code == errc::storage_full || code == errc::unsupported_type ||
-           code == errc::provisional_time || code == errc::members_absent;
+           code == errc::provisional_time || code == errc::members_absent || code == errc::memory_full;
 }
 
 } // namespace

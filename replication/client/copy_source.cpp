@@ -86,6 +86,20 @@ copy_source::encoding copy_source::state_of(const stored_object& object, std::ui
     return state;
 }
 
+copy_source::encoding copy_source::slice_of(const stored_object& object, std::uint64_t version,
+                                            crdt::slice_cursor& cursor, std::size_t& bytes) {
+    crdt::byte_writer out(crdt::large_strings::shared);
+    object_store::write_state(*object.slice(cursor), version, out);
+    cursor.adapt(out.size());
+    bytes += out.size();
+    // Until the size is known, assume a few bytes for each entry of the smallest such collection.
+    const large_object added{.complete_after = object.changed(),
+                             .state_bytes = 8 * crdt::unsliced_entries_max};
+    large_object& large = large_.try_emplace(object.index(), added).first->second;
+    large.state_bytes = std::max(large.state_bytes, bytes);
+    return std::make_shared<const crdt::byte_rope>(out.split_off());
+}
+
 copy_source::encoding copy_source::delta_since(const stored_object& object, std::uint64_t number,
                                                std::uint64_t version) {
     const auto found = large_.find(object.index());

@@ -52,6 +52,11 @@ public:
     /// Returns an object's state in the version with this id. If it is large, its deltas are kept from now on.
     [[nodiscard]] encoding state_of(const stored_object& object, std::uint64_t version);
 
+    /// Returns the next slice of a large collection, whose deltas are kept from now on. `bytes` is the size of the
+    /// slices so far, and is updated.
+    [[nodiscard]] encoding slice_of(const stored_object& object, std::uint64_t version,
+                                    crdt::slice_cursor& cursor, std::size_t& bytes);
+
     /// Returns the join of an object's changes after `number`; null if the whole state must be sent.
     [[nodiscard]] encoding delta_since(const stored_object& object, std::uint64_t number,
                                        std::uint64_t version);

@@ -45,6 +45,9 @@ std::uint64_t copy_stream::version_of(const object_type& type) const noexcept {
 void copy_stream::step(const admission& admit) {
     // Erasures go first, since an object with the same key may have been created since.
     if (const copy_source::erasure* const erased = source_->next_erasure(next_erasure_, covered_)) {
+        if (sliced_ && sliced_->type == erased->type && sliced_->key == erased->key) {
+            sliced_.reset();
+        }
         if (const std::uint64_t version = version_of(*erased->type);
             version != 0 && erased->changed > covered_) {
             entry_ = unsent_entry{codec::copy_action::erase, version, erased->key};
@@ -67,6 +70,10 @@ void copy_stream::step(const admission& admit) {
             entry_.reset();
             --pass_->position;
             is_paused_ = true;
+            sliced_.reset();
+            unsliced_ = index;
+        } else if (sliced_) {
+            --pass_->position;
         }
     }
 }
@@ -87,15 +94,34 @@ void copy_stream::visit(const stored_object& object) {
     if (version == 0) {
         return;
     }
+    if (sliced_ || (!is_complete_ && !whole_states_ && object.index() != unsliced_ &&
+                    object.is_large(crdt::slice_purpose::transfer))) {
+        return visit_slice(object, version);
+    }
+    const auto sliced = sliced_after_.extract(object.index());
+    const std::uint64_t known = sliced && is_complete_ ? std::max(covered_, sliced.mapped()) : covered_;
     std::string key(object.key());
     if (crdt::byte_writer content; object.is_removed() && !object.write_content(content)) {
         if (is_complete_) {
             entry_ = unsent_entry{erase, version, std::move(key)};
         }
-    } else if (auto delta = whole_states_ ? nullptr : source_->delta_since(object, covered_, version)) {
+    } else if (auto delta = whole_states_ ? nullptr : source_->delta_since(object, known, version)) {
         entry_ = unsent_entry{join, version, std::move(key), std::move(delta)};
     } else {
         entry_ = unsent_entry{replace, version, std::move(key), source_->state_of(object, version)};
+    }
+}
+
+void copy_stream::visit_slice(const stored_object& object, std::uint64_t version) {
+    const codec::copy_action action = sliced_ ? codec::copy_action::join : codec::copy_action::replace;
+    if (!sliced_) {
+        sliced_ = sliced_object{&object.type(), std::string(object.key())};
+        sliced_after_[object.index()] = object.changed();
+    }
+    entry_ = unsent_entry{action, version, sliced_->key,
+                          source_->slice_of(object, version, sliced_->cursor, sliced_->bytes)};
+    if (sliced_->cursor.is_done) {
+        sliced_.reset();
     }
 }
 

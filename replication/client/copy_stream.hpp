@@ -19,6 +19,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -85,6 +86,14 @@ private:
         std::size_t offset = 0;
     };
 
+    /// A large collection of the first pass. The client shows nothing before that pass ends, so it can take slices.
+    struct sliced_object {
+        const object_type* type;
+        std::string key;
+        crdt::slice_cursor cursor{crdt::slice_purpose::transfer};
+        std::size_t bytes = 0;
+    };
+
     [[nodiscard]] bool has_work() const noexcept {
         return !is_paused_ && (entry_ || pass_ || !covers(wanted_));
     }
@@ -96,6 +105,7 @@ private:
     /// Returns no_index at the end of the pass.
     [[nodiscard]] std::size_t next_index(pass& current) const noexcept;
     void visit(const stored_object& object);
+    void visit_slice(const stored_object& object, std::uint64_t version);
     /// Moves `entry`, or a part with at most `state_bytes_max` bytes, into the message.
     static void append(unsent_entry& entry, std::size_t state_bytes_max, codec::client_objects& message);
     void check_limits(const unsent_entry& entry) const;
@@ -113,6 +123,11 @@ private:
     std::uint64_t next_erasure_;
     std::optional<pass> pass_;
     std::optional<unsent_entry> entry_;
+    std::optional<sliced_object> sliced_;
+    /// The last change of each object before its first slice, by index.
+    std::map<std::size_t, std::uint64_t> sliced_after_;
+    /// An object that is sent whole, because a slice of it was not admitted and cannot be made again.
+    std::size_t unsliced_ = no_index;
     /// The sizes of the frames after the first `acknowledged_` ones, and their sum.
     std::deque<std::size_t> unacknowledged_;
     std::size_t unacknowledged_bytes_ = 0;

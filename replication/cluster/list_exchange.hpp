@@ -209,7 +209,7 @@ private:
 
     bool is_leaving_ = false;
     /// The batches that a leaving node must hand over in the present round.
-    std::optional<crdt::version_vector> to_hand_over_;
+    std::optional<batch_vector> to_hand_over_;
     bool is_in_second_round_ = false;
     bool has_handed_over_ = false;
     /// Decided when the handover ends.

@@ -233,7 +233,7 @@ node_id member_list::find_absent() const noexcept {
     return (configured_.empty() || number_ != 0) && found != rows_.end() ? found->first : node_id();
 }
 
-std::vector<crdt::replica_id> member_list::find_uncovered(const crdt::version_vector& joined) const {
+std::vector<crdt::replica_id> member_list::find_uncovered(const batch_vector& joined) const {
     std::vector<crdt::replica_id> found;
     for (const auto& [node, row] : rows_) {
         for (const codec::vector_entry& each : row.uncovered) {

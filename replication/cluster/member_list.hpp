@@ -16,8 +16,8 @@
 #include <phoenix/codec/list_messages.hpp>
 #include <phoenix/codec/member_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/cluster/format_catalog.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/core/change_log.hpp>
 
 #include <cstdint>
@@ -84,7 +84,7 @@ public:
     [[nodiscard]] node_id find_absent() const noexcept;
 
     /// Returns the replicas, sorted, for which any node has called add_uncovered() with a batch beyond `joined`.
-    [[nodiscard]] std::vector<crdt::replica_id> find_uncovered(const crdt::version_vector& joined) const;
+    [[nodiscard]] std::vector<crdt::replica_id> find_uncovered(const batch_vector& joined) const;
 
     /// The number of times that a node was added, removed, excluded or restored, or got a later incarnation.
     [[nodiscard]] std::uint64_t arrivals() const noexcept { return arrivals_; }

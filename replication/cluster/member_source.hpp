@@ -10,7 +10,7 @@
 #pragma once
 
 #include <phoenix/codec/list_messages.hpp>
-#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 
 #include <cstdint>
@@ -55,7 +55,7 @@ public:
     /// some changes are too large to be sent, or cannot be put into batches yet (shard/delta/uncovered_objects.hpp).
     /// Also returns nothing during a reload, and while the node's disk has changes that the reload has not brought
     /// back.
-    [[nodiscard]] virtual std::optional<crdt::version_vector> refuse_writes() = 0;
+    [[nodiscard]] virtual std::optional<batch_vector> refuse_writes() = 0;
 
     /// Undoes refuse_writes(), unless the node is stopping or was fenced.
     virtual void accept_writes() noexcept = 0;
@@ -74,7 +74,7 @@ public:
 
     /// True if the process `peer` is linked, and would have all of these batches after a crash.
     [[nodiscard]] virtual bool is_durable_at(const crdt::replica_id& peer,
-                                             const crdt::version_vector& batches) const noexcept = 0;
+                                             const batch_vector& batches) const noexcept = 0;
 };
 
 class member_source {

@@ -3,8 +3,8 @@
 
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/cluster/member_list.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -20,7 +20,7 @@ public:
     virtual ~membership() = default;
 
     /// The batches that this node has joined.
-    [[nodiscard]] virtual const crdt::version_vector& joined() const noexcept = 0;
+    [[nodiscard]] virtual const batch_vector& joined() const noexcept = 0;
 
     /// The phase of this node.
     [[nodiscard]] virtual codec::node_phase phase() const noexcept = 0;
@@ -67,8 +67,7 @@ public:
     [[nodiscard]] virtual std::uint64_t incarnation_of(node_id node) const noexcept = 0;
 
     /// True if another node has acknowledged all of these batches.
-    [[nodiscard]] virtual bool has_joined(node_id node,
-                                          const crdt::version_vector& batches) const noexcept = 0;
+    [[nodiscard]] virtual bool has_joined(node_id node, const batch_vector& batches) const noexcept = 0;
 
     /// True if `peer` has announced a link to `node`.
     [[nodiscard]] virtual bool are_linked(const crdt::replica_id& peer, node_id node) const noexcept = 0;

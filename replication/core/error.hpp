@@ -41,12 +41,13 @@ enum class errc : int {
     stale,            ///< a node lacks changes that the operation needs
     incomplete,       ///< a peer cannot supply all of its data
     interrupted,      ///< an operation has begun, and was given up or has failed halfway
-    invalid_token,    ///< a causal token is malformed, or is from another cluster
+    invalid_token,    ///< a causal token is malformed, outdated, or from another cluster
     provisional_time, ///< an object seems to have expired, but the members have not confirmed this node's time
     members_absent, ///< absent members keep the node from freeing expired and removed data, so it refuses writes
     unknown_method, ///< the receiver of a call does not serve its method
     overloaded,     ///< too many calls, writes or commands are waiting
     handler_failed, ///< the handler of a call has thrown an exception, or has returned an error of its own
+    memory_full, ///< the objects exceed their share of the memory limit, so writes that may add data are refused
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

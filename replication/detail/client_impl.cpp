@@ -261,6 +261,7 @@ void client_impl::receive_objects(codec::client_objects message) {
     }
     const bool was_complete = copy_.is_complete();
     copy_.apply(std::move(message));
+    copy_.pack(loop_.now());
     link_->send(codec::encode(codec::client_ack{++received_frames_}));
     if (!was_complete && copy_.is_complete()) {
         ++status_.copies;

@@ -55,6 +55,7 @@ namespace {
             options.directory,
             repair_key_of(options.cluster, options.secret),
             options.memory_max,
+            memory_shares_of(options).objects_share,
             options.session.client_bytes_max,
             options.updates_kept,
             options.store,
@@ -237,10 +238,14 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
 }
 
 net::task<> node_impl::synchronize() {
-    for (;;) {
+    for (bool is_repeated = false;;) {
         co_await work_.wait();
         work_.reset();
         tick();
+        // Ticks that keep causing further ones, as the collection of packed objects does, must not share a turn.
+        if (std::exchange(is_repeated, work_.is_set()) && is_repeated) {
+            co_await net::next_turn();
+        }
     }
 }
 
@@ -256,7 +261,8 @@ void node_impl::tick() {
     shard_.notify(protocols_.tick(loop_.now(), close));
     renew_if_due();
     shard_.advance();
-    next_tick_.set(std::min({protocols_.next_tick(), shard_.life().next(), renewal_due()}));
+    const net::monotonic_time packing_due = shard_.objects().pack(loop_.now());
+    next_tick_.set(std::min({protocols_.next_tick(), shard_.life().next(), renewal_due(), packing_due}));
 }
 
 named_peers node_impl::expected_peers() const {
@@ -786,6 +792,9 @@ node_options with_memory_shares(node_options options) {
         // Presence entries count as objects.
         lower(options.presence.others_bytes_max, 8);
         lower(options.presence.own_bytes_max, 32);
+        // At about 512 bytes each, unpacked objects take an eighth.
+        lower(options.store.unpacked_objects_min, 8 * 512);
+        lower(options.store.unpacked_objects_max, 8 * 512);
     }
     if (!options.directory.empty()) {
         options.delta.buffer_bytes_kept = options.delta.buffer_bytes_max;

@@ -104,7 +104,7 @@ private:
     /// Throws when the node is stopped, unless it has accepted writes. Only a recovered node can save and send those.
     [[nodiscard]] net::task<> interrupt_recovery();
     /// Switches to an incarnation above `highest`. Another process with this node's id has already used `highest`.
-    void overtake(std::uint64_t highest);
+    void overtake(std::uint64_t highest) override;
     /// Switches to a later incarnation, and closes all links.
     void begin_incarnation(std::uint64_t incarnation);
 
@@ -177,9 +177,7 @@ private:
     void open_link(link_id link) override;
     void close_link(link_id link, const std::string& why) override;
 
-    [[nodiscard]] std::optional<crdt::version_vector> refuse_writes() override {
-        return shard_.refuse_writes();
-    }
+    [[nodiscard]] std::optional<batch_vector> refuse_writes() override { return shard_.refuse_writes(); }
 
     void accept_writes() noexcept override { shard_.accept_writes(); }
 
@@ -190,7 +188,7 @@ private:
     [[nodiscard]] bool keeps_data() const noexcept override { return shard_.has_disk(); }
 
     [[nodiscard]] bool is_durable_at(const crdt::replica_id& peer,
-                                     const crdt::version_vector& batches) const noexcept override {
+                                     const batch_vector& batches) const noexcept override {
         return shard_.durable().is_durable_at(peer, batches);
     }
 

@@ -152,6 +152,10 @@ void write_buffers(metric_writer& out, const node_status& status) {
     if (status.durability) {
         add("journal", status.memory.journal);
     }
+    auto objects = out.gauge("phoenix_object_memory_bytes", "Estimated memory of the objects of a type.");
+    for (const type_memory& each : status.memory.types) {
+        objects.add({{"type", each.type}}, each.bytes);
+    }
     if (status.memory.limit != 0) {
         out.gauge("phoenix_memory_limit_bytes", "The memory limit of the node.").add(status.memory.limit);
     }

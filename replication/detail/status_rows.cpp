@@ -41,18 +41,19 @@ void keep_latest(std::vector<const known_peer*>& unlinked, const mesh& sessions)
     return found.empty() ? nullptr : &found.back();
 }
 
-void count_batches_behind(std::vector<peer_status>& rows, const crdt::version_vector& joined) {
+void count_batches_behind(std::vector<peer_status>& rows, const batch_vector& joined) {
     std::uint64_t batches = 0;
     for (const auto& [origin, number] : joined) {
-        batches += number;
+        batches += batch_vector::distance(0, number);
     }
     for (peer_status& row : rows) {
         // From this node's total, subtract the batches that the peer has made or joined. The loop runs over the peer's
         // vector rather than this node's, since an absent peer's vector is much shorter.
-        row.batches_behind = batches - joined.at(row.replica);
+        row.batches_behind = batches - batch_vector::distance(0, joined.at(row.replica));
         for (const auto& [origin, number] : row.has) {
-            if (origin != row.replica) {
-                row.batches_behind -= std::min(number, joined.at(origin));
+            if (const std::uint64_t own = joined.at(origin);
+                origin != row.replica && own != batch_vector::retired) {
+                row.batches_behind -= batch_vector::distance(0, own) - batch_vector::distance(number, own);
             }
         }
     }
@@ -155,7 +156,8 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
     if (acknowledged >= joined) {
         return;
     }
-    lag.batches += joined - acknowledged;
+    const std::uint64_t batches = batch_vector::distance(acknowledged, joined);
+    lag.batches += batches;
     std::uint64_t changes = 0;
     if (const std::optional<batch_log::tail> kept = log.after(origin, acknowledged)) {
         lag.bytes += kept->bytes;
@@ -167,7 +169,7 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
         changes += log.evicted_changes_after(origin, acknowledged);
     }
     // Batches that a state transfer has covered were never in the log. Each has at least one change.
-    lag.changes += std::max(changes, joined - acknowledged);
+    lag.changes += std::max(changes, batches);
 }
 
 [[nodiscard]] lag_reason reason_of_link(const replicator& delta, const replicator::link_state& link,
@@ -252,8 +254,7 @@ lag_status lag_of_link(net::monotonic_time now, const replicator& delta, const r
     lag_status lag{.reason = reason_of_link(delta, link, connection)};
     // Before the first report on this link, earlier links or other nodes may have reported the peer's batches.
     const known_peer* const known = delta.acks().peers().find(link.peer.peer);
-    const crdt::version_vector& has =
-        link.peer.has_acked || known == nullptr ? link.peer.has : known->has.entries();
+    const batch_vector& has = link.peer.has_acked || known == nullptr ? link.peer.has : known->has.entries();
     for (const auto& [origin, number] : delta.joined()) {
         if (origin != link.peer.peer) {
             add_backlog(lag, now, delta.log(), origin, has.at(origin), number);
@@ -283,7 +284,7 @@ cluster_lag lag_of_cluster(net::monotonic_time now, const replicator& delta, std
     });
     // Peers also relay the last news of a node that has died. But every route without a direct link has a second hop.
     const bool has_relays = !second_hop_of(acks).empty();
-    crdt::version_vector anywhere;
+    batch_vector anywhere;
     for (const node_id node : acks.other_members()) {
         const known_peer* const known = acks.peers().find(node);
         const lag_status backlog = backlog_of(now, delta, known);
@@ -307,7 +308,7 @@ cluster_lag lag_of_cluster(net::monotonic_time now, const replicator& delta, std
         }
     }
     for (const auto& [origin, number] : anywhere) {
-        all.missing_batches += number - std::min(number, delta.joined().at(origin));
+        all.missing_batches += batch_vector::distance(delta.joined().at(origin), number);
     }
     return all;
 }

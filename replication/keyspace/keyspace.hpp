@@ -154,7 +154,7 @@ private:
     template <class T>
     [[nodiscard]] static bool has_delta(const object_store& objects, std::string_view key) {
         const stored_object* const found = objects.find_object(objects.types().at<T>(), key);
-        return found != nullptr && static_cast<const typed_object<T>*>(found)->has_delta();
+        return found != nullptr && !found->is_packed() && typed_object<T>::from(*found).has_delta();
     }
 
     template <class T, class Argument, class Body>

@@ -20,7 +20,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
               options.client_bytes_max / 2),
       durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
       life_(delta_.acks(), options.life),
-      gc_({objects_, delta_, barriers_, members_, options.gc, options.memory_max,
+      gc_({objects_, delta_, barriers_, members_, options.gc, options.memory_max, options.objects_share,
            [this] { return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()); },
            [this] {
                return loop_.backend().now();
@@ -29,10 +29,15 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
       subscribers_(loop_, objects_, [this] { return host_.has_unsent_frames(); }),
       updates_(options.updates_kept) {
     objects_.set_wall_clock([this] { return clocks_.at(loop_.now()); });
+    objects_.set_packing_alert([this] { work_.set(); });
     guard().limit_incarnations([this] { return objects_.wall_time(); });
     delta_.acks().set_expects_peers([this] { return host_.expects_peers(); });
+    delta_.retired().set_overtake([this](std::uint64_t highest) { host_.overtake(highest); });
     delta_.set_corruption_check(
-        [this](const stored_object& object) { return repair_.is_corrupt(object.index()); });
+        {[this](const stored_object& object) { return repair_.prepare_check(object.index()); },
+         [this](const stored_object& object) {
+             return repair_.is_corrupt(object.index());
+         }});
     if (!options.directory.empty()) {
         disk_.emplace(loop_, objects_, delta_, members_, clocks_, options.cluster, options.directory,
                       options.durability, [this] { work_.set(); });
@@ -218,7 +223,9 @@ void shard::advance_life() {
         return;
     }
     const bool was_blocked = life_.is_blocked();
-    const std::string obstacle = host_.loading_obstacle();
+    const std::string obstacle = delta_.retired().has_refused()
+                                     ? "its data differs from the incarnations that a peer has retired"
+                                     : host_.loading_obstacle();
     if (life_.advance(loop_.now(), host_.expected_peers(), !obstacle.empty())) {
         work_.set();
         return life_.is_over() ? end_stopping() : end_loading();
@@ -422,7 +429,7 @@ void shard::set_fenced(bool is_fenced) noexcept {
     }
 }
 
-std::optional<crdt::version_vector> shard::refuse_writes() {
+std::optional<batch_vector> shard::refuse_writes() {
     refuses_writes_ = true;
     freeze();
     const bool is_reloading = reloads_ > 0 && !delta_.acks().has_opened();
@@ -564,6 +571,11 @@ void shard::add_status(node_status& status) const {
     status.gc.reloads = reloads_;
     status.memory.batches.used = delta_.log().bytes();
     status.memory.gc.used = gc_.copied_bytes();
+    status.memory.types = gc_.census().types();
+    for (const type_memory& each : status.memory.types) {
+        status.memory.objects_used += each.bytes;
+    }
+    status.memory.is_full = objects_.is_memory_full();
     status.delta = delta_.counters();
     if (disk_) {
         status.memory.journal.used = disk_->backlog_bytes();

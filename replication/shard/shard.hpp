@@ -43,6 +43,7 @@ struct shard_options {
     /// The key with which all replicas hash their objects.
     digest256 repair_key;
     std::size_t memory_max;
+    std::size_t objects_share;
     std::size_t client_bytes_max;
     std::size_t updates_kept;
     store_options store;
@@ -71,6 +72,8 @@ public:
     [[nodiscard]] virtual bool has_unsent_frames() const noexcept = 0;
     /// Closes all links, and calls shard::begin_incarnation() with a later incarnation.
     virtual void renew_incarnation() = 0;
+    /// Like renew_incarnation(), for a node that has already run in the incarnation `highest`.
+    virtual void overtake(std::uint64_t highest) = 0;
 };
 
 class shard final : private change_observer {
@@ -156,7 +159,7 @@ public:
     [[nodiscard]] bool is_fenced() const noexcept { return is_fenced_; }
 
     /// See member_host for these two.
-    [[nodiscard]] std::optional<crdt::version_vector> refuse_writes();
+    [[nodiscard]] std::optional<batch_vector> refuse_writes();
     void accept_writes() noexcept;
 
     // --- These implement the functions of `node` that have the same names.
@@ -198,6 +201,8 @@ public:
     [[nodiscard]] anti_entropy& repairs() noexcept { return repair_; }
 
     [[nodiscard]] absence_monitor& absences() noexcept { return gc_.absences(); }
+
+    [[nodiscard]] memory_census& census() noexcept { return gc_.census(); }
 
     [[nodiscard]] bool has_disk() const noexcept { return disk_.has_value(); }
 

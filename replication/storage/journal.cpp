@@ -41,9 +41,8 @@ journal::journal(net::loop& owner, std::string folder, const journal_options& op
       next_(before.next - (before.is_tail_contiguous ? before.tail.size() : 0)),
       durable_(std::min(before.durable, next_ - 1)), written_(durable_),
       generation_(before.generation + lost_generations_max),
-      segments_(owner, folder_, options.segment_bytes, before, next_, [this] { report_progress(); }),
+      segments_(owner, folder_, options, before, next_, [this] { report_progress(); }),
       sync_due_(owner, work_), synchronized_(owner.now()) {
-    options_.validate();
     replaces_from_ = before.next;
     follows_gap_ = before.does_tail_follow_gap;
     for (const kept_record& each : before.tail) {
@@ -104,8 +103,11 @@ std::uint64_t journal::count_record(std::size_t bytes) {
 }
 
 void journal::begin_segment(std::size_t record) {
+    if (std::exchange(is_filling_, true)) {
+        segments_.grow(queued_bytes_ + record);
+    }
     chunk& begun = queue_.emplace_back();
-    begun.segment_bytes = std::max<std::uint64_t>(options_.segment_bytes, segment_begin_bytes + record);
+    begun.segment_bytes = std::max<std::uint64_t>(segments_.next_bytes(), segment_begin_bytes + record);
     begun.last = next_ - 1;
     begun.first = next_;
     segment_begin begin;
@@ -125,6 +127,7 @@ void journal::begin_segment(std::size_t record) {
 
 void journal::set_owner(const journal_owner& who) {
     owner_ = who;
+    is_filling_ = false;
     room_ = 0;
 }
 
@@ -132,7 +135,7 @@ bool journal::has_room(std::size_t bytes) const noexcept {
     // A quarter of the last segment is reserved for changes that cannot be refused, such as those of other nodes.
     const bool is_allocated =
         std::ranges::all_of(queue_, [](const chunk& each) { return each.segment_bytes == 0; });
-    return !is_full() || (is_allocated && room_ > options_.segment_bytes / 4 + bytes);
+    return !is_full() || (is_allocated && room_ > segments_.next_bytes() / 4 + bytes);
 }
 
 // --- Waiting.
@@ -310,6 +313,7 @@ void journal::interrupt(const std::string& why) {
     queued_bytes_ = 0;
     room_ = 0;
     follows_gap_ = true;
+    is_filling_ = false;
     ++interruptions_;
     segments_.interrupt();
     report_progress();
@@ -333,6 +337,7 @@ void journal_options::validate() const {
     constexpr options_check expect("journal_options");
     constexpr std::uint64_t page = 4096;
     expect(segment_bytes >= page, "segment_bytes", "at least 4096");
+    expect(first_segment_bytes >= page, "first_segment_bytes", "at least 4096");
     expect(sync_interval > net::nanoseconds(0), "sync_interval", "above zero");
     expect(backlog_bytes_max >= page, "backlog_bytes_max", "at least 4096");
 }

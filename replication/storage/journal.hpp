@@ -7,9 +7,9 @@
 //   co_await log.until_durable(number);
 //
 // Records are written immediately. They are synced (flushed to disk) together: whenever a caller waits for one of them,
-// and at least once per journal_options::sync_interval. Records are kept in segments: preallocated files of a fixed
-// size. A segment is reused once forget_before() has released its records. Appending thus neither changes the size of a
-// file nor allocates disk space.
+// and at least once per journal_options::sync_interval. Records are kept in segments: preallocated files, which start
+// small and get larger as the journal is used. A segment is reused once forget_before() has released its records.
+// Appending thus neither changes the size of a file nor allocates disk space.
 //
 // If the disk is full, records wait in memory, and has_room() returns false until a new segment can be allocated. If
 // too many records wait, the journal is interrupted: it drops them, and continues in a new segment. A failed write or
@@ -124,7 +124,7 @@ public:
     void use_reserve(bool may) noexcept { segments_.use_reserve(may); }
 
     /// True if all unwritten records fit into the reserved segment.
-    [[nodiscard]] bool fits_reserve() const noexcept { return queued_bytes_ < options_.segment_bytes / 2; }
+    [[nodiscard]] bool fits_reserve() const noexcept { return segments_.fits_reserve(queued_bytes_); }
 
     /// Drops all records that were not written yet, and continues in a new segment. `why` is logged.
     void interrupt(const std::string& why);
@@ -194,6 +194,8 @@ private:
     std::uint32_t generation_;
     /// True if the next segment follows an interruption.
     bool follows_gap_ = false;
+    /// True if the next segment begins because the current one is full, and not for another reason.
+    bool is_filling_ = false;
     /// The value for segment_begin::replaces_from in this process's first segment; empty once that segment exists.
     std::optional<std::uint64_t> replaces_from_;
 

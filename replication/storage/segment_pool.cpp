@@ -9,6 +9,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 #include <chrono>
 #include <iterator>
 #include <span>
@@ -43,20 +44,31 @@ constexpr net::nanoseconds until_next_attempt = std::chrono::seconds(1);
 
 } // namespace
 
-segment_pool::segment_pool(net::loop& owner, std::string folder, std::uint64_t segment_bytes,
+segment_pool::segment_pool(net::loop& owner, std::string folder, const journal_options& options,
                            const journal_content& before, std::uint64_t first, std::function<void()> changed)
-    : loop_(owner), folder_(std::move(folder)), segment_bytes_(segment_bytes), changed_(std::move(changed)),
+    : loop_(owner), folder_(std::move(folder)), options_(options), changed_(std::move(changed)),
       used_(before.used.begin(), before.used.end()), free_(before.free),
       repeated_(before.repeated.begin(), before.repeated.end()),
       repeated_until_(before.next - 1 + (before.is_tail_contiguous ? 0 : before.tail.size())),
-      files_made_(last_segment_number(before)), spare_bytes_(segment_bytes) {
+      files_made_(last_segment_number(before)) {
+    options_.validate();
     // Files of the wrong size are deleted: an earlier process may have ended while it was allocating them.
-    const auto unusable = std::ranges::partition(
-        free_, [&](const journal_file& each) { return !each.has_failed && each.bytes == segment_bytes_; });
+    const auto unusable = std::ranges::partition(free_, [&](const journal_file& each) {
+        return !each.has_failed && each.bytes == regular_size(each.bytes);
+    });
     for (const journal_file& each : unusable) {
         unwanted_.push_back(each.path);
     }
     free_.erase(unusable.begin(), unusable.end());
+    // The journal continues with the size of its last file, unless it would then need an allocation, which may fail.
+    std::uint64_t reusable = 0;
+    for (const journal_file& each : free_.empty() ? before.repeated : free_) {
+        reusable = std::max(reusable, each.bytes);
+    }
+    const std::uint64_t last = used_.empty() ? reusable : used_.back().bytes;
+    spare_bytes_ = next_bytes_ = segment_bytes_ =
+        regular_size(reusable != 0 ? std::min(last, reusable) : last);
+    drop_small_spares();
     const auto first_repeated =
         std::ranges::find_if(used_, [&](const journal_file& each) { return each.first >= first; });
     if (first < before.next && first_repeated != used_.end()) {
@@ -84,6 +96,37 @@ net::task<> segment_pool::run() {
         }
         has_spare_.set();
     }
+}
+
+std::uint64_t segment_pool::regular_size(std::uint64_t bytes) const noexcept {
+    const std::uint64_t first = std::min(options_.first_segment_bytes, options_.segment_bytes);
+    return bytes >= options_.segment_bytes ? options_.segment_bytes
+                                           : first * std::bit_floor(std::max(bytes, first) / first);
+}
+
+std::uint64_t segment_pool::new_file_bytes() const noexcept {
+    return is_growing_ && !is_full_ ? std::max(next_bytes_, regular_size(2 * segment_bytes_))
+                                    : segment_bytes_;
+}
+
+void segment_pool::grow(std::uint64_t backlog_bytes) noexcept {
+    is_growing_ = true;
+    const std::uint64_t doubled = regular_size(2 * next_bytes_);
+    if (!is_full_ && (spares(next_bytes_) == spares(doubled) || backlog_bytes >= next_bytes_)) {
+        next_bytes_ = doubled;
+    }
+}
+
+void segment_pool::drop_small_spares() {
+    const auto is_small = [this](const journal_file& each) {
+        return each.bytes < segment_bytes_;
+    };
+    for (const journal_file& each : free_) {
+        if (is_small(each)) {
+            unwanted_.push_back(each.path);
+        }
+    }
+    std::erase_if(free_, is_small);
 }
 
 void segment_pool::note_failure() noexcept {
@@ -155,10 +198,16 @@ net::task<std::optional<segment_writer>> segment_pool::enter(std::uint64_t bytes
     if (is_interrupted_) {
         co_return std::nullopt;
     }
-    const auto found =
-        std::ranges::find_if(free_, [&](const journal_file& each) { return each.bytes >= bytes; });
+    // Takes the smallest file that is large enough.
+    const auto found = std::ranges::min_element(
+        free_, {}, [bytes](const journal_file& each) { return std::pair(each.bytes < bytes, each.bytes); });
     journal_file next = std::move(*found);
     free_.erase(found);
+    // The smaller files remain the reserve until there is a larger one.
+    if (bytes >= next_bytes_ && spares(next_bytes_) > 0) {
+        spare_bytes_ = segment_bytes_ = next_bytes_;
+        drop_small_spares();
+    }
     spare_wanted_.set();
     next.first = first;
     used_.push_back(next);
@@ -167,6 +216,7 @@ net::task<std::optional<segment_writer>> segment_pool::enter(std::uint64_t bytes
 
 void segment_pool::interrupt() {
     is_interrupted_ = true;
+    next_bytes_ = segment_bytes_;
     has_spare_.set();
     for (journal_file& each : std::exchange(repeated_, {})) {
         const auto index = std::ranges::lower_bound(used_, each.first, {}, &journal_file::first);
@@ -182,7 +232,8 @@ void segment_pool::forget_before(std::uint64_t number) {
 }
 
 void segment_pool::release(journal_file&& unneeded) {
-    if (!unneeded.has_failed && unneeded.bytes == segment_bytes_ && free_.size() < spares_max) {
+    const bool fits = unneeded.bytes == regular_size(unneeded.bytes) && unneeded.bytes >= new_file_bytes();
+    if (!unneeded.has_failed && fits && free_.size() < spares_max) {
         free_.push_back(std::move(unneeded));
         has_spare_.set();
     } else {
@@ -191,11 +242,17 @@ void segment_pool::release(journal_file&& unneeded) {
     spare_wanted_.set();
 }
 
+bool segment_pool::lacks_spares() const noexcept {
+    return spare_bytes_ > segment_bytes_ ? spares(spare_bytes_) == 0
+                                         : spares(is_full_ ? segment_bytes_ : next_bytes_) < spares_min;
+}
+
 net::task<> segment_pool::keep_spares() {
-    while (spares(spare_bytes_) < (spare_bytes_ > segment_bytes_ ? 1 : spares_min)) {
+    while (lacks_spares()) {
         std::string failure;
         try {
-            journal_file made = co_await allocate(spare_bytes_);
+            const std::uint64_t size = spare_bytes_ > segment_bytes_ ? spare_bytes_ : new_file_bytes();
+            journal_file made = co_await allocate(size);
             free_.push_back(std::move(made));
             has_spare_.set();
         } catch (const std::system_error& e) {

@@ -1,6 +1,6 @@
 // The segment files of a journal: those with records, and free ones for later records.
 //
-//   segment_pool segments(loop, folder, segment_bytes, before, first, [] { ... });
+//   segment_pool segments(loop, folder, options, before, first, [] { ... });
 //   children.spawn(segments.run());
 //   auto next = co_await segments.enter(bytes, number);         // the records from this number on go to this file
 //   segments.forget_before(number);                             // and earlier records are no longer needed
@@ -11,6 +11,7 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/storage/journal_options.hpp>
 #include <phoenix/replication/storage/journal_reader.hpp>
 #include <phoenix/replication/storage/segment_writer.hpp>
 
@@ -28,7 +29,8 @@ class segment_pool {
 public:
     /// Takes over the files that read_journal() has found. `first` is the number of the first old record that the
     /// journal appends again. `owner` must outlive the pool. `changed` is called when is_full() may have changed.
-    segment_pool(net::loop& owner, std::string folder, std::uint64_t segment_bytes,
+    /// Throws errc::invalid_options.
+    segment_pool(net::loop& owner, std::string folder, const journal_options& options,
                  const journal_content& before, std::uint64_t first, std::function<void()> changed);
 
     segment_pool(const segment_pool&) = delete;
@@ -37,6 +39,19 @@ public:
 
     /// Allocates free files, and deletes those that are no longer needed, until the task is cancelled.
     [[nodiscard]] net::task<> run();
+
+    /// The size that the journal should plan for its next segment, in bytes.
+    [[nodiscard]] std::uint64_t next_bytes() const noexcept { return next_bytes_; }
+
+    /// Must be called when the journal has filled a segment, with the size of its unwritten records. New files are then
+    /// twice as large, up to the full size. next_bytes() follows once the smaller files are used up, so that the
+    /// journal need not wait for an allocation.
+    void grow(std::uint64_t backlog_bytes) noexcept;
+
+    /// True if the reserved file can take unwritten records of this size.
+    [[nodiscard]] bool fits_reserve(std::uint64_t bytes) const noexcept {
+        return bytes < segment_bytes_ / 2 && (next_bytes_ == segment_bytes_ || spares(next_bytes_) > 0);
+    }
 
     /// Waits for a free file of at least `bytes` bytes, and opens it for the records from number `first` on. Returns
     /// nothing if interrupt() is called while it waits.
@@ -68,6 +83,11 @@ public:
     [[nodiscard]] std::uint64_t bytes() const noexcept;
 
 private:
+    /// Returns the largest regular size that is at most `bytes`, or the smallest one.
+    [[nodiscard]] std::uint64_t regular_size(std::uint64_t bytes) const noexcept;
+    [[nodiscard]] std::uint64_t new_file_bytes() const noexcept;
+    /// Marks the free files for deletion that are smaller than `segment_bytes_`.
+    void drop_small_spares();
     /// Returns the number of free files of at least `bytes` bytes.
     [[nodiscard]] std::size_t spares(std::uint64_t bytes) const noexcept;
     /// True if enter() may take a free file now. While the disk is full, the last free file is reserved.
@@ -77,6 +97,7 @@ private:
     /// Releases the files whose records are also in `repeated_.back()`. Each restart copies records to a free file, so
     /// without this step, several restarts on a full disk could use up all free files.
     [[nodiscard]] net::task<> free_duplicates();
+    [[nodiscard]] bool lacks_spares() const noexcept;
     /// Allocates files until there are enough free ones.
     [[nodiscard]] net::task<> keep_spares();
     [[nodiscard]] net::task<journal_file> allocate(std::uint64_t bytes);
@@ -84,7 +105,12 @@ private:
 
     net::loop& loop_;
     const std::string folder_;
-    const std::uint64_t segment_bytes_;
+    const journal_options options_;
+    /// The least size of a free file, and the size of the next segment. Both are regular sizes: the first
+    /// size times a power of two, or the full size. Invariant: `segment_bytes_ <= next_bytes_`.
+    std::uint64_t segment_bytes_ = 0;
+    std::uint64_t next_bytes_ = 0;
+    bool is_growing_ = false;
     std::function<void()> changed_;
 
     /// Files with records. The last one is written to.
@@ -99,7 +125,7 @@ private:
     std::vector<std::string> unwanted_;
     std::uint64_t files_made_;
     /// Size of the free file that enter() needs.
-    std::uint64_t spare_bytes_;
+    std::uint64_t spare_bytes_ = 0;
     bool is_full_ = false;
     bool may_use_reserve_ = false;
     bool is_interrupted_ = false;

@@ -195,7 +195,9 @@ net::task<> session::read(session_receiver& receiver) {
         } catch (const std::exception& e) {
             end(session_closed(close_reason::protocol_violation, e.what()));
         }
-        if (is_object_part(received->kind()) && budget.spend(received->header().length)) [[unlikely]] {
+        // A part of a transfer may be a slice of a collection, which takes far longer to join than its size suggests.
+        if (received->kind() == codec::frame_kind::transfer_part ||
+            (is_object_part(received->kind()) && budget.spend(received->header().length))) [[unlikely]] {
             co_await net::next_turn();
         } else if (frames_.decompressed_bytes() - yielded_at_ >= long_block_bytes) {
             // A few compressed bytes can expand into many frames, so yield to other tasks after each large block.

@@ -2,6 +2,7 @@
 
 #include "laws_hold.hpp"
 
+#include <iterator>
 #include <string>
 #include <vector>
 
@@ -55,6 +56,45 @@ BOOST_AUTO_TEST_CASE(trimming_spares_concurrent_entries_and_is_final) {
     mine.join(letters().append(bob, 'x'));
     (void)mine.append(alice, 'c');
     BOOST_TEST(text_of(mine) == "xc");
+}
+
+BOOST_AUTO_TEST_CASE(a_copy_shares_the_entries_and_never_changes) {
+    letters mine;
+    letters theirs;
+    std::string expected;
+    for (int index = 0; index < 1000; ++index) {
+        (void)mine.append(alice, 'a');
+        (void)theirs.append(bob, 'b');
+        expected += "ab";
+    }
+    const letters copy = mine;
+    (void)mine.append(alice, 'c');
+    BOOST_CHECK(&*copy.begin() == &*mine.begin());
+    mine.join(theirs);
+    BOOST_TEST(text_of(mine) == expected + 'c');
+    mine.join(theirs.trim(1));
+    BOOST_TEST(mine.size() == 1002U);
+    (void)mine.trim(300);
+    BOOST_TEST(text_of(mine) == std::string(298, 'a') + "bc");
+    BOOST_TEST(*std::prev(mine.end(), 300) == 'a');
+    BOOST_TEST(text_of(copy) == std::string(1000, 'a'));
+}
+
+BOOST_AUTO_TEST_CASE(the_slices_of_a_growing_log_end_and_contain_its_earlier_state) {
+    letters mine;
+    for (int index = 0; index < 300; ++index) {
+        (void)mine.append(index % 3 == 0 ? alice : bob, 'a');
+    }
+    (void)mine.trim(290);
+    const letters before = mine;
+    letters theirs;
+    for (slice_cursor at(slice_purpose::transfer); !at.is_done;) {
+        const letters part = mine.slice(at);
+        BOOST_TEST(part.size() <= at.count);
+        theirs.join(part);
+        (void)mine.append(alice, 'b');
+    }
+    BOOST_CHECK(theirs == before);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

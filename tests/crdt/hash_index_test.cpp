@@ -60,7 +60,34 @@ BOOST_AUTO_TEST_CASE(distinguishes_keys_with_equal_hashes) {
 
 BOOST_AUTO_TEST_CASE(probing_wraps_around_at_the_end) {
     // Every hash maps to the last slot.
-    agrees_with_a_map([](std::uint64_t key) { return ~std::uint64_t(0) - (key << 33); });
+    agrees_with_a_map([](std::uint64_t key) { return ~std::uint64_t(0) - (key << 48); });
+}
+
+BOOST_AUTO_TEST_CASE(a_large_index_grows_and_shrinks) {
+    constexpr std::uint64_t count = 15'000;
+    // Leading zeros make splits lopsided. With 16 of them, no split helps.
+    for (const int zeros : {0, 3, 16}) {
+        detail::hash_index<std::uint64_t> index;
+        const auto hash = [&](std::uint64_t key) {
+            return detail::mix(key) >> zeros;
+        };
+        const auto has = [&](std::uint64_t key) {
+            return index.find(hash(key), [&](std::uint64_t each) { return each == key; }) != nullptr;
+        };
+        for (const bool shrinks : {false, true}) {
+            for (std::uint64_t key = 0; key < count; ++key) {
+                index.make_room();
+                index.insert(hash(key), key);
+            }
+            for (std::uint64_t key = 0; key < count; ++key) {
+                BOOST_TEST_REQUIRE((has(key) && !has(key - 1)));
+                index.erase(hash(key), key);
+                if (shrinks) {
+                    index.shrink();
+                }
+            }
+        }
+    }
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -245,7 +245,7 @@ BOOST_AUTO_TEST_CASE(explains_when_and_by_whom_the_value_was_set) {
 BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {
     using number = lww_register<unsigned>;
     BOOST_TEST(refusal_of<number>({1, 1, 5, 0, 1, 2, 7}).empty());
-    BOOST_TEST(says(refusal_of<number>({1, 2, 5, 0, 1, 2, 7}), "at byte 1: expected a bool of at most 1"));
+    BOOST_TEST(says(refusal_of<number>({1, 3, 5, 0, 1, 2, 7}), "at byte 1: expected the tag of a register"));
     BOOST_TEST(says(refusal_of<number>({1, 1, 5, 0, 1, 2}), "at byte 6: expected one more byte"));
     BOOST_TEST(says(refusal_of<number>({1, 0, 5}), "at byte 2: expected the end"));
     BOOST_TEST(

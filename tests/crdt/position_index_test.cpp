@@ -33,10 +33,10 @@ void finds_exactly_the_inserted_places(Hash&& hash) {
         // 400 places fill 40 groups to the highest load.
         if (step % 10 == 0 && expected.size() < 400) {
             expected.push_back(false);
-            index.make_room(expected.size());
         }
         const auto position = static_cast<std::uint32_t>(random.below(expected.size()));
         if (!expected[position]) {
+            index.make_room(hash(position), position);
             index.insert(hash(position), position);
             expected[position] = true;
         } else if (random.below(8) == 0) {
@@ -65,6 +65,18 @@ BOOST_AUTO_TEST_CASE(probing_wraps_around_at_the_end) {
         [](std::uint64_t position) { return ~std::uint64_t(0) - (position << 32); });
 }
 
+BOOST_AUTO_TEST_CASE(a_segment_that_cannot_be_split_grows) {
+    const auto hash = [](std::uint64_t position) {
+        return detail::mix(position) >> 16;
+    };
+    detail::position_index index(0);
+    for (std::uint32_t position = 0; position < 4000; ++position) {
+        index.make_room(hash(position), position);
+        index.insert(hash(position), position);
+        BOOST_TEST_REQUIRE(finds(index, hash, position / 2));
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_search_ends_although_every_group_has_overflow) {
     // Places 0 to 12 hash to the first of two groups. A group has 12 slots, so place 12 overflows.
     const auto first_group = [](std::uint64_t position) {
@@ -75,6 +87,7 @@ BOOST_AUTO_TEST_CASE(a_search_ends_although_every_group_has_overflow) {
     };
     detail::position_index index(20);
     for (std::uint32_t position = 0; position <= 12; ++position) {
+        index.make_room(first_group(position), position);
         index.insert(first_group(position), position);
     }
     // Places 0 to 11 move to the second group, and the last of them overflows.

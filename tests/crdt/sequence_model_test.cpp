@@ -21,6 +21,7 @@ namespace {
 using page = sequence<char>;
 
 /// Fugue as published (see sequence.hpp for the paper): a grow-only set of tree nodes, and a set of erased nodes.
+/// Instead of choosing an erased parent, an element takes precedence over the right children of its left neighbour.
 struct plain_fugue {
     struct hook {
         dot parent; // the root if the counter is 0
@@ -30,19 +31,24 @@ struct plain_fugue {
 
     std::map<dot, std::pair<hook, char>> nodes;
     std::set<dot> erased;
+    std::map<dot, int> precedence;
 
     void join(const plain_fugue& theirs) {
         nodes.insert(theirs.nodes.begin(), theirs.nodes.end());
+        precedence.insert(theirs.precedence.begin(), theirs.precedence.end());
         erased.insert(theirs.erased.begin(), theirs.erased.end());
     }
 
     void walk(const dot& at, std::vector<dot>& list) const {
         const auto children = [&](bool left) {
-            // Siblings must be visited in order of their dots, and `nodes` is already sorted that way.
+            std::set<std::pair<int, dot>> sorted;
             for (const auto& [id, node] : nodes) {
                 if (node.first == hook{at, left}) {
-                    walk(id, list);
+                    sorted.emplace(-precedence.at(id), id);
                 }
+            }
+            for (const auto& each : sorted) {
+                walk(each.second, list);
             }
         };
         children(true);
@@ -75,12 +81,16 @@ struct plain_fugue {
     plain_fugue insert(const replica_id& here, std::size_t index, char value) {
         const dot left = index == 0 ? dot{} : visible()[index - 1];
         hook position{left, false};
-        const bool has_right_children = std::ranges::any_of(
-            nodes, [&](const auto& each) { return each.second.first == hook{left, false}; });
-        if (has_right_children) {
+        int above_right_children = 0;
+        for (const auto& [id, node] : nodes) {
+            if (node.first == position) {
+                above_right_children = std::max(above_right_children, precedence.at(id) + 1);
+            }
+        }
+        if (above_right_children > 0) {
             const auto list = everything();
             const auto after = left.counter == 0 ? list.begin() : std::ranges::find(list, left) + 1;
-            position = {*after, true};
+            position = erased.contains(*after) ? position : hook{*after, true};
         }
         dot mine{here, 1};
         for (const auto& [id, node] : nodes) {
@@ -90,6 +100,7 @@ struct plain_fugue {
         }
         plain_fugue delta;
         delta.nodes[mine] = {position, value};
+        delta.precedence[mine] = position.left ? 0 : above_right_children;
         join(delta);
         return delta;
     }
@@ -98,6 +109,7 @@ struct plain_fugue {
         const dot gone = visible()[index];
         plain_fugue delta;
         delta.nodes[gone] = nodes[gone];
+        delta.precedence[gone] = precedence[gone];
         delta.erased.insert(gone);
         join(delta);
         return delta;
@@ -395,7 +407,7 @@ BOOST_AUTO_TEST_CASE(elements_with_invalid_parents_are_refused) {
                     "a parent that was written before its child"));
     BOOST_TEST(says(forged({alice}).numbers({1, head(1, right), 1, 0}).text("a").refusal(),
                     "a parent that was written before its child"));
-    BOOST_TEST(says(forged({alice}).numbers({1, head(1, right), 2, 1}).text("a").refusal(),
+    BOOST_TEST(says(forged({alice}).numbers({1, head(1, right), 4, 1}).text("a").refusal(),
                     "the number of a parent's replica"));
 }
 
@@ -453,7 +465,7 @@ BOOST_AUTO_TEST_CASE(impossible_lengths_are_refused) {
     BOOST_TEST(full.empty());
     BOOST_CHECK_EXCEPTION((void)full.insert(alice, 0, 'a'), std::system_error,
                           [](const std::system_error& e) { return e.code() == errc::limit_exceeded; });
-    BOOST_TEST(full.insert(bob, 0, 'b').size() == 0U);
+    BOOST_TEST(full.insert(bob, 0, 'b').size() == 1U);
     BOOST_TEST(full.text() == "b");
 }
 
@@ -472,6 +484,18 @@ BOOST_AUTO_TEST_CASE(if_a_dot_has_two_values_the_first_received_value_is_kept) {
     (void)mine.erase(bob, 0, 4);
     mine.join(theirs);
     BOOST_TEST(mine.empty());
+}
+
+BOOST_AUTO_TEST_CASE(collection_keeps_a_state_with_forged_ancestors_readable) {
+    // Alice's first element descends from Bob's, which descends from her second.
+    page text = forged({alice, bob})
+                    .numbers({2, head(1, right), 2, 1})
+                    .text("a")
+                    .numbers({head(1, right | erased), 0, 0, 0})
+                    .numbers({1, head(1, right | erased), 1, 2, 0, 0})
+                    .accepted();
+    text.collect(text, alice);
+    BOOST_TEST(decode<page>(encode(text)).text() == "a");
 }
 
 BOOST_AUTO_TEST_CASE(siblings_of_one_replica_are_sorted_by_counter) {

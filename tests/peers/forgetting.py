@@ -165,8 +165,6 @@ def judge_limit(given):
         while not (error := refusal(client, [("SET", f"key:{written + each}", "v" * 1000) for each in range(100)])):
             written += 100
             expect(written * 1000 < 2 * limit, "expected -OOM before the values reach twice the limit")
-            # The peer measures its memory only from time to time.
-            time.sleep(0.005)
         used = peers[0].status()["memory"]["used"]
         expect(error.startswith("OOM") and 0.9 * limit < used < 1.25 * limit, f"expected -OOM at the limit, found {error} at {used}")
         client("FLUSHALL")

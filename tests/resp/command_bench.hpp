@@ -108,8 +108,9 @@ inline std::string_view skip_value(std::string_view replies) {
 }
 
 struct bench {
-    explicit bench(const crdt::replica_id& self = {1, 10}, const executor_options& options = {})
-        : objects(types(), self), keys(objects, clock), run(keys, around, options) {
+    explicit bench(const crdt::replica_id& self = {1, 10}, const executor_options& options = {},
+                   const replication::store_options& store = {})
+        : objects(types(), self, store), keys(objects, clock), run(keys, around, options) {
         run.add(client);
     }
 

@@ -465,7 +465,7 @@ BOOST_AUTO_TEST_CASE(key_counts_are_correct_after_random_commands_and_expiries) 
                 const auto& value =
                     static_cast<const replication::typed_object<redis_value>&>(here.objects.at(index))
                         .state();
-                visible += here.keys.at(index).value != nullptr ? 1U : 0U;
+                visible += here.keys.at(index).is_visible ? 1U : 0U;
                 expired += value.types() > 0 && value.deadline() <= here.clock.time ? 1U : 0U;
             }
             BOOST_TEST_REQUIRE(here.keys.size() == visible);

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <sstream>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -53,6 +54,26 @@ std::pair<std::string, std::size_t> read_while_it_grows(bench& run,
     }
     run.run.remove(other);
     return {reply.bytes(), added};
+}
+
+/// Scans a key to the end, and calls `between` after each reply. Returns all strings of the replies, sorted.
+template <class Between>
+std::vector<std::string> scan_all(bench& run, std::string_view name, std::string_view key,
+                                  std::string_view pattern, Between between) {
+    std::vector<std::string> found;
+    std::string cursor = "0";
+    do {
+        std::istringstream reply(run({name, key, cursor, "COUNT", "50", "MATCH", pattern}));
+        std::string header;
+        reply >> header >> header >> cursor >> header;
+        BOOST_TEST_REQUIRE(std::stoi(header.substr(1)) <= 204);
+        for (std::string each; reply >> header >> each;) {
+            found.push_back(each);
+        }
+        between();
+    } while (cursor != "0");
+    std::ranges::sort(found);
+    return found;
 }
 
 } // namespace
@@ -113,22 +134,38 @@ BOOST_AUTO_TEST_CASE(large_collections_are_returned_completely_and_sorted) {
     BOOST_TEST(reply.starts_with("*" + std::to_string(many + added) + "\r\n"));
 }
 
-BOOST_AUTO_TEST_CASE(scans_of_large_collections_pause_and_return_everything) {
+BOOST_AUTO_TEST_CASE(sscan_returns_each_member_once_while_the_set_grows) {
     bench run;
     (void)run(long_request({"SADD", "s"}, many).views());
-    (void)run(long_request({"HSET", "h"}, 2 * many).views());
-    run.pauses = 0;
-    BOOST_TEST(run({"SSCAN", "s", "0"}).starts_with("*2\r\n$1\r\n0\r\n*" + std::to_string(many) + "\r\n"));
-    BOOST_TEST(run.pauses == 5);
-    BOOST_TEST(run({"SSCAN", "s", "0", "MATCH", "1234"}) == "*2\r\n$1\r\n0\r\n*1\r\n$4\r\n1234\r\n");
-    BOOST_TEST(run.pauses == 10);
-    BOOST_TEST(
-        run({"HSCAN", "h", "0"}).starts_with("*2\r\n$1\r\n0\r\n*" + std::to_string(2 * many) + "\r\n"));
-    BOOST_TEST(run.pauses == 15);
+    std::vector<std::string> expected = long_request({}, many).words;
+    std::ranges::sort(expected);
+    int added = 0;
+    const auto grow = [&] {
+        for (int i = 0; i < 20; ++i) {
+            (void)run({"SADD", "s", "later" + std::to_string(added++)});
+        }
+    };
+    BOOST_TEST((scan_all(run, "SSCAN", "s", "[0-9]*", grow) == expected));
+    BOOST_TEST(run({"SSCAN", "s", "18446744073709551615"}) == "*2\r\n$1\r\n0\r\n*0\r\n");
+}
 
-    const auto [reply, added] = read_while_it_grows(run, {"SSCAN", "s", "0"});
-    BOOST_TEST(added == 2U);
-    BOOST_TEST(reply.starts_with("*2\r\n$1\r\n0\r\n*" + std::to_string(many + added) + "\r\n"));
+BOOST_AUTO_TEST_CASE(hscan_returns_each_field_once_while_counters_become_registers) {
+    for (const std::size_t counters : {std::size_t{100}, many / 2}) {
+        bench run;
+        std::vector<std::string> expected;
+        for (std::size_t i = 0; i < many; ++i) {
+            (void)run({i < counters ? "HINCRBY" : "HSET", "h", std::to_string(i), "-1"});
+            expected.insert(expected.end(), {std::to_string(i), "-1"});
+        }
+        std::ranges::sort(expected);
+        (void)run({"HINCRBY", "h", "deleted", "1"});
+        (void)run({"HDEL", "h", "deleted"});
+        int next = 0;
+        const auto overwrite = [&] {
+            (void)run({"HSET", "h", std::to_string(next++), "-1"});
+        };
+        BOOST_TEST((scan_all(run, "HSCAN", "h", "*", overwrite) == expected));
+    }
 }
 
 BOOST_AUTO_TEST_CASE(a_reply_that_exceeds_the_size_limit_is_replaced_by_an_error) {

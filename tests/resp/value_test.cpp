@@ -425,6 +425,26 @@ BOOST_AUTO_TEST_CASE(malformed_counters_are_refused) {
     refused({1, 0x7f});                      // more entries than bytes
 }
 
+BOOST_AUTO_TEST_CASE(the_slices_of_a_large_value_contain_all_of_its_parts) {
+    redis_value mine;
+    (void)incr(mine, alice, 5);
+    (void)sadd(mine, alice, "tea");
+    (void)hincrby(mine, bob, "", 1);
+    for (std::size_t i = 0; i < crdt::unsliced_entries_max; ++i) {
+        (void)hincrby(mine, bob, std::to_string(i), 3);
+    }
+    for (const auto purpose : {crdt::slice_purpose::transfer, crdt::slice_purpose::hash}) {
+        BOOST_TEST(mine.is_large(purpose));
+        redis_value theirs;
+        for (crdt::slice_cursor at(purpose); !at.is_done;) {
+            const redis_value part = mine.slice(at);
+            BOOST_TEST(part.field_count() <= at.count);
+            theirs.join(part);
+        }
+        BOOST_TEST((theirs == mine));
+    }
+}
+
 BOOST_AUTO_TEST_CASE(states_that_look_the_same_to_clients_have_the_same_content) {
     const auto content = [](const redis_value& value) {
         crdt::byte_writer out;

@@ -17,6 +17,7 @@
 
 #include "buggy_clients.hpp"
 #include "buggy_proxy.hpp"
+#include "packing.hpp"
 #include "scenarios.hpp"
 
 #include <array>
@@ -87,6 +88,7 @@ private:
 
     [[nodiscard]] replication::node_options options_of(node_id id) const {
         replication::node_options options{.id = id, .cluster = "bugs", .secret = secret, .directory = "/"};
+        vary_packing(options);
         options.security.frames = replication::frame_authentication::off;
         options.listen = id == buggy_ ? inner_address_of(id) : net::endpoint::any_v4(7000);
         for (node_id other = 1; other < nodes; ++other) {

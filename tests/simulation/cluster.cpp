@@ -3,6 +3,8 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 
+#include "packing.hpp"
+
 #include <algorithm>
 #include <system_error>
 #include <utility>
@@ -135,6 +137,7 @@ replication::node_options cluster_shape::options_of(node_id id,
                                                     const std::vector<std::size_t>& dialled) const {
     replication::node_options options;
     options.id = id;
+    vary_packing(options);
     options.cluster = "simulated";
     options.secret = "a secret of some length";
     options.security.frames = replication::frame_authentication::off;

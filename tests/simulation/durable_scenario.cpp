@@ -58,6 +58,7 @@ net::sim::outcome run_durable(const net::sim::run_options& options) {
     shape.value_bytes = random.between(1, 500);
     replication::durability_options& disk = shape.durability.emplace();
     disk.journal.segment_bytes = 4096 * random.between(1, 16);
+    disk.journal.first_segment_bytes = 8192;
     disk.journal.backlog_bytes_max = 256UL * 1024;
     disk.snapshot_after_bytes = 4096 * random.between(1, 32);
     // The values compress well, so disks fill up mainly in the runs without compression.

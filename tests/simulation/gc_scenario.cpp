@@ -8,6 +8,8 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/result.hpp>
 
 #include "cluster_run.hpp"
@@ -42,12 +44,50 @@ struct machine {
     bool has_left = false;
 };
 
+/// The entries that each summary stands for. The checks need them, since a summary also covers batches that were lost.
+using summary_table = std::map<std::uint64_t, replication::batch_vector>;
+
+/// Records all summaries that a node could make.
+class summary_recorder final : public replication::protocol {
+public:
+    explicit summary_recorder(summary_table& table) noexcept : table_(table) {}
+
+private:
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
+
+    void receive(net::monotonic_time, replication::link_id, const codec::received_frame&) override {}
+
+    void link_up(net::monotonic_time, replication::link_id, const replication::link_peer&) override {}
+
+    void link_down(net::monotonic_time, replication::link_id) noexcept override {}
+
+    void attach(const replication::node_context& node) override {
+        self_ = &node.self;
+        joined_ = &node.members.joined();
+    }
+
+    void tick(net::monotonic_time, replication::protocol_output&) override {
+        replication::batch_vector entries;
+        for (const auto& [origin, number] : *joined_) {
+            if (origin.node == self_->node && origin < *self_) {
+                entries.advance(origin, number);
+                table_.try_emplace(entries.summarize(origin), entries);
+            }
+        }
+    }
+
+    summary_table& table_;
+    const crdt::replica_id* self_ = nullptr;
+    const replication::batch_vector* joined_ = nullptr;
+};
+
 class changing_cluster {
 public:
     changing_cluster(const net::sim::run_options& options, const net::sim::plan& plan, cluster_shape shape)
         : shape_(std::move(shape)), random_(options.seed, "events"), ledger_(options.seed, shape_.keys),
           world_(options.seed, plan, options.journal) {
         requests_full_syncs_ = options.seed % 4 == 0;
+        retires_early_ = options.seed % 3 == 2;
         for (std::size_t index = 0; index < shape_.nodes; ++index) {
             machine& added = machines_.emplace_back(machine{index});
             added.runs_on = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
@@ -115,11 +155,18 @@ private:
         options.delta.acks.repeat_interval = 1s;
         options.life.loading = {.links_max = 3s, .links_max_beside_open = 1s};
         options.gc = {.interval = 200ms, .search_interval = 1s};
+        if (retires_early_) {
+            options.gc.incarnations_kept = 1;
+        }
         return options;
     }
 
     [[nodiscard]] net::task<> serve(machine& own) {
+        summary_recorder recorder(summaries_);
         replication::node peer(own.runs_on->here(), types_, options_of(own));
+        if (retires_early_) {
+            peer.add(recorder);
+        }
         net::event stop_wanted;
 
         const struct leaving {
@@ -176,14 +223,27 @@ private:
         }
     }
 
+    /// Replaces each summary by its entries.
+    [[nodiscard]] crdt::version_vector expand(const crdt::version_vector& has) const {
+        crdt::version_vector all;
+        for (const auto& [origin, number] : has) {
+            if (replication::batch_vector::is_summary(number)) {
+                all.merge(expand(summaries_.at(number)));
+            } else {
+                all.advance(origin, number);
+            }
+        }
+        return all;
+    }
+
     void process_ends(machine& own) {
         const replication::node_status last = std::exchange(own.peer, nullptr)->status();
         own.stop_wanted = nullptr;
         stale_handovers_ += last.delta.stale_handovers;
-        may_have_lost_ =
-            may_have_lost_ || std::ranges::none_of(machines_, [&](const machine& other) {
-                return other.peer != nullptr && !other.has_left && last.has.leq(other.peer->status().has);
-            });
+        may_have_lost_ = may_have_lost_ || std::ranges::none_of(machines_, [&](const machine& other) {
+                             return other.peer != nullptr && !other.has_left &&
+                                    expand(last.has).leq(expand(other.peer->status().has));
+                         });
     }
 
     [[nodiscard]] std::size_t count(bool machine::* flag) const {
@@ -342,7 +402,9 @@ private:
     }
 
     [[nodiscard]] std::string judge_content() {
-        const crdt::version_vector joined = first().peer->status().has;
+        const crdt::version_vector joined = expand(first().peer->status().has);
+        world_.note(std::to_string(joined.size() - first().peer->status().has.size()) +
+                    " entries were retired");
         if (!may_have_lost_ && !ledger_.written().leq(joined)) {
             return "a write is lost, although each process had handed over everything";
         }
@@ -358,6 +420,8 @@ private:
     std::deque<machine> machines_;
     bool is_writing_ = true;
     bool requests_full_syncs_ = false;
+    bool retires_early_ = false;
+    summary_table summaries_;
     /// True if a process has ended with batches that no other process had.
     bool may_have_lost_ = false;
     std::uint64_t stale_handovers_ = 0;

@@ -21,6 +21,7 @@
 #include "cluster_run.hpp"
 #include "ledger.hpp"
 #include "members_judge.hpp"
+#include "packing.hpp"
 #include "scenarios.hpp"
 
 #include <algorithm>
@@ -201,6 +202,7 @@ private:
     [[nodiscard]] replication::node_options options_of(const member_machine& own) {
         replication::node_options options;
         options.id = own.id;
+        vary_packing(options);
         options.cluster = "members";
         options.secret = "a secret of some length";
         options.security.frames = replication::frame_authentication::off;

@@ -2,6 +2,8 @@
 
 #include <phoenix/replication/core/scope_exit.hpp>
 
+#include "packing.hpp"
+
 #include <algorithm>
 #include <chrono>
 
@@ -36,6 +38,7 @@ placed_service::placed_service(replication::node& node, const placement::space_o
 
 placed_machine::placed_machine(node_id id, std::uint64_t initial_members) {
     options.id = id;
+    vary_packing(options);
     options.cluster = "placement";
     options.secret = "a secret of some length";
     options.security.frames = replication::frame_authentication::off;

@@ -8,6 +8,7 @@
 #include <phoenix/net/with_scope.hpp>
 
 #include "cluster_run.hpp"
+#include "packing.hpp"
 #include "releases_program.hpp"
 #include "scenarios.hpp"
 
@@ -108,6 +109,7 @@ private:
         const bool must_be_refused = release == 1 && is_finalized_;
         replication::node_options options = options_;
         options.id = node_id(index + 1);
+        vary_packing(options);
         try {
             const auto program = release_program::start(release, on->here(), options, ledger_);
             co_await net::with_scope(&releases_run::serve, this, &own, program.get(), release,

@@ -161,6 +161,12 @@ net::sim::outcome run_repair_by(replication::repair_method method, const net::si
         // With more keys, nodes can differ in more objects than one sketch (docs/reference/wire.md) can identify.
         shape.keys *= random.between(1, 5);
     }
+    if (kind == damage::flipped_bits) {
+        // flip_bit() damages the unpacked form. Putting the packed form back would undo the damage.
+        shape.adjust = [](replication::node_options& node) {
+            node.store.unpacked_objects_min = node.store.unpacked_objects_max = SIZE_MAX;
+        };
+    }
     shape.compares_only_content = true;
     shape.repair.method = method;
     shape.repair.interval = 2s;

@@ -14,6 +14,7 @@
 #include <phoenix/replication/raft/group/group.hpp>
 
 #include "cluster_run.hpp"
+#include "packing.hpp"
 #include "scenarios.hpp"
 #include "tiers_clients.hpp"
 
@@ -162,6 +163,7 @@ private:
         const bool began_without_faults = world_.is_calm();
         replication::node_options options = shape_.node;
         options.id = node_id(index + 1);
+        vary_packing(options);
         options.directory = "/disk" + std::to_string(own.disks_lost);
         co_await ensure_directory(options.directory);
         try {

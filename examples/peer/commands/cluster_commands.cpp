@@ -203,6 +203,7 @@ void write(reply_writer& reply, const replication::memory_status& status, std::u
         .add("forgetting_share", std::uint64_t{status.gc.share})
         .add("forgetting_used", std::uint64_t{status.gc.used})
         .add("keys_share", std::uint64_t{status.objects_share})
+        .add("keys_used", std::uint64_t{status.objects_used})
         .write_to(reply);
 }
 

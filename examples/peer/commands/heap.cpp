@@ -8,16 +8,20 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <cstdlib>
 #include <ctime>
 #include <fstream>
 #include <memory>
 #include <new>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include <malloc.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 namespace resp {
@@ -34,9 +38,42 @@ using namespace std::chrono_literals;
     return std::chrono::seconds(now.tv_sec) + net::nanoseconds(now.tv_nsec);
 }
 
-[[nodiscard]] std::size_t allocated_bytes() noexcept {
-    const struct mallinfo2 heap = ::mallinfo2();
-    return heap.uordblks + heap.hblkhd;
+/// Global, like the heap that it describes.
+constinit std::atomic<std::size_t> counted_bytes{0};
+
+[[nodiscard]] std::size_t size_with_header(void* block) noexcept {
+    return ::malloc_usable_size(block) + sizeof(std::size_t);
+}
+
+struct block_deleter {
+    void operator()(void* block) const noexcept { std::free(block); }
+};
+
+/// Returns the free pages of the heap to the system. malloc_trim() would release them all in one turn. So this first
+/// borrows the large free blocks from malloc, and releases their pages a few MiB at a time.
+net::task<> trim_heap(net::loop* here) {
+    const auto page = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+    // The heap lies between the program's static data and its break.
+    const auto begin = reinterpret_cast<std::uintptr_t>(&counted_bytes);
+    const auto end = reinterpret_cast<std::uintptr_t>(::sbrk(0));
+    std::vector<std::unique_ptr<void, block_deleter>> borrowed;
+    net::turn_budget budget(*here, 4UL << 20);
+    for (std::size_t bytes = 256 * page; bytes >= 16 * page;) {
+        void* const block = borrowed.emplace_back(std::malloc(bytes)).get();
+        const auto address = reinterpret_cast<std::uintptr_t>(block);
+        if (address < begin || address + bytes > end) {
+            // No free block of this size is left.
+            borrowed.pop_back();
+            bytes /= 4;
+            continue;
+        }
+        ::madvise(static_cast<char*>(block) + (page - address % page), bytes - page, MADV_DONTNEED);
+        if (budget.spend(bytes)) {
+            co_await net::next_turn();
+        }
+    }
+    borrowed = decltype(borrowed)();
+    ::malloc_trim(0);
 }
 
 /// Returns the number of resident bytes that are neither allocated nor backed by a file; 0 if it is unknown.
@@ -81,8 +118,9 @@ using namespace std::chrono_literals;
     std::size_t index = all.find_present(from);
     try {
         for (std::size_t count = 0; count < keys_max && index != replication::no_index; ++count) {
-            const redis_value* const value = objects.find<redis_value>(all.at(index).key());
-            if (value != nullptr && is_small(*value)) {
+            const replication::stored_object& object = all.at(index);
+            if (object.is_packed() || (&object.type() == objects.types().find<redis_value>() &&
+                                       is_small(*replication::state_view<redis_value>(object)))) {
                 old[count] = objects.relocate(index);
             }
             index = all.find_present(index + 1);
@@ -102,7 +140,7 @@ using namespace std::chrono_literals;
 
 /// Moves all small keys, and repeats this until a pass frees less than 1 % of the allocated memory. Gives up if many
 /// keys are created or deleted meanwhile. Takes a tenth of the loop's time while it runs. Returns the CPU time used.
-net::task<net::nanoseconds> defragment(replication::object_store* objects,
+net::task<net::nanoseconds> defragment(net::loop* here, replication::object_store* objects,
                                        const crdt::buffer_allocator* buffers) {
     const std::size_t keys = objects->size();
     net::nanoseconds spent{0};
@@ -118,7 +156,7 @@ net::task<net::nanoseconds> defragment(replication::object_store* objects,
             spent += took;
             co_await net::sleep_for(9 * took);
         }
-        ::malloc_trim(0);
+        co_await trim_heap(here);
         const std::size_t before = std::exchange(wasted, wasted_bytes(*buffers));
         has_gained = wasted + allocated_bytes() / 100 < before;
     }
@@ -134,13 +172,24 @@ std::size_t resident_bytes() {
     return resident * static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
 }
 
-std::size_t heap_gauge::used() {
-    if (loop_.now() >= due_) {
-        const net::nanoseconds began = thread_time();
-        used_ = allocated_bytes();
-        due_ = loop_.now() + std::max<net::nanoseconds>(100 * (thread_time() - began), 1ms);
+[[gnu::noinline]] void* allocate_counted(std::size_t bytes) {
+    void* const block = std::malloc(std::max<std::size_t>(bytes, 1));
+    if (block == nullptr) {
+        throw std::bad_alloc();
     }
-    return used_ + buffers_.bytes();
+    counted_bytes.fetch_add(size_with_header(block), std::memory_order_relaxed);
+    return block;
+}
+
+[[gnu::noinline]] void free_counted(void* block) noexcept {
+    if (block != nullptr) {
+        counted_bytes.fetch_sub(size_with_header(block), std::memory_order_relaxed);
+        std::free(block);
+    }
+}
+
+std::size_t allocated_bytes() noexcept {
+    return counted_bytes.load(std::memory_order_relaxed);
 }
 
 net::task<> release_free_memory(net::loop* here, replication::object_store* objects,
@@ -151,10 +200,12 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
     const replication::object_table& all = objects->table();
     std::size_t peak = 0;
     std::uint64_t released_at = 0;
+    std::uint64_t reclaimed_at = 0;
     bool may_have_gaps = false;
     net::monotonic_time rest_until{};
     for (;;) {
         const std::uint64_t rebuilds = all.rebuilds();
+        const std::uint64_t reclaimed = objects->reclaimer().steps();
         const std::size_t keys = all.size();
         co_await net::sleep_for(500ms);
         // Frees the buffers of clients that left in the middle of a large request. An idle node would not free them.
@@ -162,21 +213,26 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
         while (buffers->release_some()) {
             co_await net::next_turn();
         }
+        // A step of the reclaimer frees about a thousand members of a large collection.
+        constexpr std::uint64_t steps_min = 128;
+        const bool has_reclaimed =
+            objects->reclaimer().steps() == reclaimed && reclaimed - reclaimed_at > steps_min;
         peak = std::max(peak, all.size());
         const std::size_t few = all.size() / 16;
         if (all.removed() > few || all.rebuilds() != rebuilds || !is_steady(keys, all.size())) {
             continue;
         }
-        if (peak - all.size() + rebuilds - released_at > few + objects_min) {
+        if (peak - all.size() + rebuilds - released_at > few + objects_min || has_reclaimed) {
+            reclaimed_at = reclaimed;
             peak = all.size();
             released_at = rebuilds;
             may_have_gaps = true;
             here->release_memory();
-            ::malloc_trim(0);
+            co_await trim_heap(here);
         }
         if (here->now() >= rest_until && std::exchange(may_have_gaps, false) &&
             wasted_bytes(*buffers) > allocated_bytes() / 16) {
-            const net::nanoseconds spent = co_await defragment(objects, buffers);
+            const net::nanoseconds spent = co_await defragment(here, objects, buffers);
             may_have_gaps = !is_steady(keys, all.size());
             // This pause limits defragmentation to 1 % of the loop's time on average.
             rest_until = here->now() + 90 * spent;

@@ -15,22 +15,13 @@
 
 namespace resp {
 
-class heap_gauge {
-public:
-    /// `buffers` holds the large values, which are not on the heap. The gauge counts them, too.
-    heap_gauge(phoenix::net::loop& here, const phoenix::crdt::buffer_allocator& buffers) noexcept
-        : loop_(here), buffers_(buffers) {}
+/// malloc and free for the program's operators new and delete, which count the bytes in use. glibc's own statistics visit
+/// all free blocks, which stops the loop after many deletions. Thread-safe. allocate_counted() throws std::bad_alloc.
+[[nodiscard]] void* allocate_counted(std::size_t bytes);
+void free_counted(void* block) noexcept;
 
-    /// Returns the number of allocated bytes. A measurement is slow because it visits all free blocks. So the result is
-    /// cached for 100 times the CPU time that the measurement took, and for at least a millisecond.
-    [[nodiscard]] std::size_t used();
-
-private:
-    phoenix::net::loop& loop_;
-    const phoenix::crdt::buffer_allocator& buffers_;
-    std::size_t used_ = 0;
-    phoenix::net::monotonic_time due_{};
-};
+/// Returns the size of the blocks from allocate_counted() that are in use, with the overhead of malloc.
+[[nodiscard]] std::size_t allocated_bytes() noexcept;
 
 /// Returns the physical memory of the process, in bytes; 0 if it is unknown.
 [[nodiscard]] std::size_t resident_bytes();

@@ -1,10 +1,8 @@
 #include <peer/commands/command.hpp>
 #include <peer/commands/command_options.hpp>
-#include <peer/commands/ordered_reply.hpp>
 #include <peer/commands/raft_call.hpp>
 
 #include <algorithm>
-#include <functional>
 #include <string>
 #include <vector>
 
@@ -32,8 +30,7 @@ steps remove_all(call c) {
     const std::size_t end = c.keys().indices();
     std::size_t visited = 0;
     for (std::size_t index = c.keys().next_index(0); index < end; index = c.keys().next_index(index + 1)) {
-        if (const auto [key, value] = c.keys().at(index);
-            value != nullptr || c.keys().is_time_provisional()) {
+        if (const auto [key, is_visible] = c.keys().at(index); is_visible || c.keys().is_time_provisional()) {
             (void)c.keys().remove(key);
         }
         if (++visited % elements_a_step == 0) {
@@ -49,8 +46,8 @@ steps list_keys(call c) {
     std::size_t visited = 0;
     for (std::size_t index = c.keys().next_index(0); index != replication::no_index;
          index = c.keys().next_index(index + 1)) {
-        const auto [key, value] = c.keys().at(index);
-        if (value != nullptr && matches_glob(c[1], key)) {
+        const auto [key, is_visible] = c.keys().at(index);
+        if (is_visible && matches_glob(c[1], key)) {
             found.bulk(key);
             ++count;
         }
@@ -67,40 +64,6 @@ void reply_with(basic_call& c, std::size_t cursor, const std::vector<std::string
     c.reply.bulk(std::to_string(cursor));
     c.reply.array(found.size());
     c.reply.bulks(found);
-}
-
-/// Replies with cursor 0, which ends the scan, and with all elements that match `pattern` in the key `c[1]`. The reply
-/// cannot be split, because elements have no stable position that a cursor could refer to. Redis does the same for
-/// small sets and hashes. Each element is written as `width` strings. Long scans pause, so that other clients are
-/// served. If the key changes during a pause, the scan starts again; the third attempt does not pause.
-template <class Call, class Collect, class Name, class Write>
-steps scan_elements(Call c, std::string_view pattern, std::size_t width, Collect collect, Name name,
-                    Write write) {
-    constexpr int attempts_max = 3;
-    for (int attempt = 1;; ++attempt) {
-        const std::uint64_t seen = c.keys().changed(c[1]);
-        const auto elements = collect(c);
-        reply_writer matching = c.reply.for_elements();
-        std::size_t count = 0;
-        bool is_whole = true;
-        for (std::size_t i = 0; is_whole && i < elements.size(); ++i) {
-            if (matches_glob(pattern, name(elements[i]))) {
-                write(matching, elements[i]);
-                ++count;
-            }
-            if (attempt < attempts_max && i % elements_a_step == elements_a_step - 1) {
-                co_await steps::pause();
-                is_whole = c.keys().changed(c[1]) == seen;
-            }
-        }
-        if (is_whole) {
-            c.reply.array(2);
-            c.reply.bulk("0");
-            c.reply.array(width * count);
-            c.reply.append(matching);
-            co_return;
-        }
-    }
 }
 
 } // namespace
@@ -129,9 +92,9 @@ void run_scan(call& c) {
     std::vector<std::string_view> found;
     for (std::size_t left = std::min(options.count, indices_per_step);
          left > 0 && index != replication::no_index; --left, index = c.keys().next_index(index + 1)) {
-        const auto [key, value] = c.keys().at(index);
-        if (value != nullptr && matches_glob(options.pattern, key) &&
-            (!options.type || equals_nocase(*options.type, name_of(value->visible())))) {
+        const auto [key, is_visible] = c.keys().at(index);
+        if (is_visible && matches_glob(options.pattern, key) &&
+            (!options.type || equals_nocase(*options.type, name_of(c.keys().type_at(index))))) {
             found.push_back(key);
         }
     }
@@ -139,52 +102,44 @@ void run_scan(call& c) {
 }
 
 void run_sscan(call& c) {
-    (void)cursor_argument(c[2]);
-    if (c.find(c[1], redis_value::type::set) == nullptr) {
+    const std::size_t cursor = cursor_argument(c[2]);
+    const redis_value* const found = c.find(c[1], redis_value::type::set);
+    if (found == nullptr) {
         reply_with(c, 0, {});
         return;
     }
     const scan_options options(c.arguments, 3);
-    const auto collect = [](const call& on) {
-        const redis_value* const found = on.find(on[1], redis_value::type::set);
-        if (found == nullptr) {
-            return std::vector<std::string_view>();
-        }
-        return found->set().size() <= ordered_at_once
-                   ? found->members()
-                   : std::vector<std::string_view>(found->set().begin(), found->set().end());
-    };
-    const auto write = [](reply_writer& reply, std::string_view member) {
-        reply.bulk(member);
-    };
-    c.begin(scan_elements(c, options.pattern, 1, collect, std::identity(), write));
+    redis_value::page page = found->scan_members(cursor, std::min(options.count, indices_per_step));
+    std::erase_if(page.names, [&](std::string_view each) { return !matches_glob(options.pattern, each); });
+    reply_with(c, page.next_cursor, page.names);
 }
 
 template <class Call>
 void run_hscan(Call& c) {
-    (void)cursor_argument(c[2]);
-    if (c.find(c[1], redis_value::type::hash) == nullptr) {
+    [[maybe_unused]] const std::size_t cursor = cursor_argument(c[2]);
+    const auto* const found = c.find(c[1], redis_value::type::hash);
+    if (found == nullptr) {
         reply_with(c, 0, {});
         return;
     }
     const scan_options options(c.arguments, 3);
-    const auto collect = [](const Call& on) {
-        const auto* const found = on.find(on[1], redis_value::type::hash);
-        if constexpr (Call::is_ordinary) {
-            if (found != nullptr && found->field_count() > ordered_at_once) {
-                return found->unsorted_fields();
-            }
+    redis_value::page page;
+    if constexpr (Call::is_ordinary) {
+        page = found->scan_fields(cursor, std::min(options.count, indices_per_step));
+    } else {
+        // The reply must be the same on every peer, but cursors differ between processes.
+        for (const auto& each : found->fields()) {
+            page.names.push_back(each.first);
         }
-        return found != nullptr ? found->fields() : decltype(found->fields())();
-    };
-    const auto name = [](const auto& each) {
-        return each.first;
-    };
-    const auto write = [](reply_writer& reply, const auto& each) {
-        reply.bulk(each.first);
-        write_scalar(reply, each.second);
-    };
-    c.begin(scan_elements(c, options.pattern, 2, collect, name, write));
+    }
+    std::erase_if(page.names, [&](std::string_view each) { return !matches_glob(options.pattern, each); });
+    c.reply.array(2);
+    c.reply.bulk(std::to_string(page.next_cursor));
+    c.reply.array(2 * page.names.size());
+    for (const std::string_view name : page.names) {
+        c.reply.bulk(name);
+        write_scalar(c.reply, found->field(name));
+    }
 }
 
 template void run_hscan(call&);

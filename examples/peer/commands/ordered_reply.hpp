@@ -78,9 +78,10 @@ steps reply_in_order(call c, Collect collect, Name name, Begin begin, Write writ
     const std::size_t reply_begin = c.reply.size();
     for (int attempt = 1;; ++attempt) {
         const std::uint64_t seen = c.keys().changed(c[1]);
-        const bool may_pause = attempt < attempts_max;
         auto elements = collect(c);
         const std::size_t size = elements.size();
+        // A collection that has become small may be packed or moved during a pause.
+        const bool may_pause = attempt < attempts_max && size >= elements_a_step;
         run_sorter sorter(std::move(elements), name);
         bool is_whole = true;
         while (is_whole && sorter.sort_run()) {

@@ -184,6 +184,7 @@ void run_info(call& c) {
     if (section("Memory")) {
         // Programs that use Redis as a cache read these lines to check whether keys can be evicted.
         text += line("used_memory", c.owner.peers().used_memory());
+        text += line("used_memory_dataset", status.memory.objects_used);
         text += line("maxmemory", c.owner.options().memory_max);
         text += line("maxmemory_policy", "noeviction");
         text += line("phoenix_deleted_keys", status.gc.removed_objects);

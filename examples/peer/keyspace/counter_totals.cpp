@@ -66,8 +66,15 @@ counter_totals counter_totals::read(crdt::byte_reader& in) {
     return made;
 }
 
-field_counters::field_counters(const field_counters& other)
-    : counters_(other.counters_ != nullptr ? std::make_unique<counters>(*other.counters_) : nullptr) {}
+field_counters::field_counters(const field_counters& other) {
+    if (other.counters_ != nullptr) {
+        counters_ = std::make_unique<counters>();
+        counters_->present = other.present();
+        for (const auto& [field, counter] : other.all()) {
+            counters_->add(field)->second = counter;
+        }
+    }
+}
 
 field_counters& field_counters::operator=(const field_counters& other) {
     if (&other != this) {
@@ -86,6 +93,40 @@ const counter_totals* field_counters::find(std::string_view field) const {
     return found != all().end() ? &found->second : nullptr;
 }
 
+field_counters::table::iterator field_counters::counters::add(std::string_view field) {
+    constexpr std::size_t unindexed_max = 256;
+    if (names == nullptr && by_field.size() >= unindexed_max) {
+        auto made = std::make_unique<name_table>();
+        for (const auto& each : by_field) {
+            made->insert(&each.first);
+        }
+        names = std::move(made);
+    }
+    const auto added = by_field.emplace_hint(by_field.end(), std::string(field), counter_totals());
+    try {
+        if (names != nullptr) {
+            names->insert(&added->first);
+        }
+    } catch (...) {
+        by_field.erase(added);
+        throw;
+    }
+    return added;
+}
+
+std::uint64_t field_counters::scan(std::uint64_t cursor, std::size_t count,
+                                   std::vector<std::string_view>& names) const {
+    if (counters_ != nullptr && counters_->names != nullptr) {
+        return counters_->names->scan(cursor, count,
+                                      [&](const std::string* each) { names.emplace_back(*each); });
+    }
+    crdt::detail::scan_page page(cursor, count);
+    for (const auto& each : all()) {
+        page.offer(crdt::detail::upper_half(crdt::detail::hash_text(each.first)), &each.first);
+    }
+    return page.finish<std::string>([&](const std::string& each) { names.emplace_back(each); });
+}
+
 template <class Change>
 decltype(auto) field_counters::change(std::string_view field, Change&& change) {
     if (counters_ == nullptr) {
@@ -93,7 +134,7 @@ decltype(auto) field_counters::change(std::string_view field, Change&& change) {
     }
     auto index = counters_->by_field.find(field);
     if (index == counters_->by_field.end()) {
-        index = counters_->by_field.emplace(std::string(field), counter_totals()).first;
+        index = counters_->add(field);
     }
 
     // Updates the count `present` and removes an empty counter, even after an exception.
@@ -101,6 +142,9 @@ decltype(auto) field_counters::change(std::string_view field, Change&& change) {
         counters_->present =
             counters_->present - (was_present ? 1 : 0) + (index->second.is_present() ? 1 : 0);
         if (index->second.is_bottom()) {
+            if (counters_->names != nullptr) {
+                counters_->names->erase(index->first);
+            }
             counters_->by_field.erase(index);
         }
     });
@@ -280,6 +324,24 @@ std::vector<field_counters> field_counters::decompose() const {
         }
     }
     return parts;
+}
+
+field_counters field_counters::slice(crdt::slice_cursor& cursor) const {
+    // New fields often ascend. Descending leaves them behind, and the limit ends a pass that they outrun anyway.
+    field_counters part;
+    auto next = cursor.key.empty() ? all().end() : all().lower_bound(cursor.key);
+    cursor.entries_left = cursor.key.empty() ? 2 * all().size() : cursor.entries_left;
+    const std::size_t count = cursor.entries_left > 0 ? cursor.count : all().size() + 1;
+    while (next != all().begin() && part.all().size() < count) {
+        --next;
+        if (cursor.purpose != crdt::slice_purpose::hash || next->second.is_present()) {
+            part.change(next->first, [&](counter_totals& copy) { copy = next->second; });
+            cursor.key = next->first;
+        }
+    }
+    cursor.entries_left -= std::min(cursor.entries_left, count);
+    cursor.is_done = part.all().size() < count || cursor.key.empty();
+    return part;
 }
 
 void field_counters_digest::write(crdt::byte_writer& out) const {

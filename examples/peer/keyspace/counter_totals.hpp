@@ -4,9 +4,11 @@
 // the number of its latest write. Writes up to the lane's floor were replaced. The times are stored in deadlines.hpp.
 #pragma once
 
+#include <phoenix/crdt/core/key_table.hpp>
 #include <phoenix/crdt/core/share_table.hpp>
 #include <phoenix/crdt/entry_hashes.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -104,6 +106,8 @@ public:
 
     [[nodiscard]] bool is_bottom() const noexcept { return shares_.is_bottom(); }
 
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const { return meter(shares_); }
+
     friend bool operator==(const counter_totals&, const counter_totals&) = default;
 
     void write(crdt::byte_writer& out) const { shares_.write(out); }
@@ -148,6 +152,10 @@ public:
     /// All counters by field, including those that were reset.
     [[nodiscard]] const table& all() const noexcept;
 
+    /// Appends about `count` names of all() to `names`, with the cursors of crdt::or_map::scan().
+    [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count,
+                                     std::vector<std::string_view>& names) const;
+
     [[nodiscard]] std::size_t present() const noexcept {
         return counters_ != nullptr ? counters_->present : 0;
     }
@@ -173,9 +181,14 @@ public:
     [[nodiscard]] digest_type digest(std::uint64_t seed) const;
     [[nodiscard]] field_counters delta_since(const digest_type& theirs) const;
     [[nodiscard]] std::vector<field_counters> decompose() const;
+    [[nodiscard]] field_counters slice(crdt::slice_cursor& cursor) const;
     [[nodiscard]] bool leq(const field_counters& theirs) const;
 
     [[nodiscard]] bool is_bottom() const noexcept { return all().empty(); }
+
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const {
+        return counters_ != nullptr ? sizeof(counters) + meter(counters_->by_field) : 0;
+    }
 
     friend bool operator==(const field_counters& a, const field_counters& b) { return a.all() == b.all(); }
 
@@ -183,9 +196,20 @@ public:
     [[nodiscard]] static field_counters read(crdt::byte_reader& in);
 
 private:
+    struct dereference {
+        [[nodiscard]] const std::string& operator()(const std::string* name) const noexcept { return *name; }
+    };
+
+    using name_table = crdt::detail::key_table<std::string, const std::string*, dereference>;
+
     struct counters {
+        /// Adds an empty counter. If this throws, nothing is added.
+        table::iterator add(std::string_view field);
+
         table by_field;
         std::size_t present = 0;
+        /// Points to the keys of `by_field`, for scan(). Null until there are many.
+        std::unique_ptr<name_table> names;
     };
 
     /// Calls change(counter) with the counter of a field, which is created if needed. Updates the count `present`.

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 #include <phoenix/crdt/replica.hpp>
 
 #include <boost/container/small_vector.hpp>
@@ -69,6 +70,12 @@ public:
     [[nodiscard]] bool leq(const deadlines& theirs) const noexcept;
 
     [[nodiscard]] bool is_bottom() const noexcept { return entries_ == nullptr; }
+
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const {
+        return entries_ != nullptr
+                   ? crdt::heap_meter::block(sizeof(table)) + (entries_->size() > 1 ? meter(*entries_) : 0)
+                   : 0;
+    }
 
     friend bool operator==(const deadlines& a, const deadlines& b) noexcept { return a.leq(b) && b.leq(a); }
 

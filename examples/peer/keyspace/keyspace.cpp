@@ -12,14 +12,15 @@ namespace replication = phoenix::replication;
 
 namespace {
 
+using value_view = replication::state_view<redis_value>;
+
 /// sweep() returns once it has handled this many keys, members and fields, usually within a millisecond.
 constexpr std::size_t sweep_size = 500;
 
 /// Precondition: the object is a redis_value.
 [[nodiscard]] std::uint64_t read_deadline_us(const replication::stored_object& object) {
     constexpr std::uint64_t none = replication::provisional_deadlines::none;
-    const unix_milliseconds deadline =
-        static_cast<const replication::typed_object<redis_value>&>(object).state().deadline();
+    const unix_milliseconds deadline = value_view(object)->deadline();
     return deadline > none / 1000 ? none : deadline * 1000;
 }
 
@@ -110,8 +111,8 @@ void keyspace::erasing(const replication::stored_object& object) noexcept {
 }
 
 void keyspace::note_object(const replication::stored_object& object) {
-    if (const redis_value* const value = value_of(object)) {
-        note(object.index(), summary(*value));
+    if (&object.type() == &type_) {
+        note(object.index(), summary(*value_view(object)));
     }
 }
 
@@ -124,21 +125,21 @@ keyspace::item keyspace::at(std::size_t index) const {
         __builtin_prefetch(later + 1);
     }
     const replication::stored_object& object = objects_.at(index);
-    const redis_value* const value = value_of(object);
     const bool is_lasting = index < noted_.size() && noted_[index].types > 0 && !noted_[index].is_indexed;
-    const bool is_visible = value != nullptr && (is_lasting || (value->types() > 0 && !has_expired(*value)));
-    return {object.key(), is_visible ? value : nullptr};
+    if (is_lasting || &object.type() != &type_) {
+        return {object.key(), &object.type() == &type_};
+    }
+    const value_view value(object);
+    return {object.key(), value->types() > 0 && !has_expired(*value)};
 }
 
-const redis_value* keyspace::value_of(const replication::stored_object& object) const {
-    return &object.type() == &type_
-               ? &static_cast<const replication::typed_object<redis_value>&>(object).state()
-               : nullptr;
+redis_value::type keyspace::type_at(std::size_t index) const {
+    return value_view(objects_.at(index))->visible();
 }
 
 void keyspace::note(std::size_t index, const summary& now) {
     if (index >= noted_.size()) {
-        noted_.resize(std::max(index + 1, 2 * noted_.size()));
+        noted_.resize(index + sweep_size);
     }
     noted_key& noted = noted_[index];
     const bool is_indexed = now.types > 0 && now.deadline != never;
@@ -167,19 +168,18 @@ void keyspace::count(std::size_t before, std::size_t now) {
 
 std::size_t keyspace::hide_expired(std::size_t most) {
     const unix_milliseconds now = clock_.now();
-    std::vector<std::size_t> back;
     if (now < hidden_until_) {
         // The cluster time was set back, so some keys in `expired_` may no longer be expired.
         swept_until_ = sweep_until_ = sweep_at_ = 0;
-        while (const auto index = expired_.pop(never)) {
-            back.push_back(*index);
-        }
+        unchecked_ = expired_.size() > 0 ? indices() : 0;
     }
     hidden_until_ = now;
-    for (const std::size_t index : back) {
-        note_object(objects_.at(index));
-    }
     std::size_t hidden = 0;
+    for (; unchecked_ > 0 && hidden < most; ++hidden) {
+        if (const replication::stored_object* const object = objects_.table().find_at(--unchecked_)) {
+            note_object(*object);
+        }
+    }
     for (; hidden < most; ++hidden) {
         const auto index = waiting_.pop(now);
         if (!index) {
@@ -224,8 +224,8 @@ bool keyspace::sweep() {
         if (!index) {
             return false;
         }
-        const replication::stored_object& object = objects_.at(*index);
-        const redis_value* const value = value_of(object);
+        const replication::stored_object& object = objects_.unpack(*index);
+        const value_view value(object);
         if (!objects_.can_change(type_, object.key())) {
             // The key is too long for some node of the cluster, so its deletion cannot be sent now. The key stays
             // hidden, and the deletion is tried again in a minute.

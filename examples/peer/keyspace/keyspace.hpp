@@ -18,10 +18,10 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <span>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 namespace resp {
 
@@ -34,7 +34,7 @@ public:
     ~keyspace() override;
 
     /// Returns null if the key was never written or has expired. For a deleted key, returns a value of type none.
-    /// Valid until the key changes or this turn of the loop ends: defragmentation may move small values (heap.hpp).
+    /// Valid until the key changes or this turn of the loop ends: small values may be packed or moved (heap.hpp).
     [[nodiscard]] const redis_value* find(std::string_view key) const {
         const redis_value* const found = objects_.find<redis_value>(key);
         return found != nullptr && !has_expired(*found) ? found : nullptr;
@@ -81,7 +81,7 @@ public:
 
     [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }
 
-    /// A number that changes whenever references into the value of the key become invalid.
+    /// A number that changes whenever references into the value of the key become invalid, unless it is small.
     [[nodiscard]] std::uint64_t changed(std::string_view key) const {
         const phoenix::replication::stored_object* const found = objects_.find_object(type_, key);
         return found != nullptr ? found->changed() + objects_.table().rebuilds() : 0;
@@ -139,11 +139,13 @@ public:
 
     struct item {
         std::string_view key;
-        const redis_value* value;
+        bool is_visible;
     };
 
-    /// The value is null if the key is not visible. Precondition: next_index() has just returned the index.
+    /// These two leave packed keys packed. Precondition: next_index() has just returned the index.
     [[nodiscard]] item at(std::size_t index) const;
+    /// Precondition: the key is visible.
+    [[nodiscard]] redis_value::type type_at(std::size_t index) const;
 
 private:
     /// Maximum number of expired keys that a command removes from the counts. Removing them takes about a millisecond.
@@ -198,7 +200,6 @@ private:
     void erasing(const phoenix::replication::stored_object& object) noexcept override;
     /// Brings the counts up to date after a change of this object.
     void note_object(const phoenix::replication::stored_object& object);
-    [[nodiscard]] const redis_value* value_of(const phoenix::replication::stored_object& object) const;
     void note(std::size_t index, const summary& now);
     void count(std::size_t before, std::size_t now);
     /// Removes expired keys from the counts. Checks no more than `most` keys, and returns how many it checked.
@@ -221,7 +222,7 @@ private:
     const expiry_clock& clock_;
     client_clock clients_;
     /// By index in the store.
-    std::vector<noted_key> noted_;
+    std::deque<noted_key> noted_;
     std::size_t visible_ = 0;
     std::size_t clashing_ = 0;
     std::size_t hidden_slots_ = 0;
@@ -231,6 +232,8 @@ private:
     /// sweep() may delete them: the deadline, or a later time after a failed attempt.
     phoenix::replication::deadline_index expired_;
     unix_milliseconds hidden_until_ = 0;
+    /// After the time was set back: the keys below this index may be in `expired_` although they have not expired.
+    std::size_t unchecked_ = 0;
     /// sweep() deletes keys with deadlines up to `swept_until_`. At `sweep_at_`, that limit rises to `sweep_until_`.
     unix_milliseconds swept_until_ = 0;
     unix_milliseconds sweep_until_ = 0;

@@ -72,8 +72,6 @@ public:
 
     [[nodiscard]] key_version version(std::string_view key) const;
 
-    [[nodiscard]] std::uint64_t changed(std::string_view key) const { return revision(key).value; }
-
     // --- Changes, for the commands that apply() runs.
 
     /// Returns the key's content, for the caller to modify. A missing key is created with an empty string.

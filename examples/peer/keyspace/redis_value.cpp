@@ -21,6 +21,9 @@ constexpr std::uint64_t deadlines_part = 4;
 constexpr std::uint64_t field_counters_part = 8;
 constexpr std::uint64_t all_parts = 15;
 
+/// A scan returns a collection of up to this size in one step.
+constexpr std::size_t scanned_at_once = 512;
+
 template <class Part>
 void read_part(crdt::byte_reader& in, Part& part) {
     const std::size_t at = in.position();
@@ -119,6 +122,39 @@ std::vector<std::pair<std::string_view, scalar>> redis_value::unsorted_fields() 
 std::vector<std::string_view> redis_value::members() const {
     std::vector<std::string_view> found(set().begin(), set().end());
     std::ranges::sort(found);
+    return found;
+}
+
+redis_value::page redis_value::scan_members(std::uint64_t cursor, std::size_t count) const {
+    if (set().size() <= scanned_at_once) {
+        return {0, members()};
+    }
+    page found;
+    found.next_cursor =
+        set().scan(cursor, count, [&](std::string_view each) { found.names.push_back(each); });
+    std::ranges::sort(found.names);
+    return found;
+}
+
+redis_value::page redis_value::scan_fields(std::uint64_t cursor, std::size_t count) const {
+    const auto hash = content_.at(&slots::hash);
+    if (std::max(hash.size(), fields_counted_.all().size()) <= scanned_at_once) {
+        cursor = 0;
+        count = scanned_at_once;
+    }
+    // A field can turn from a counter into a register and back. So both are scanned together, as far as both get.
+    page found;
+    const std::uint64_t after_registers =
+        hash.scan(cursor, count, [&](const auto& each) { found.names.emplace_back(each.key); });
+    const std::uint64_t after_counters = fields_counted_.scan(cursor, count, found.names);
+    const auto [lower, higher] = std::minmax(after_registers, after_counters);
+    found.next_cursor = lower != 0 ? lower : higher;
+    std::erase_if(found.names, [&](std::string_view each) {
+        const std::uint64_t at = crdt::detail::upper_half(crdt::detail::hash_text(each));
+        return (found.next_cursor != 0 && at >= found.next_cursor) || !field(each).exists();
+    });
+    std::ranges::sort(found.names);
+    found.names.erase(std::ranges::unique(found.names).begin(), found.names.end());
     return found;
 }
 
@@ -302,6 +338,28 @@ std::vector<redis_value> redis_value::decompose() const {
     append(&redis_value::deadlines_);
     append(&redis_value::fields_counted_);
     return parts;
+}
+
+bool redis_value::is_large(crdt::slice_purpose purpose) const noexcept {
+    return content_.is_large(purpose) || fields_counted_.present() > crdt::unsliced_entries_max;
+}
+
+redis_value redis_value::slice(crdt::slice_cursor& cursor) const {
+    redis_value part;
+    part.counted_ = counted_;
+    part.deadlines_ = deadlines_;
+    if (cursor.purpose == crdt::slice_purpose::collect) {
+        part.fields_counted_ = fields_counted_;
+    } else if (cursor.part == 0) {
+        // Counters come first: the write that has reset one is then among the later slices.
+        part.fields_counted_ = fields_counted_.slice(cursor);
+        if (!cursor.is_done) {
+            return part;
+        }
+        cursor.next_part();
+    }
+    part.content_ = content_.slice(cursor);
+    return part;
 }
 
 void redis_value::write(crdt::byte_writer& out) const {

@@ -141,6 +141,17 @@ public:
     /// The elements of the set, sorted. Valid until the value changes.
     [[nodiscard]] std::vector<std::string_view> members() const;
 
+    /// One step of a scan. The names are sorted, and valid until the value changes.
+    struct page {
+        std::uint64_t next_cursor = 0;
+        std::vector<std::string_view> names;
+    };
+
+    /// Return about `count` members or fields, as crdt::or_set::scan() does. Like Redis, they return all of a small
+    /// collection, whatever the cursor is.
+    [[nodiscard]] page scan_members(std::uint64_t cursor, std::size_t count) const;
+    [[nodiscard]] page scan_fields(std::uint64_t cursor, std::size_t count) const;
+
     /// The time at which the key expires; `never` if it does not.
     [[nodiscard]] unix_milliseconds deadline() const {
         return deadlines_.is_bottom() ? never : latest_deadline();
@@ -178,6 +189,11 @@ public:
     redis_value prepare_fold(const crdt::replica_id& here);
     redis_value complete_fold(const crdt::replica_id& here);
 
+    // --- The requirements of crdt::sliceable.
+
+    [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const noexcept;
+    [[nodiscard]] redis_value slice(crdt::slice_cursor& cursor) const;
+
     // --- The requirements of crdt::delta_crdt and crdt::decomposable.
 
     void join(const redis_value& theirs);
@@ -194,6 +210,10 @@ public:
     void write(crdt::byte_writer& out) const;
     [[nodiscard]] static redis_value read(crdt::byte_reader& in);
     void explain(crdt::explanation& facts) const;
+
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const {
+        return meter(counted_) + meter(deadlines_) + meter(fields_counted_) + meter(content_);
+    }
 
 private:
     /// True if the replica's entry in `deadlines_` is still needed. The entry is needed if it holds a deadline that was
@@ -273,7 +293,7 @@ void redis_value::edit(const crdt::replica_id& here, redis_value& delta, Edit&& 
 }
 
 static_assert(crdt::decomposable<redis_value> && crdt::foldable<redis_value> && crdt::retiring<redis_value> &&
-              crdt::attributable<redis_value>);
+              crdt::attributable<redis_value> && crdt::sliceable<redis_value>);
 
 /// Registers redis_value as version 2 of the type "redis_value".
 void add_redis_value(phoenix::replication::type_registry& types,

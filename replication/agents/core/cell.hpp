@@ -15,6 +15,8 @@
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/slice.hpp>
+#include <phoenix/replication/agents/core/policy_rules.hpp>
 #include <phoenix/replication/agents/policy.hpp>
 
 #include <algorithm>
@@ -47,13 +49,12 @@ struct tier_epoch {
     }
 };
 
-/// Only removable states can have a deadline.
 template <class State>
 struct cell_body {
     using type = State;
 };
 
-template <crdt::removable State>
+template <expirable_field State>
 struct cell_body<State> {
     using type = crdt::expiring<State>;
 };
@@ -61,11 +62,12 @@ struct cell_body<State> {
 template <crdt::delta_crdt State>
 class cell {
     using body = typename cell_body<State>::type;
-    static constexpr bool can_expire = crdt::removable<State>;
+    static constexpr bool can_expire = expirable_field<State>;
 
 public:
     using wrapped_type = State;
 
+    static constexpr bool has_tombstones = crdt::keeps_tombstones<State>;
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
     /// The argument of the function that object_store::edit() calls.
@@ -141,32 +143,36 @@ public:
     }
 
     cell remove_all(const crdt::replica_id& here)
-        requires can_expire
+        requires crdt::removable<body>
     {
         return with_body(body_.remove_all(here));
     }
 
     [[nodiscard]] bool is_removed() const noexcept
-        requires can_expire
+        requires crdt::removable<body>
     {
         return !mark_ && body_.is_removed();
     }
 
     [[nodiscard]] crdt::used_numbers start() const noexcept
-        requires can_expire
+        requires crdt::removable<body>
     {
         return body_.start();
     }
 
     void start_above(const crdt::used_numbers& used) noexcept
-        requires can_expire
+        requires crdt::removable<body>
     {
         body_.start_above(used);
     }
 
+    void write_start(crdt::byte_writer& out) const { crdt::write_start(out, body_); }
+
+    void read_start(crdt::byte_reader& in) { crdt::read_start(in, body_); }
+
     /// Drops the mark, too: it must not arrive anywhere without the state that was joined with it.
     void keep_only(std::span<const crdt::replica_id> writers)
-        requires can_expire
+        requires crdt::removable<body>
     {
         mark_.reset();
         body_.keep_only(writers);
@@ -210,6 +216,20 @@ public:
         return mark_ ? cell() : with_body(body_.complete_fold(here));
     }
 
+    // --- The requirements of sliceable. A mark travels only with the whole state.
+
+    [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const
+        requires crdt::sliceable<body>
+    {
+        return !mark_ && body_.is_large(purpose);
+    }
+
+    [[nodiscard]] cell slice(crdt::slice_cursor& cursor) const
+        requires crdt::sliceable<body>
+    {
+        return with_body(body_.slice(cursor));
+    }
+
     // --- The requirements of delta_crdt.
 
     void join(const cell& theirs) {
@@ -228,6 +248,8 @@ public:
     }
 
     [[nodiscard]] bool is_bottom() const { return !mark_ && crdt::is_bottom(body_); }
+
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const { return meter(body_); }
 
     friend bool operator==(const cell&, const cell&) = default;
 

@@ -63,7 +63,7 @@ template <crdt::delta_crdt State>
 class cell_type_of final : public cell_type {
 public:
     [[nodiscard]] static const cell<State>& cell_in(const stored_object& object) noexcept {
-        return static_cast<const typed_object<cell<State>>&>(object).state();
+        return typed_object<cell<State>>::from(object).state();
     }
 
     const object_type& register_in(type_registry& types, std::string name,
@@ -80,7 +80,7 @@ public:
     }
 
     [[nodiscard]] bool has_delta(const stored_object& object) const override {
-        return static_cast<const typed_object<cell<State>>&>(object).has_delta();
+        return typed_object<cell<State>>::from(object).has_delta();
     }
 
     void join(object_store& store, std::string_view key, encoded_view state,

@@ -58,8 +58,7 @@ private:
             T state = decode_state<T>(bytes);
             T unused;
             change(state, unused, writer);
-            // A removable type keeps no record for each removal.
-            if constexpr (crdt::collectable<T> && !crdt::removable<T>) {
+            if constexpr (crdt::keeps_tombstones<T> || (crdt::collectable<T> && !crdt::removable<T>)) {
                 if (state.has_garbage() && !slot_.has_copies()) {
                     state.collect(T(state), writer);
                 }
@@ -92,7 +91,7 @@ private:
 
 template <crdt::delta_crdt T>
 template <class Function>
-class crdt_slot<T>::operation final : public any_operation {
+class crdt_slot<T>::operation : public any_operation {
 public:
     operation(crdt_slot& slot, Function function) : any_operation(slot), function_(std::move(function)) {}
 

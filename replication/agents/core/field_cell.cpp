@@ -31,15 +31,21 @@ void field_cell::learn(const tier_epoch& seen) noexcept {
     is_recorded_ = true;
 }
 
+const stored_object* field_cell::object() const {
+    const stored_object* const found = context_.store.table().find_at(index_);
+    return found != nullptr ? &context_.store.use(*found) : nullptr;
+}
+
 void field_cell::find() {
-    object_ = context_.store.find_object(*field_.stored, key());
-    if (object_ == nullptr) {
+    const stored_object* const found = context_.store.find_object(*field_.stored, key());
+    if (found == nullptr) {
+        index_ = no_index;
         summary_ = {std::nullopt, never};
         return;
     }
-    index_ = object_->index();
-    seen_change_ = object_->changed();
-    summary_ = field_.cells->summarize(*object_);
+    summary_ = field_.cells->summarize(context_.store.use(*found));
+    index_ = found->index();
+    seen_change_ = found->changed();
     if (summary_.mark) {
         learn(*summary_.mark);
     }
@@ -50,8 +56,8 @@ void field_cell::refresh() {
         return;
     }
     // No two objects have the same change number.
-    object_ = context_.store.table().find_at(index_);
-    if (object_ == nullptr || object_->changed() != seen_change_) {
+    if (const stored_object* const stored = context_.store.table().find_at(index_);
+        stored == nullptr || stored->changed() != seen_change_) {
         find();
     }
     if (seen_moves_ != context_.agreed.moves()) [[unlikely]] {
@@ -76,11 +82,12 @@ net::task<> field_cell::until_loaded(net::monotonic_time deadline) {
 }
 
 field_source field_cell::stored_value() const {
-    if (object_ == nullptr || object_->is_removed() ||
+    const stored_object* const stored = object();
+    if (stored == nullptr || stored->is_removed() ||
         (summary_.deadline != never && context_.store.wall_time() >= summary_.deadline)) {
         return {{tier::crdt}};
     }
-    return {{tier::crdt, false, seen_change_}, object_};
+    return {{tier::crdt, false, seen_change_}, stored};
 }
 
 field_source field_cell::raft_value() const {
@@ -118,20 +125,21 @@ void field_cell::check_store() const {
 
 bool field_cell::apply(field_operation& change, bool is_awaited) {
     check_store();
-    const bool had_delta = is_awaited && object_ != nullptr && field_.cells->has_delta(*object_);
+    const stored_object* const before = object();
+    const bool had_delta = is_awaited && before != nullptr && field_.cells->has_delta(*before);
     const std::optional<std::chrono::microseconds> ttl = field_.declared.ttl();
     // An earlier release of the program may have set a deadline, even if this one has no TTL.
     const std::uint64_t now = ttl || summary_.deadline != never ? context_.store.wall_time() : 0;
     const std::uint64_t deadline = ttl ? now + static_cast<std::uint64_t>(ttl->count()) : never;
     context_.store.table().locate(*field_.stored, key(), index_);
-    refuse_if_unsupported([&] { change.apply_to_cell({context_.store, object_, now, deadline}); });
-    if (object_ != nullptr) {
-        seen_change_ = object_->changed();
+    refuse_if_unsupported([&] { change.apply_to_cell({context_.store, before, now, deadline}); });
+    if (before != nullptr) {
+        seen_change_ = before->changed();
         summary_.deadline = deadline;
     } else {
         find();
     }
-    return is_awaited && !had_delta && object_ != nullptr && field_.cells->has_delta(*object_);
+    return is_awaited && !had_delta && index_ != no_index && field_.cells->has_delta(*object());
 }
 
 void field_cell::join(encoded_view state, const std::optional<tier_epoch>& mark) {

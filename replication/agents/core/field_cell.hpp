@@ -24,8 +24,8 @@ public:
 
     [[nodiscard]] const tier_epoch& epoch() const noexcept { return epoch_; }
 
-    /// Null if there is no cell. Valid until the store changes.
-    [[nodiscard]] const stored_object* object() const noexcept { return object_; }
+    /// Returns the unpacked cell; null if there is none. Valid until the store changes or the caller is suspended.
+    [[nodiscard]] const stored_object* object() const;
 
     [[nodiscard]] std::uint64_t last_change() const noexcept { return seen_change_; }
 
@@ -65,7 +65,7 @@ private:
     /// The value of raft_fields::moves() at the last refresh().
     std::uint64_t seen_moves_ = 0;
 
-    const stored_object* object_ = nullptr;
+    /// The index of the cell; no_index if there is none.
     std::size_t index_ = no_index;
     std::uint64_t seen_change_ = 0;
     cell_type::summary summary_{std::nullopt, never};

@@ -246,8 +246,8 @@ bool field_service::may_have_conflict(const stored_object& object) const {
         return false;
     }
     // The group's state of a marked cell may have writes that the cell lacks.
-    const cell<value_register>& found = cell_type_of<value_register>::cell_in(object);
-    return found.mark() || found.state().size() > 1;
+    const state_view<cell<value_register>> found(object);
+    return found->mark() || found->state().size() > 1;
 }
 
 net::task<std::vector<field_conflict>> field_service::conflicts() {

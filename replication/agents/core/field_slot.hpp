@@ -117,6 +117,17 @@ public:
 
     /// True if the result does not depend on the present value.
     [[nodiscard]] virtual bool is_blind() const noexcept { return false; }
+
+    /// False if the operation is accepted even while the memory is full.
+    [[nodiscard]] virtual bool may_add_data() const noexcept { return true; }
+};
+
+template <class Operation>
+class shrinking_operation final : public Operation {
+public:
+    using Operation::Operation;
+
+    [[nodiscard]] bool may_add_data() const noexcept override { return false; }
 };
 
 /// The place of a field's present value. Valid until the caller is suspended.

@@ -27,9 +27,13 @@ struct field_traits {
 template <class T>
 concept mergeable = requires(T& mine, const T& theirs) { mine.join(theirs); };
 
+/// A CRDT that is stored with a deadline. A record is not, since a later release may append a field that is not removable.
+template <class T>
+concept expirable_field = crdt::removable<T> && !crdt::has_extensible_fields<T>;
+
 template <class T>
 [[nodiscard]] constexpr field_traits traits_of(bool has_strategy) noexcept {
-    return {mergeable<T>, crdt::removable<T>, mergeable<T> || std::same_as<T, crdt::conflict::value>,
+    return {mergeable<T>, expirable_field<T>, mergeable<T> || std::same_as<T, crdt::conflict::value>,
             has_strategy};
 }
 
@@ -65,7 +69,7 @@ template <class T>
     RULE(!chosen.ttl() || (chosen.ttl()->count() > 0 && *chosen.ttl() <= std::chrono::years(100)), \
          "expected a TTL from 1 ms to 100 years: leave it out for no TTL") \
     RULE(!chosen.ttl() || can_expire(chosen, field), \
-         "a TTL needs a removable CRDT, such as counter, set or map") \
+         "a TTL needs a removable CRDT, such as counter, set or map, but no record") \
     RULE(!field.is_crdt || has_only(conflict_strategy::last_writer, chosen, field) || \
              has_only(conflict_strategy::semantic, chosen, field), \
          "a CRDT merges by its own rules: give a conflict strategy only to a plain value") \

@@ -26,6 +26,11 @@ tier_backend::pending_update store_backend::update(field_operation& change, cons
     if (promised.is_durable() && context_.store.is_disk_full()) {
         throw refusal(errc::storage_full, "the disk of this node is full or has failed");
     }
+    if (context_.store.is_memory_full() && change.may_add_data()) [[unlikely]] {
+        throw refusal(errc::memory_full,
+                      "the objects of this node exceed their share of node_options::memory_max: "
+                      "free memory with shrink(), or raise the limit");
+    }
     const bool is_awaited = !promised.is_local() || !wanted.is_local();
     const bool has_own_delta = cell_.apply(change, is_awaited);
     return is_awaited ? pending_update(confirm(has_own_delta, promised, wanted, deadline)) : std::nullopt;

@@ -35,6 +35,8 @@ struct value_version {
     crdt::version_vector clock;
     encoded_value bytes;
 
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const { return meter(clock) + meter(bytes); }
+
     friend bool operator==(const value_version&, const value_version&) = default;
 
     void write(crdt::byte_writer& out) const;
@@ -66,6 +68,10 @@ struct written_value {
 
     /// Returns an empty history if `past` is null.
     [[nodiscard]] const write_history& history() const noexcept;
+
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const {
+        return meter(bytes) + (past != nullptr ? sizeof(write_history) + meter(past->ancestors) : 0);
+    }
 
     friend bool operator==(const written_value& one, const written_value& other);
 

@@ -149,7 +149,7 @@ public:
 
     /// An update by a function that takes a T&.
     template <class Function>
-    class operation final : public any_operation {
+    class operation : public any_operation {
     public:
         operation(value_slot& slot, Function function)
             : any_operation(slot), function_(std::move(function)) {}

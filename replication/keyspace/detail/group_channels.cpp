@@ -73,7 +73,7 @@ void send_in_envelopes(const service_state& shared, const shard_peers& peers, co
     }
 }
 
-const crdt::version_vector* vector_probe::find(group_domain& domain, link_id link, const shard_peer& peer) {
+const batch_vector* vector_probe::find(group_domain& domain, link_id link, const shard_peer& peer) {
     if (!peer.channel) {
         return nullptr;
     }

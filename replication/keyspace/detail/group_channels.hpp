@@ -48,12 +48,11 @@ class vector_probe {
 public:
     /// Returns a vector that the peer had at some moment after the first call of find() for this channel. Returns null
     /// until the peer has answered, or if there is no channel. The domain needs a tick after each call.
-    [[nodiscard]] const crdt::version_vector* find(group_domain& domain, link_id link,
-                                                   const shard_peer& peer);
+    [[nodiscard]] const batch_vector* find(group_domain& domain, link_id link, const shard_peer& peer);
 
     /// True if find() returns a vector, and this copy has joined all of its batches.
     [[nodiscard]] bool has_caught_up(group_domain& domain, link_id link, const shard_peer& peer) {
-        const crdt::version_vector* const theirs = find(domain, link, peer);
+        const batch_vector* const theirs = find(domain, link, peer);
         return theirs != nullptr && theirs->leq(domain.delta().joined());
     }
 
@@ -61,7 +60,7 @@ private:
     struct sent_probe {
         codec::channel_address channel;
         std::uint64_t number = 0;
-        std::optional<crdt::version_vector> answer = {};
+        std::optional<batch_vector> answer = {};
     };
 
     std::map<link_id, sent_probe> asked_;

@@ -17,6 +17,13 @@ constexpr std::size_t shard_log_bytes_kept = 8UL * 1024;
     return outer - std::min(outer, codec::placement_envelope::overhead_bytes);
 }
 
+/// The shards of a keyspace share the limits for unpacked objects.
+[[nodiscard]] store_options share_of_shard(store_options node, std::uint32_t shards) noexcept {
+    node.unpacked_objects_min /= shards;
+    node.unpacked_objects_max /= shards;
+    return node;
+}
+
 [[nodiscard]] bool handles(const protocol& which, codec::frame_kind kind) noexcept {
     return std::ranges::find(which.kinds(), kind) != which.kinds().end();
 }
@@ -32,13 +39,17 @@ delta_options group_domain::options_for(delta_options node, const placement_opti
 
 // The domain's own member list has only this node, so its log keeps batches for linked copies alone. A copy that
 // returns gets the objects that have changed meanwhile.
-group_domain::group_domain(const service_state& shared, const crdt::replica_id& self)
-    : shared_(shared), objects_(shared.node.types, self, shared.node.store), members_(self.node, {self.node}),
+group_domain::group_domain(const service_state& shared, std::uint32_t shards, const crdt::replica_id& self)
+    : shared_(shared), objects_(shared.node.types, self, share_of_shard(shared.node.store, shards)),
+      members_(self.node, {self.node}),
       delta_(objects_, members_, options_for(shared.node.delta, shared.options)),
       repair_(objects_, delta_.acks(), shared.node.repair, delta_.options().frames, shared.node.repair_key) {
     objects_.set_wall_clock(shared.node.cluster_time);
     delta_.set_corruption_check(
-        [this](const stored_object& object) { return repair_.is_corrupt(object.index()); });
+        {[this](const stored_object& object) { return repair_.prepare_check(object.index()); },
+         [this](const stored_object& object) {
+             return repair_.is_corrupt(object.index());
+         }});
     delta_.acks().set_phase(codec::node_phase::loading);
     apply_members();
 }
@@ -95,7 +106,7 @@ void group_domain::receive(net::monotonic_time now, link_id link, std::span<cons
 net::monotonic_time group_domain::tick(net::monotonic_time now, protocol_output& out) {
     delta_.tick(now, out);
     repair_.tick(now, out);
-    return std::min(delta_.next_tick(), repair_.next_tick());
+    return std::min({delta_.next_tick(), repair_.next_tick(), objects_.pack(now)});
 }
 
 } // namespace phoenix::replication::placement::detail

@@ -17,7 +17,8 @@ namespace phoenix::replication::placement::detail {
 class group_domain {
 public:
     /// `shared` must outlive the domain. No other copy of the shard may ever have had the identity `self`.
-    group_domain(const service_state& shared, const crdt::replica_id& self);
+    /// `shards` is the number of shards in the keyspace.
+    group_domain(const service_state& shared, std::uint32_t shards, const crdt::replica_id& self);
 
     /// Returns the options of a shard's replicator, given those of the node.
     [[nodiscard]] static delta_options options_for(delta_options node,

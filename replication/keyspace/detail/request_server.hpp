@@ -32,7 +32,7 @@ private:
         /// False if a write may have changed nothing. It then relies on an earlier write, which any node may have made.
         bool has_own_delta = false;
         /// The batches that a replica needs to acknowledge a write; empty until the write is in a batch.
-        std::optional<crdt::version_vector> batches = {};
+        std::optional<batch_vector> batches = {};
         /// The probes of a read.
         vector_probe probe = {};
     };

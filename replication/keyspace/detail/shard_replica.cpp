@@ -127,8 +127,9 @@ void shard_replica::create_copy(net::monotonic_time now) {
                     fmt::format("expected an incarnation of this node below {}, found {}",
                                 number_max / copies_max, self.incarnation));
     }
-    domain_ = std::make_unique<group_domain>(
-        space_.shared, crdt::replica_id{self.node, self.incarnation * copies_max + copies_});
+    domain_ =
+        std::make_unique<group_domain>(space_.shared, space_.options.shards,
+                                       crdt::replica_id{self.node, self.incarnation * copies_max + copies_});
     ++copies_;
     begin_loading(now, copy_stage::empty);
 }

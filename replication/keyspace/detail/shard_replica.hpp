@@ -85,7 +85,7 @@ private:
     struct handover {
         /// The batches that the replicas must have. For later batches of other nodes, this copy never counted towards a
         /// level.
-        crdt::version_vector owed;
+        batch_vector owed;
         vector_probe probe = {};
     };
 

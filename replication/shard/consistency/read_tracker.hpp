@@ -11,12 +11,12 @@
 // Use it only on the loop's thread.
 #pragma once
 
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/consistency/quorum.hpp>
 #include <phoenix/replication/shard/delta/replicator.hpp>
 #include <phoenix/replication/shard/progress/barriers.hpp>
@@ -49,7 +49,7 @@ private:
         /// The number of the question on each link; 0 once it is answered.
         std::map<link_id, std::uint64_t> probes;
         /// The vector that each process had when it answered.
-        std::map<crdt::replica_id, crdt::version_vector> answers;
+        std::map<crdt::replica_id, batch_vector> answers;
         /// The number of the barrier; 0 if none was needed so far.
         std::uint64_t barrier = 0;
     };

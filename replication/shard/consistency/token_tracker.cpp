@@ -18,17 +18,12 @@ namespace phoenix::replication::detail {
 namespace {
 
 constexpr const char* foreign_token = "expected a token of this cluster, found one of another cluster";
+constexpr const char* outdated_token =
+    "expected a recent token, found one whose incarnations have been retired";
 
 /// Returns the hash of the entries for the incarnations of `node` below `below`.
-[[nodiscard]] std::uint64_t hash_former(const crdt::version_vector& has, node_id node, std::uint64_t below) {
-    crdt::byte_writer out;
-    for (const auto& [origin, number] : has) {
-        if (origin.node == node && origin.incarnation < below) {
-            out.write_varint(origin.incarnation);
-            out.write_varint(number);
-        }
-    }
-    return crdt::hash_bytes(out.bytes());
+[[nodiscard]] std::uint64_t hash_former(const batch_vector& has, node_id node, std::uint64_t below) {
+    return below > 0 ? has.summarize({node, below - 1}) : 0;
 }
 
 } // namespace
@@ -49,7 +44,7 @@ causal_token token_tracker::issue() {
             "version of its type: upgrade all members");
     }
     // During a state transfer, the objects contain more than the joined batches.
-    crdt::version_vector seen = delta_.covered();
+    batch_vector seen = delta_.covered();
     seen.merge(dropped_);
     raise_agreed(seen);
 
@@ -68,7 +63,7 @@ causal_token token_tracker::issue() {
     return token;
 }
 
-void token_tracker::raise_agreed(const crdt::version_vector& seen) {
+void token_tracker::raise_agreed(const batch_vector& seen) {
     // A node's last two incarnations keep their entries: batches of a process can still arrive after its successor's.
     std::map<node_id, std::uint64_t> candidates;
     crdt::replica_id last;
@@ -76,6 +71,10 @@ void token_tracker::raise_agreed(const crdt::version_vector& seen) {
     for (const auto& [origin, number] : seen) {
         if (before_last.node == origin.node) {
             candidates[origin.node] = last.incarnation;
+        }
+        if (last.node == origin.node && seen.is_retired(last)) {
+            // All members have agreed on a summary.
+            agreed_below_[origin.node] = std::max(agreed_below_[origin.node], origin.incarnation);
         }
         before_last = std::exchange(last, origin);
     }
@@ -101,6 +100,26 @@ void token_tracker::raise_agreed(const crdt::version_vector& seen) {
     }
 }
 
+bool token_tracker::is_outdated(const causal_token& token) const {
+    return std::ranges::any_of(delta_.joined(), [&](const batch_vector::entry& summary) {
+        if (!batch_vector::is_summary(summary.counter)) {
+            return false;
+        }
+        batch_vector named = token.batches_;
+        std::size_t hashes = 0;
+        for (const auto& each : token.former_) {
+            if (each.node == summary.replica.node && each.below <= summary.replica.incarnation) {
+                // A second hash would hide the first.
+                if (++hashes > 1) {
+                    return true;
+                }
+                named.advance({each.node, each.below - 1}, each.hash);
+            }
+        }
+        return named.contradicts(summary);
+    });
+}
+
 std::string token_tracker::find_missing(const causal_token& token) const {
     if (token.cluster_ == 0) {
         return {};
@@ -108,7 +127,10 @@ std::string token_tracker::find_missing(const causal_token& token) const {
     if (token.cluster_ != cluster_) {
         throw_error(errc::invalid_token, foreign_token);
     }
-    const crdt::version_vector& joined = delta_.joined();
+    if (is_outdated(token)) {
+        return outdated_token;
+    }
+    const batch_vector& joined = delta_.joined();
     for (const auto& [origin, number] : token.batches_) {
         if (joined.at(origin) < number) {
             return fmt::format("expected the writes of node {} up to batch {}, found them up to batch {}",
@@ -116,7 +138,8 @@ std::string token_tracker::find_missing(const causal_token& token) const {
         }
     }
     for (const auto& each : token.former_) {
-        if (hash_former(joined, each.node, each.below) != each.hash) {
+        if (!joined.is_retired({each.node, each.below}) &&
+            hash_former(joined, each.node, each.below) != each.hash) {
             return fmt::format("expected the token's batches of former incarnations of node {}, found others",
                                each.node);
         }
@@ -135,6 +158,9 @@ net::task<result<>> token_tracker::reach(causal_token token, net::nanoseconds ti
         if (missing.empty()) {
             waits_.add(true, loop_.now() - began);
             co_return result<>();
+        }
+        if (missing == outdated_token) {
+            co_return result<>::rejected(errc::invalid_token, missing);
         }
         if (!has_time || deadline <= loop_.now()) {
             waits_.add(false, loop_.now() - began);

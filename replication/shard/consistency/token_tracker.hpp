@@ -6,11 +6,11 @@
 // Use it only on the loop's thread.
 #pragma once
 
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/shard/consistency/quorum.hpp>
 #include <phoenix/replication/shard/delta/replicator.hpp>
@@ -45,7 +45,9 @@ public:
 
 private:
     /// Raises `raft_below_` as far as the members agree with `seen`.
-    void raise_agreed(const crdt::version_vector& seen);
+    void raise_agreed(const batch_vector& seen);
+    /// True if `token` names retired batches, and it can no longer be proved that this node has them.
+    [[nodiscard]] bool is_outdated(const causal_token& token) const;
     /// Describes the first part of `token` that this node lacks. Returns an empty text if it lacks nothing.
     [[nodiscard]] std::string find_missing(const causal_token& token) const;
 
@@ -53,7 +55,7 @@ private:
     replicator& delta_;
     const std::uint64_t cluster_;
     /// The batches that the node had before it last reloaded.
-    crdt::version_vector dropped_;
+    batch_vector dropped_;
     /// One incarnation for each node. All members have reported the same batches of that node's earlier incarnations.
     std::map<std::uint64_t, std::uint64_t> agreed_below_;
     change_signal ticked_;

@@ -19,14 +19,15 @@ write_mark write_tracker::mark() {
 }
 
 acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency_level wanted,
-                                             const crdt::version_vector& received) const {
-    crdt::version_vector batches;
+                                             const batch_vector& received) const {
+    batch_vector batches;
     for (const auto& [origin, number] : written_) {
         if (origin < mark.origin) {
             batches.advance(origin, number);
         }
     }
     batches.advance(mark.origin, mark.number);
+    batches.merge(delta_.retired().repetitions());
     const bool is_joined_here = mark.number == unsendable_batch || batches.leq(delta_.joined());
     batches.merge(received);
     const bool has_self = wanted.is_durable() ? on_disk_.is_durable_here(batches) : is_joined_here;
@@ -40,7 +41,7 @@ acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency
 net::task<result<acknowledgements>> write_tracker::until_acknowledged(write_mark mark,
                                                                       consistency_level wanted,
                                                                       net::nanoseconds timeout,
-                                                                      crdt::version_vector received) {
+                                                                      batch_vector received) {
     const net::monotonic_time began = loop_.now();
     const net::monotonic_time deadline = net::later(began, timeout);
     request_sync(mark, wanted);

@@ -31,12 +31,12 @@ public:
 
     /// Counts the members that have this process's writes up to `mark`, and also the batches in `received`.
     [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, consistency_level wanted,
-                                                const crdt::version_vector& received = {}) const;
+                                                const batch_vector& received = {}) const;
 
     [[nodiscard]] net::task<result<acknowledgements>> until_acknowledged(write_mark mark,
                                                                          consistency_level wanted,
                                                                          net::nanoseconds timeout,
-                                                                         crdt::version_vector received = {});
+                                                                         batch_vector received = {});
 
     /// Like until_acknowledged(), but for everything that the node's objects contain. `mark` must be the latest one.
     [[nodiscard]] net::task<result<acknowledgements>> write_barrier(write_mark mark, consistency_level wanted,
@@ -61,7 +61,7 @@ private:
     durable_vectors& on_disk_;
     const quorum& members_;
     /// The last batch of each incarnation of this process.
-    crdt::version_vector written_;
+    batch_vector written_;
     std::uint64_t changes_seen_ = 0;
     codec::node_phase phase_seen_ = codec::node_phase::loading;
     change_signal reported_;

@@ -67,7 +67,8 @@ void backlog_watch::measure_some(net::monotonic_time now) {
     const object_store& objects = context_.objects;
     const codec::limits accepted = context_.options.filled(context_.lowest);
     measurement& sum = *measured_;
-    if (!context_.kept_together.leq(to_.has)) {
+    const bool needs_one_frame = !context_.kept_together.leq(to_.has);
+    if (needs_one_frame) {
         sum.bytes_max = std::min<std::uint64_t>(sum.bytes_max, accepted.frame_bytes_max / 2);
     }
     crdt::byte_writer state(crdt::large_strings::shared);
@@ -80,16 +81,29 @@ void backlog_watch::measure_some(net::monotonic_time now) {
             return measured_.reset();
         }
         const stored_object& object = objects.at(sum.index);
-        if (context_.is_corrupt && context_.is_corrupt(object)) {
+        if (!sum.slices && context_.corruption.prepare && !context_.corruption.prepare(object)) {
+            return;
+        }
+        if (!sum.slices && context_.corruption.is_corrupt && context_.corruption.is_corrupt(object)) {
             return measured_.reset();
         }
+        if (!sum.slices && object.is_large(crdt::slice_purpose::transfer)) {
+            if (needs_one_frame) {
+                return measured_.reset();
+            }
+            sum.slices.emplace(crdt::slice_purpose::transfer);
+        }
         state.clear();
-        object.write_state(state);
+        (sum.slices ? *object.slice(*sum.slices) : object).write_state(state);
         sum.bytes += transferred_entry_bytes + object.key().size() + state.size();
         if (sum.bytes > sum.bytes_max || !is_accepted(object.key().size(), state.size(), accepted)) {
             threshold_ = std::max<std::uint64_t>(threshold_, state.size());
             return measured_.reset();
         }
+        if (sum.slices && !sum.slices->is_done) {
+            return sum.slices->adapt(state.size());
+        }
+        sum.slices.reset();
     }
 }
 

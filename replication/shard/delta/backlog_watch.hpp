@@ -41,6 +41,8 @@ private:
         std::uint64_t bytes_max;
         std::size_t index = 0;
         std::uint64_t bytes = 0;
+        /// Set while the object at `index` is measured in slices.
+        std::optional<crdt::slice_cursor> slices = {};
     };
 
     /// False if a transfer could lose something that the batches carry, or if the peer would refuse it.

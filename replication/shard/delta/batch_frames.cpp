@@ -70,6 +70,17 @@ void batch_joiner::join(const codec::batch_view& batch) {
     }
 }
 
+void batch_joiner::join(const logged_batch& batch) {
+    for (const codec::frame& each : batch.frames) {
+        join(each);
+    }
+    if (batch.large != nullptr) {
+        for (const batch_piece& each : batch.large->pieces()) {
+            std::visit([this](const auto& piece) { this->join(piece); }, each);
+        }
+    }
+}
+
 void batch_joiner::join(const codec::frame& frame) {
     if (frame.kind() == codec::frame_kind::batch) {
         return join(codec::batch_view::read(frame.payload(), limits_));

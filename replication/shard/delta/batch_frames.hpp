@@ -10,6 +10,7 @@
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/buffer_builder.hpp>
+#include <phoenix/replication/shard/delta/batch_log.hpp>
 #include <phoenix/replication/shard/delta/large_batch.hpp>
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
@@ -69,6 +70,7 @@ public:
     void join(const codec::frame& frame);
     void join(const large_delta& large);
     void join(const part_assembly& complete);
+    void join(const logged_batch& batch);
 
     [[nodiscard]] const std::vector<std::size_t>& changed() const noexcept { return changed_; }
 

@@ -55,6 +55,11 @@ void batch_log::erase_prefixes(
     check();
 }
 
+void batch_log::erase_retired(const batch_vector& has) {
+    erase_prefixes([&](const crdt::replica_id& origin, std::uint64_t) { return has.is_retired(origin); });
+    std::erase_if(samples_, [&](const evicted_sample& each) { return has.is_retired(each.origin); });
+}
+
 const logged_batch* batch_log::find(const crdt::replica_id& origin, std::uint64_t number) const {
     const auto found = by_origin_.find(origin);
     if (found == by_origin_.end() || found->second.empty() || found->second.back().last < number) {

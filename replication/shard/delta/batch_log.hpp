@@ -7,6 +7,7 @@
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/delta/large_batch.hpp>
 
 #include <cstddef>
@@ -93,6 +94,9 @@ public:
     /// Erases the oldest batches of each origin, as long as `is_unneeded(origin, last number)` returns true. Unlike
     /// trim(), this takes linear time if anything is erased, and can empty the log.
     void erase_prefixes(const std::function<bool(const crdt::replica_id&, std::uint64_t)>& is_unneeded);
+
+    /// Erases all traces of the origins that `has` has retired.
+    void erase_retired(const batch_vector& has);
 
     /// The batches of each origin that has any, in ascending order.
     [[nodiscard]] const std::map<crdt::replica_id, std::deque<logged_batch>>& by_origin() const noexcept {

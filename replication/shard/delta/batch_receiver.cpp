@@ -94,7 +94,7 @@ bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& he
                                 joined + 1, head.first));
     }
     context_.acks.receive_batch(now, from_, origin, head.last);
-    crdt::version_vector has;
+    batch_vector has;
     has.advance(origin, head.last);
     sender_.apply_peer_vector(now, has);
     if (head.last <= joined) {
@@ -105,7 +105,7 @@ bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& he
 
 void batch_receiver::cover_partly_joined(net::monotonic_time now, const codec::batch_head& head,
                                          const std::vector<std::size_t>& touched) {
-    crdt::version_vector whole;
+    batch_vector whole;
     whole.advance(from_wire(head.origin), head.last);
     uncovered_.add(touched);
     uncovered_.cover_by(whole, now);

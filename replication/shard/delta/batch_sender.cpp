@@ -105,7 +105,7 @@ bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_
         if (batch == nullptr && to_.has_further_watermark) [[unlikely]] {
             batch = context_.unsent.find_batch(origin, next);
         }
-        if (batch == nullptr || next <= skipped_.at(origin)) {
+        if (batch == nullptr || next <= skipped_.at(origin) || last >= batch_vector::summary_min) {
             is_peer_behind_ = true;
             return true;
         }
@@ -244,7 +244,7 @@ bool batch_sender::is_accepted(const large_delta& delta) const {
            delta.key().size() <= accepted_.key_bytes_max && !readable_.needs_other_version(delta.type());
 }
 
-void batch_sender::apply_peer_vector(net::monotonic_time now, const crdt::version_vector& reported) {
+void batch_sender::apply_peer_vector(net::monotonic_time now, const batch_vector& reported) {
     for (const auto& [origin, number] : reported) {
         sent_.advance(origin, number);
     }

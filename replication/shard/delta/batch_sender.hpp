@@ -14,8 +14,8 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/delta/delivery_rate.hpp>
 #include <phoenix/replication/shard/delta/delta_context.hpp>
 #include <phoenix/replication/shard/delta/large_batch.hpp>
@@ -41,7 +41,7 @@ public:
     net::monotonic_time serve(net::monotonic_time now);
 
     /// Records that the peer has joined these batches. They are not sent any more, and leave the send window.
-    void apply_peer_vector(net::monotonic_time now, const crdt::version_vector& reported);
+    void apply_peer_vector(net::monotonic_time now, const batch_vector& reported);
 
     /// Begins or ends subscriptions of the peer. Ignores origins of which this node has no batch.
     void subscribe(const codec::batch_subscription& message);
@@ -56,7 +56,7 @@ public:
     [[nodiscard]] batch_log::tail backlog() const;
 
     /// Treats these batches as evicted, so that the peer needs a state transfer. Replaces the earlier ones.
-    void skip(crdt::version_vector batches) noexcept {
+    void skip(batch_vector batches) noexcept {
         skipped_ = std::move(batches);
         recheck();
     }
@@ -127,10 +127,10 @@ private:
     codec::limits accepted_;
     readable_types readable_;
     /// For each origin, the number up to which the peer has all batches, or has been sent them.
-    crdt::version_vector sent_;
+    batch_vector sent_;
     /// The origins of batches that still have to be sent, sorted.
     std::vector<crdt::replica_id> unsent_;
-    crdt::version_vector skipped_;
+    batch_vector skipped_;
     bool wants_own_ = true;
     /// The last batch of this process that serve() has seen.
     std::uint64_t last_own_ = 0;

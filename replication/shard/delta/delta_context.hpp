@@ -6,6 +6,7 @@
 #include <phoenix/replication/shard/delta/delta_options.hpp>
 #include <phoenix/replication/shard/delta/delta_status.hpp>
 #include <phoenix/replication/shard/delta/joined_batches.hpp>
+#include <phoenix/replication/shard/delta/transfer_source.hpp>
 #include <phoenix/replication/shard/delta/unsent_changes.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/progress/watermarks.hpp>
@@ -30,8 +31,7 @@ struct delta_context {
     watermarks& marks;
     protocol_output& out;
     delta_counters& counters;
-    /// Returns true if the memory of an object is damaged. This function may be unset.
-    std::function<bool(const stored_object&)> is_corrupt = {};
+    corruption_check corruption = {};
     /// Null unless writes are being traced.
     batch_listener* listener = nullptr;
     /// The memory of large deltas and objects that arrive in parts. The log evicts batches in bursts, so the
@@ -40,7 +40,7 @@ struct delta_context {
     /// For each origin other than this process, the links whose peers have subscribed to its batches.
     std::map<crdt::replica_id, std::set<link_id>> subscribers = {};
     /// For each origin, the last batch that is known to keep the changes of several objects together.
-    crdt::version_vector kept_together = {};
+    batch_vector kept_together = {};
     unsent_changes unsent{*this};
 };
 

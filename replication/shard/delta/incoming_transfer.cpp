@@ -118,7 +118,7 @@ std::optional<errc> incoming_transfer::find_sync_obstacle(const peer_link& from)
     const auto is_ahead = [](const auto& each) {
         return each.second.has_further_watermark;
     };
-    const auto is_missing = [&](const crdt::version_vector& mark) {
+    const auto is_missing = [&](const batch_vector& mark) {
         return !mark.leq(from.has);
     };
     if (std::ranges::any_of(context_.marks.all(), is_missing) ||
@@ -217,7 +217,7 @@ void incoming_transfer::acknowledge(net::monotonic_time now, const peer_link& fr
     context_.out.send(from.id, codec::encode(codec::transfer_ack{target_->id(), messages}, context_.lowest));
 }
 
-void incoming_transfer::advance_vector(const crdt::version_vector& has) {
+void incoming_transfer::advance_vector(const batch_vector& has) {
     for (const auto& [origin, number] : has) {
         context_.joined.vector.advance(origin, number);
     }
@@ -277,7 +277,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
                                     const codec::received_frame& frame) {
     const auto message = codec::decode<codec::transfer_end>(frame.payload(), context_.options.frames);
     if (transfer_target* const target = find(from, message.transfer)) {
-        const crdt::version_vector& has = target->finish(message);
+        const batch_vector& has = target->finish(message);
         if (!has.leq(from.has)) {
             // This node would skip the true batches with these numbers.
             context_.out.log(
@@ -327,7 +327,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         }
         // A peer that lacks this node's watermark may be stale, and should then send batches rather than objects. So
         // its `behind` frame is dropped. The peer repeats that frame if this node still needs a transfer.
-        const crdt::version_vector marks = context_.marks.with_marks_of(from.id, {});
+        const batch_vector marks = context_.marks.with_marks_of(from.id, {});
         std::erase_if(announced_, [&](const auto& each) {
             const peer_link& other = context_.acks.links().at(each.first);
             return other.id == from.id || other.lacks_watermark || !marks.leq(other.has);

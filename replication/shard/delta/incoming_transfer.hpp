@@ -15,8 +15,8 @@
 
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/shard/delta/delta_context.hpp>
 #include <phoenix/replication/shard/delta/delta_status.hpp>
@@ -48,6 +48,11 @@ public:
     [[nodiscard]] std::optional<transfer_status> status(net::monotonic_time now,
                                                         const peer_link& peer) const noexcept {
         return is_active_from(peer) ? std::optional(target_->status(now)) : std::nullopt;
+    }
+
+    /// Returns the batches that the active transfer from `peer` brings; null if there is no such transfer.
+    [[nodiscard]] const batch_vector* find_vector(const peer_link& peer) const noexcept {
+        return is_active_from(peer) ? &target_->has() : nullptr;
     }
 
     /// True if a transfer from a peer other than `peer` is active.
@@ -104,7 +109,7 @@ private:
     /// Returns the active transfer if it has this id and comes from this peer, otherwise null.
     [[nodiscard]] transfer_target* find(const peer_link& from, std::uint64_t transfer) noexcept;
     void acknowledge(net::monotonic_time now, const peer_link& from, std::uint64_t messages);
-    void advance_vector(const crdt::version_vector& has);
+    void advance_vector(const batch_vector& has);
     /// A stale node accepts a transfer only from a peer that has declared itself stale, too.
     void warn_if_stale(const peer_link& from);
     void cancel(net::monotonic_time now, const peer_link& from);
@@ -122,7 +127,7 @@ private:
     std::uint64_t requests_ = 0;
     /// The link of the last completed transfer. Peers take turns, since each may offer one transfer after another.
     link_id last_source_{};
-    std::map<link_id, crdt::version_vector> announced_;
+    std::map<link_id, batch_vector> announced_;
     std::map<std::uint64_t, completed> completed_;
     /// True if the last completed transfer came from an incomplete peer. The version vector then covers changes that
     /// this node lacks, so the next transfer from a complete peer must contain all objects.

@@ -37,7 +37,7 @@ private:
     const peer_link& to_;
     const batch_sender& sender_;
     /// The limit applies once the peer has these batches: those from before the link, or before the peer stalled.
-    std::optional<crdt::version_vector> awaited_;
+    std::optional<batch_vector> awaited_;
     /// The last time at which the peer acknowledged a batch.
     net::monotonic_time progress_{};
     /// The peer's last batch, and the time at which the next one was made. The time before the link came up is left out.

@@ -181,7 +181,10 @@ bool outgoing_transfer::serve() {
          has_room() && source_->in_flight() - before < context_.options.step_bytes;) {
         context_.out.send(
             to_.id, deltas_ ? source_->next(*deltas_, accepted, context_.out)
-                            : source_->next(context_.objects, accepted, context_.out, context_.is_corrupt));
+                            : source_->next(context_.objects, accepted, context_.out, context_.corruption));
+        if (source_->is_between_slices()) {
+            break;
+        }
     }
     check();
     if (!source_->is_over() || !brings_.leq(to_.has)) {

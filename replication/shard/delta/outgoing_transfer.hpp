@@ -14,8 +14,8 @@
 
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/delta/batch_sender.hpp>
 #include <phoenix/replication/shard/delta/delta_context.hpp>
 #include <phoenix/replication/shard/delta/delta_status.hpp>
@@ -115,13 +115,13 @@ private:
     net::monotonic_time objects_due_ = net::no_deadline;
     /// The transfer contains the objects that changed after this change number of the store.
     std::uint64_t since_ = 0;
-    crdt::version_vector brings_;
+    batch_vector brings_;
     /// The time at which the transfer began, and the number of objects in the store at that time.
     net::monotonic_time began_{};
     std::uint64_t objects_expected_ = 0;
     net::monotonic_time next_announcement_{};
     /// The batches in the last announcement. Once the peer has them, it no longer heeds that announcement.
-    crdt::version_vector announced_;
+    batch_vector announced_;
 };
 
 } // namespace phoenix::replication

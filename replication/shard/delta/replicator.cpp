@@ -149,10 +149,14 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
     case frame_kind::behind:
         sources_.behind_received(link.peer);
         return incoming_.receive(now, link.peer, frame);
+    case frame_kind::transfer_end:
+        if (const batch_vector* const brought = incoming_.find_vector(link.peer)) {
+            retired_.admit(now, link.peer, *brought);
+        }
+        [[fallthrough]];
     case frame_kind::transfer_begin:
     case frame_kind::transfer_objects:
     case frame_kind::transfer_part:
-    case frame_kind::transfer_end:
         sources_.data_received(now, link.peer);
         return incoming_.receive(now, link.peer, frame);
     default:
@@ -162,6 +166,7 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
 }
 
 void replicator::receive_ack(net::monotonic_time now, link_state& link, const codec::ack& message) {
+    retired_.admit(now, link.peer, message);
     if (acks_.receive(now, link.peer, message)) {
         link.sender.set_progress(now);
     }
@@ -204,6 +209,7 @@ void replicator::receive_ack_request(net::monotonic_time now, link_state& from) 
 void replicator::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = net::no_deadline;
     apply_members();
+    retired_.serve(now);
     if (removals_.is_due() && removals_.serve(own_in_flight() == in_flight::backlog)) {
         wake_at(now);
     }
@@ -309,7 +315,7 @@ void replicator::trim_log(net::monotonic_time now) {
     if (!objects_.skipped_types().empty()) {
         return;
     }
-    crdt::version_vector held;
+    batch_vector held;
     joined_.log.trim(options_.buffer_bytes_kept, [&](const crdt::replica_id& origin, std::uint64_t number) {
         if (held.at(origin) == 0) {
             held.advance(origin, acks_.held_by_all(origin));
@@ -325,6 +331,9 @@ void replicator::trim_log(net::monotonic_time now) {
 }
 
 void replicator::serve_large_values(net::monotonic_time now) {
+    if (objects_.reclaimer().free_some()) {
+        wake_at(now);
+    }
     if (own_.checksum_some()) {
         wake_at(now);
     }
@@ -409,7 +418,7 @@ bool replicator::serve_transfer(net::monotonic_time now, link_state& link) {
     return link.transfer.serve();
 }
 
-bool replicator::is_under_way(const crdt::version_vector& batches) const {
+bool replicator::is_under_way(const batch_vector& batches) const {
     if (!own_.is_open() && !batches.leq(joined_.vector.entries())) {
         // The batch was never made, because all of its changes were too large for a member.
         return false;
@@ -469,6 +478,7 @@ bool replicator::try_publish_leftovers(net::monotonic_time now) {
 
 void replicator::begin_incarnation(net::monotonic_time now, std::uint64_t incarnation) {
     own_.close(now);
+    retired_.end_incarnation();
     own_.begin_incarnation();
     objects_.set_self({objects_.self().node, incarnation});
     acks_.guard().reset_fenced();
@@ -498,7 +508,7 @@ void replicator::check() const noexcept {
                    links_.size(), acks_.links().size());
 }
 
-void replicator::restore_vector(const crdt::version_vector& has) {
+void replicator::restore_vector(const batch_vector& has) {
     joined_.sources.add_origins(has);
     for (const auto& [origin, number] : has) {
         joined_.vector.advance(origin, number);
@@ -534,20 +544,20 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
         joined_.append(origin, {head.first, head.last, std::move(frames), 0, now, objects_.self().node,
                                 nullptr, changed.size()});
     } else {
-        crdt::version_vector whole;
+        batch_vector whole;
         whole.advance(origin, head.last);
         restore_leftovers(now, changed, whole);
     }
 }
 
 void replicator::restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& indices,
-                                   const crdt::version_vector& has) {
+                                   const batch_vector& has) {
     joined_.sources.add_origins(has);
     uncovered_.add(indices);
     uncovered_.cover_by(has, now);
 }
 
-void replicator::end_restore(std::uint64_t changes, const crdt::version_vector& has) {
+void replicator::end_restore(std::uint64_t changes, const batch_vector& has) {
     // A history entry is a promise: the batches in its version vector contain all changes up to its change number. The
     // promise would be false while a batch is open, or while some changes have arrived without their batches
     // (`uncovered_`).
@@ -559,8 +569,8 @@ void replicator::end_restore(std::uint64_t changes, const crdt::version_vector& 
     }
 }
 
-crdt::version_vector replicator::covered() const {
-    crdt::version_vector all = joined();
+batch_vector replicator::covered() const {
+    batch_vector all = joined();
     all.merge(uncovered_.covered_by());
     for (const auto& [id, link] : links_) {
         if (incoming_.is_active()) {

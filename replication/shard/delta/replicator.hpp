@@ -38,6 +38,7 @@
 #include <phoenix/replication/shard/delta/lag_watch.hpp>
 #include <phoenix/replication/shard/delta/outgoing_transfer.hpp>
 #include <phoenix/replication/shard/delta/repeated_removals.hpp>
+#include <phoenix/replication/shard/delta/retired_origins.hpp>
 #include <phoenix/replication/shard/delta/source_selector.hpp>
 #include <phoenix/replication/shard/delta/uncovered_objects.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
@@ -156,6 +157,8 @@ public:
         incoming_.request_full_sync(node, std::move(callback));
     }
 
+    [[nodiscard]] retired_origins& retired() noexcept { return retired_; }
+
     // --- Stale nodes, which have missed removals that the others have collected (shard/progress/watermarks.hpp).
 
     /// Returns the watermark protocol, which must be added to the node before this machine.
@@ -174,7 +177,7 @@ public:
     // --- Recovery of a node's former state, before its first link.
 
     /// Records that the objects in the store contain all changes of these batches.
-    void restore_vector(const crdt::version_vector& has);
+    void restore_vector(const batch_vector& has);
 
     /// Joins a batch or an atomic batch that this node had joined or made before its restart. If an earlier batch of
     /// its origin is missing, the changes are joined, but the batch does not count as joined. They go into a new batch,
@@ -185,21 +188,19 @@ public:
 
     /// Records that these objects contain changes whose batches are not restored. `has` must cover those batches.
     void restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& indices,
-                           const crdt::version_vector& has);
+                           const batch_vector& has);
 
     /// Must be called after the last batch was restored. `changes` and `has` are the values that
     /// object_store::changes() and joined() had before the first batch was restored. If a peer has the batches in
     /// `has`, a state transfer to it then contains only the objects that changed later.
-    void end_restore(std::uint64_t changes, const crdt::version_vector& has);
+    void end_restore(std::uint64_t changes, const batch_vector& has);
 
     /// Returns a version vector that covers all changes in the store. It exceeds joined() if some of the changes
     /// arrived without their batches.
-    [[nodiscard]] crdt::version_vector covered() const;
+    [[nodiscard]] batch_vector covered() const;
 
-    /// Makes state transfers leave out the objects for which `is_corrupt` returns true.
-    void set_corruption_check(std::function<bool(const stored_object&)> is_corrupt) {
-        context_.is_corrupt = std::move(is_corrupt);
-    }
+    /// Makes state transfers leave out corrupt objects.
+    void set_corruption_check(corruption_check check) { context_.corruption = std::move(check); }
 
     /// Replaces the observer, and returns the previous one. `added` is called for each batch from now on, and must
     /// outlive the machine. Null removes the observer.
@@ -218,7 +219,7 @@ public:
     [[nodiscard]] const crdt::replica_id& self() const noexcept { return objects_.self(); }
 
     /// The batches that this node has joined, its own included.
-    [[nodiscard]] const crdt::version_vector& joined() const noexcept { return joined_.vector.entries(); }
+    [[nodiscard]] const batch_vector& joined() const noexcept { return joined_.vector.entries(); }
 
     [[nodiscard]] ack_exchange& acks() noexcept { return acks_; }
 
@@ -272,7 +273,7 @@ private:
     [[nodiscard]] in_flight own_in_flight() const;
     /// True if there are no links, or if a linked peer lacks some of these batches. Peers that need a state transfer do
     /// not count.
-    [[nodiscard]] bool is_under_way(const crdt::version_vector& batches) const;
+    [[nodiscard]] bool is_under_way(const batch_vector& batches) const;
     void receive_on(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
     void receive_ack(net::monotonic_time now, link_state& link, const codec::ack& message);
     void receive_ack_request(net::monotonic_time now, link_state& from);
@@ -297,6 +298,7 @@ private:
     incoming_transfer incoming_;
     transfer_progress interrupted_;
     source_selector sources_{context_};
+    retired_origins retired_{context_, own_, uncovered_, sources_};
     std::map<link_id, link_state> links_;
     /// The links that send or need a state transfer. They depend on the whole node, so every tick serves them.
     std::vector<peer_link*> watched_;

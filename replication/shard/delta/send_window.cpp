@@ -20,7 +20,7 @@ void send_window::sent(const crdt::replica_id& origin, std::uint64_t last, std::
     check();
 }
 
-bool send_window::confirm(const crdt::version_vector& has) {
+bool send_window::confirm(const batch_vector& has) {
     const std::size_t before = batches_;
     for (auto each = by_origin_.begin(); each != by_origin_.end();) {
         const std::uint64_t joined = has.at(each->first);

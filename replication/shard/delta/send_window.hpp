@@ -2,7 +2,7 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -17,7 +17,7 @@ public:
     void sent(const crdt::replica_id& origin, std::uint64_t last, std::size_t bytes);
 
     /// Drops the batches that `has` covers. Returns true if there were any.
-    bool confirm(const crdt::version_vector& has);
+    bool confirm(const batch_vector& has);
 
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 

@@ -90,6 +90,12 @@ void source_selector::ack_received(net::monotonic_time now, peer_link& from) {
     }
 }
 
+void source_selector::erase_retired() {
+    const batch_vector& joined = context_.joined.vector.entries();
+    std::erase_if(timers_, [&](const auto& each) { return joined.is_retired(each.second); });
+    std::erase_if(origins_, [&](const entry& each) { return joined.is_retired(each.first); });
+}
+
 // --- Judging sources.
 
 net::monotonic_time source_selector::serve(net::monotonic_time now, bool is_transferring) {

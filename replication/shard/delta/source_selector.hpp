@@ -44,6 +44,9 @@ public:
     /// Records that the peer offers a state transfer instead of some batches.
     void behind_received(const peer_link& from) { peers_.at(from.id).is_unable = true; }
 
+    /// Forgets the origins that this node has retired.
+    void erase_retired();
+
     /// Judges the sources that are in doubt, and sends the changed subscriptions. While `is_transferring`, no source is
     /// replaced, since the transfer probably brings the batches. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now, bool is_transferring);

@@ -32,8 +32,7 @@ bool transfer_source::find_next(const object_store& objects) {
 }
 
 codec::frame transfer_source::next(const object_store& objects, const codec::limits& limits,
-                                   protocol_output& out,
-                                   const std::function<bool(const stored_object&)>& is_corrupt) {
+                                   protocol_output& out, const corruption_check& corruption) {
     if (large_key_) {
         return next_part(limits);
     }
@@ -43,31 +42,27 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
     std::size_t key_bytes = 0;
     while (find_next(objects)) {
         const stored_object& object = objects.at(index_);
-        if (is_corrupt && is_corrupt(object)) {
+        if (sliced_ && (sliced_->type != &object.type() || sliced_->key != object.key())) {
+            sliced_.reset();
+        }
+        if (sliced_ || object.is_large(crdt::slice_purpose::transfer)) {
+            if (begin_slice(object, limits, out, corruption)) {
+                break;
+            }
+            sliced_.reset();
             ++index_;
             continue;
         }
         const std::size_t begin = states.size();
-        const std::uint64_t type = readable_.version_of(object.type());
-        const std::unique_ptr<stored_object> part = writers_ ? object.part_of(*writers_) : nullptr;
-        object_store::write_state(part ? *part : object, type, states);
-        if (readable_.needs_other_version(object.type().id()) &&
-            !object.type().conversion()->fits_previous(object)) {
-            left_out_.insert(object.type().id());
-        }
-        if (!is_accepted(object.key().size(), states.size() - begin, limits)) {
-            out.log(net::log_level::error, "too_large",
-                    "an object is left out of a state transfer, since the receiver does not accept it: " +
-                        describe_too_large(object, states.size() - begin, limits),
-                    {{"key", std::string(object.key())}, {"bytes", states.size() - begin}});
-            states.truncate(begin);
-            left_out_.insert(type);
+        if ((corruption.is_corrupt && corruption.is_corrupt(object)) || !write(object, states, limits, out)) {
             ++index_;
             continue;
         }
+        const std::uint64_t type = readable_.version_of(object.type());
         const bool fits = writer.fits(object.key().size(), states.size() - begin);
         if (!fits) {
             begin_parts(type, object, states.split_off(begin));
+            ++index_;
             break;
         }
         states.flatten();
@@ -98,12 +93,64 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
     return count(writer.finish(id_, messages_));
 }
 
+bool transfer_source::write(const stored_object& object, crdt::byte_writer& states,
+                            const codec::limits& limits, protocol_output& out) {
+    const std::size_t begin = states.size();
+    const std::uint64_t type = readable_.version_of(object.type());
+    const std::unique_ptr<stored_object> part = writers_ ? object.part_of(*writers_) : nullptr;
+    object_store::write_state(part ? *part : object, type, states);
+    if (readable_.needs_other_version(object.type().id()) &&
+        !object.type().conversion()->fits_previous(object)) {
+        left_out_.insert(object.type().id());
+    }
+    if (is_accepted(object.key().size(), states.size() - begin, limits)) {
+        return true;
+    }
+    out.log(net::log_level::error, "too_large",
+            "an object is left out of a state transfer, since the receiver does not accept it: " +
+                describe_too_large(object, states.size() - begin, limits),
+            {{"key", std::string(object.key())}, {"bytes", states.size() - begin}});
+    states.truncate(begin);
+    left_out_.insert(type);
+    return false;
+}
+
+bool transfer_source::begin_slice(const stored_object& object, const codec::limits& limits,
+                                  protocol_output& out, const corruption_check& corruption) {
+    if (!sliced_) {
+        sliced_ = sliced_object{&object.type(), std::string(object.key())};
+    }
+    if (!sliced_->is_checked && (!corruption.prepare || corruption.prepare(object))) {
+        if (corruption.is_corrupt && corruption.is_corrupt(object)) {
+            return false;
+        }
+        sliced_->is_checked = true;
+    }
+    // While the memory is being checked, empty slices show the receiver that the transfer has not stalled.
+    const std::unique_ptr<stored_object> slice =
+        sliced_->is_checked ? object.slice(sliced_->cursor) : object.type().create(object.key());
+    crdt::byte_writer state(crdt::large_strings::shared);
+    if (!write(*slice, state, limits, out)) {
+        return false;
+    }
+    if (sliced_->is_checked) {
+        sliced_->cursor.adapt(state.size());
+    }
+    further_slices_ += std::exchange(sliced_->has_begun, true) ? 1U : 0U;
+    begin_parts(readable_.version_of(object.type()), object, state.split_off());
+    if (sliced_->cursor.is_done) {
+        sliced_.reset();
+        ++index_;
+    }
+    return true;
+}
+
 void transfer_source::begin_parts(std::uint64_t type, const stored_object& object, crdt::byte_rope state) {
     large_key_ = object.key();
     large_type_ = type;
     large_bytes_ = std::move(state);
     large_sent_ = 0;
-    ++index_;
+    large_index_ = index_;
     ++objects_;
 }
 
@@ -127,7 +174,7 @@ codec::frame transfer_source::next_part(const codec::limits& limits) {
 
 codec::frame transfer_source::count(codec::frame made) {
     ++messages_;
-    unacked_.push_back({made.bytes().size(), large_key_ ? index_ - 1 : index_});
+    unacked_.push_back({made.bytes().size(), large_key_ ? large_index_ : index_});
     in_flight_ += made.bytes().size();
     bytes_ += made.bytes().size();
     check();

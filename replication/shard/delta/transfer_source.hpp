@@ -1,7 +1,8 @@
 // Encodes the frames of one state transfer. At the start of a transfer, the sender records its own version vector. Each
 // object is then sent in its current state, which contains all changes that the vector covers, and possibly later ones.
 // Writes never wait for the transfer: their changes are sent in batches. A peer that has completed an earlier
-// transfer from this process gets only the objects that have changed since then. Not thread-safe.
+// transfer from this process gets only the objects that have changed since then. A large collection is sent
+// as a series of slices (crdt/slice.hpp), each of which the receiver joins like an object. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>
@@ -32,6 +33,12 @@ struct transfer_mark {
     std::set<std::uint64_t> left_out = {};
 };
 
+/// Finds objects whose memory is damaged (state_index::prepare_check, state_index::is_corrupt). Both may be unset.
+struct corruption_check {
+    std::function<bool(const stored_object&)> prepare = {};
+    std::function<bool(const stored_object&)> is_corrupt = {};
+};
+
 class transfer_source {
 public:
     /// Sends the objects that changed after change number `since`. The peer already has the objects at indices
@@ -51,7 +58,7 @@ public:
     [[nodiscard]] std::size_t in_flight() const noexcept { return in_flight_; }
 
     /// The number of objects that were sent completely or in part.
-    [[nodiscard]] std::uint64_t objects() const noexcept { return objects_; }
+    [[nodiscard]] std::uint64_t objects() const noexcept { return objects_ - further_slices_; }
 
     /// The total size of the sent frames that carry objects.
     [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_; }
@@ -59,11 +66,13 @@ public:
     /// Returns the next frame: whole objects, a part of a large object, or the final `transfer_end`. Must not be called
     /// after the final frame. Objects that exceed `limits` are left out and logged, since the peer would refuse the
     /// whole transfer. The final frame lists the types of these objects. It also lists a type if the peer has an older
-    /// version that cannot hold the whole state. Objects for which `is_corrupt` returns true are left out, too: the
+    /// version that cannot hold the whole state. Corrupt objects are left out, too: the
     /// peer gets them in a later repair.
     [[nodiscard]] codec::frame next(const object_store& objects, const codec::limits& limits,
-                                    protocol_output& out,
-                                    const std::function<bool(const stored_object&)>& is_corrupt = {});
+                                    protocol_output& out, const corruption_check& corruption = {});
+
+    /// True if the next frame begins a further slice, which is enough work for a turn of its own.
+    [[nodiscard]] bool is_between_slices() const noexcept { return sliced_ && !large_key_; }
 
     /// Returns the progress that the peer has acknowledged, in this transfer or in the interrupted transfer before it.
     [[nodiscard]] transfer_mark reached() const;
@@ -83,6 +92,21 @@ private:
         std::size_t end;
     };
 
+    /// The object at `index_`, while it is sent in slices.
+    struct sliced_object {
+        const object_type* type;
+        std::string key;
+        crdt::slice_cursor cursor{crdt::slice_purpose::transfer};
+        bool is_checked = false;
+        bool has_begun = false;
+    };
+
+    /// Appends the state of an object or slice to `states`. Returns false if it is left out instead.
+    [[nodiscard]] bool write(const stored_object& object, crdt::byte_writer& states,
+                             const codec::limits& limits, protocol_output& out);
+    /// Passes the next slice to begin_parts(). Returns false if the rest of the object is left out instead.
+    [[nodiscard]] bool begin_slice(const stored_object& object, const codec::limits& limits,
+                                   protocol_output& out, const corruption_check& corruption);
     /// Keeps the state of an object that is too large for a frame. Its parts are sent after the current frame.
     void begin_parts(std::uint64_t type, const stored_object& object, crdt::byte_rope state);
     [[nodiscard]] codec::frame next_part(const codec::limits& limits);
@@ -100,7 +124,9 @@ private:
     std::size_t indices_;
     std::size_t index_ = 0;
     std::uint64_t messages_ = 0;
+    /// Counts each slice, as codec::transfer_end does.
     std::uint64_t objects_ = 0;
+    std::uint64_t further_slices_ = 0;
     std::uint64_t bytes_ = 0;
     /// The types that were left out (transfer_mark::left_out), in this transfer or in the interrupted one before it.
     std::set<std::uint64_t> left_out_;
@@ -111,6 +137,8 @@ private:
     std::uint64_t large_type_ = 0;
     crdt::byte_rope large_bytes_;
     std::size_t large_sent_ = 0;
+    std::size_t large_index_ = 0;
+    std::optional<sliced_object> sliced_;
 
     struct flight {
         std::size_t bytes;

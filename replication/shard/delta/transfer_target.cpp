@@ -41,7 +41,8 @@ void transfer_target::expect_next(std::uint64_t sequence) const {
 void transfer_target::join(object_store& objects, std::uint64_t type, std::string_view key,
                            const crdt::byte_source& state, std::vector<std::size_t>& changed) {
     try {
-        if (const auto index = objects.join_state(type, key, state)) {
+        if (const auto index = objects.join_state(type, key, state);
+            index && (changed.empty() || changed.back() != *index)) {
             changed.push_back(*index);
         }
     } catch (const std::system_error& e) {
@@ -73,11 +74,13 @@ std::uint64_t transfer_target::take(const codec::transfer_part& message, object_
     if (part_.take(message.part, bytes_max, buffers)) {
         const part_assembly parts = std::exchange(part_, {});
         join(objects, parts.type(), parts.key(), parts.whole(), changed);
+        const std::pair name(parts.type(), std::string(parts.key()));
+        further_slices_ += std::exchange(last_parted_, name) == name ? 1U : 0U;
     }
     return ++messages_;
 }
 
-const crdt::version_vector& transfer_target::finish(const codec::transfer_end& message) const {
+const batch_vector& transfer_target::finish(const codec::transfer_end& message) const {
     expect_begun();
     if (message.messages != messages_ || message.objects != objects_ || !part_.empty()) {
         throw_error(errc::protocol_violation,

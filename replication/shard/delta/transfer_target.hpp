@@ -4,8 +4,8 @@
 
 #include <phoenix/codec/batch.hpp>
 #include <phoenix/codec/messages.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/delta/delta_status.hpp>
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
@@ -13,7 +13,9 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -40,16 +42,16 @@ public:
                        std::vector<std::size_t>& changed, crdt::buffer_allocator* buffers = nullptr);
 
     /// Returns has() if the transfer is complete. Throws errc::protocol_violation if frames or objects are missing.
-    [[nodiscard]] const crdt::version_vector& finish(const codec::transfer_end& message) const;
+    [[nodiscard]] const batch_vector& finish(const codec::transfer_end& message) const;
 
     /// The batches that the sender had at the start of the transfer and that this node may lack.
-    [[nodiscard]] const crdt::version_vector& has() const noexcept { return has_; }
+    [[nodiscard]] const batch_vector& has() const noexcept { return has_; }
 
     /// The latest timestamp that the sender knew at the start of the transfer.
     [[nodiscard]] const crdt::timestamp& latest() const noexcept { return latest_; }
 
     [[nodiscard]] transfer_status status(net::monotonic_time now) const noexcept {
-        return {objects_, bytes, objects_expected_, now - began_};
+        return {objects_ - further_slices_, bytes, objects_expected_, now - began_};
     }
 
     /// The arrival time of the last frame.
@@ -67,11 +69,15 @@ private:
     link_id from_;
     net::monotonic_time began_;
     bool has_begun_ = false;
-    crdt::version_vector has_;
+    batch_vector has_;
     crdt::timestamp latest_;
     part_assembly part_;
     std::uint64_t messages_ = 0;
+    /// Counts each slice, as codec::transfer_end does.
     std::uint64_t objects_ = 0;
+    std::uint64_t further_slices_ = 0;
+    /// The type and key of the last object or slice that came in parts.
+    std::pair<std::uint64_t, std::string> last_parted_;
     std::uint64_t objects_expected_ = 0;
 };
 

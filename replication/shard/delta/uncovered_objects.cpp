@@ -25,11 +25,12 @@ void uncovered_objects::add(const std::vector<std::size_t>& indices) {
     }
 }
 
-void uncovered_objects::cover_by(const crdt::version_vector& has, net::monotonic_time now) {
+void uncovered_objects::cover_by(const batch_vector& has, net::monotonic_time now) {
     covered_by_.merge(has);
     context_.joined.sources.add_leftovers(has);
     for (const auto& [origin, number] : has) {
-        if (has_new_objects_ && number > context_.joined.vector.at(origin)) {
+        if (has_new_objects_ && number > context_.joined.vector.at(origin) &&
+            !batch_vector::is_summary(number)) {
             context_.acks.members().add_uncovered(origin, number);
         }
     }

@@ -15,8 +15,8 @@
 // express (object_store::find_unsent). Not thread-safe.
 #pragma once
 
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/delta/delta_context.hpp>
 #include <phoenix/replication/shard/progress/peer_link.hpp>
 
@@ -38,17 +38,17 @@ public:
     [[nodiscard]] bool is_empty() const noexcept { return indices_.empty() && unnumbered_.empty(); }
 
     /// The batch with the most recently published objects, or the first such batch if the objects filled several.
-    [[nodiscard]] const crdt::version_vector& last_batch() const noexcept { return last_batch_; }
+    [[nodiscard]] const batch_vector& last_batch() const noexcept { return last_batch_; }
 
     /// Records that the batches in `has` contain all changes of the tracked objects. Notes the missing batches in the
     /// member list, since all nodes must consider them before they forget removals (shard/gc/tombstone_collector.hpp).
-    void cover_by(const crdt::version_vector& has, net::monotonic_time now);
+    void cover_by(const batch_vector& has, net::monotonic_time now);
 
     /// Makes serve() publish the objects without waiting for their batches. Has an effect at most once per timeout.
     void stop_waiting(net::monotonic_time now) noexcept;
 
     /// Batches that contain all changes of the tracked objects.
-    [[nodiscard]] const crdt::version_vector& covered_by() const noexcept { return covered_by_; }
+    [[nodiscard]] const batch_vector& covered_by() const noexcept { return covered_by_; }
 
     /// Stops tracking the objects if batches with their changes have arrived. Otherwise, publishes the objects after a
     /// timeout. `is_receiving` is true during a transfer to this node, and `is_under_way` is true until the peers have
@@ -97,9 +97,9 @@ private:
     std::size_t distinct_ = 0;
     /// True if objects have arrived since the last call of cover_by().
     bool has_new_objects_ = false;
-    crdt::version_vector last_batch_;
+    batch_vector last_batch_;
     /// Batches that contain all changes of the objects in `indices_`.
-    crdt::version_vector covered_by_;
+    batch_vector covered_by_;
     net::monotonic_time publish_due_ = net::no_deadline;
     /// stop_waiting() does nothing before this time.
     net::monotonic_time waits_until_{};

@@ -75,19 +75,11 @@ void unsent_changes::join(const crdt::replica_id& origin, const logged_batch& ba
     delta_interval& interval = interval_for(origin, batch.first);
     batch_joiner joiner(*interval.deltas, context_.options.frames, context_.buffers,
                         [](std::uint64_t /*type*/) { return true; });
-    const auto join_piece = [&](const auto& piece) {
-        joiner.join(piece);
-    };
-    std::ranges::for_each(batch.frames, join_piece);
-    if (batch.large != nullptr) {
-        for (const batch_piece& each : batch.large->pieces()) {
-            std::visit(join_piece, each);
-        }
-    }
+    joiner.join(batch);
     interval.last = batch.last;
 }
 
-void unsent_changes::split_after(const crdt::version_vector& batches) {
+void unsent_changes::split_after(const batch_vector& batches) {
     for (const auto& [origin, number] : batches) {
         splits_.emplace_back(origin, number);
     }
@@ -111,7 +103,7 @@ void unsent_changes::update_held(const crdt::replica_id& origin) {
     held_.advance(origin, std::min(held, acks.joined().at(origin)));
 }
 
-const crdt::version_vector& unsent_changes::update_held() {
+const batch_vector& unsent_changes::update_held() {
     for (const crdt::replica_id& origin : std::views::keys(context_.joined.log.by_origin())) {
         update_held(origin);
     }
@@ -140,14 +132,14 @@ void unsent_changes::clear() noexcept {
     splits_.clear();
 }
 
-const delta_interval* unsent_changes::find_interval(const crdt::version_vector& has) const noexcept {
+const delta_interval* unsent_changes::find_interval(const batch_vector& has) const noexcept {
     const auto found = std::ranges::find_if(intervals_, [&](const delta_interval& each) {
         return each.first - 1 <= has.at(each.origin) && has.at(each.origin) < each.last;
     });
     return found != intervals_.end() ? &*found : nullptr;
 }
 
-bool unsent_changes::is_covered_by(const crdt::version_vector& has) const {
+bool unsent_changes::is_covered_by(const batch_vector& has) const {
     return std::ranges::all_of(intervals_,
                                [&](const auto& each) { return each.last <= has.at(each.origin); }) &&
            std::ranges::all_of(batches_.by_origin(), [&](const auto& each) {
@@ -174,7 +166,7 @@ std::vector<unsent_part> unsent_changes::parts() {
 void unsent_changes::restore(net::monotonic_time now, std::vector<unsent_part> parts) {
     bool precedes_interval = std::ranges::any_of(
         parts, [](const unsent_part& each) { return std::holds_alternative<delta_interval>(each); });
-    crdt::version_vector restored;
+    batch_vector restored;
     for (unsent_part& each : parts) {
         if (auto* const interval = std::get_if<delta_interval>(&each)) {
             intervals_.push_back(std::move(*interval));

@@ -20,7 +20,7 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/delta/batch_log.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
@@ -59,7 +59,7 @@ public:
     void add(const crdt::replica_id& origin, logged_batch batch) noexcept;
 
     /// Ends the intervals at these batches, since a peer is about to get everything up to them.
-    void split_after(const crdt::version_vector& batches);
+    void split_after(const batch_vector& batches);
 
     /// Drops the changes that are no longer needed.
     void trim();
@@ -72,13 +72,13 @@ public:
     }
 
     /// Returns an interval that continues the vector `has` without a gap, or null. Valid until the next change.
-    [[nodiscard]] const delta_interval* find_interval(const crdt::version_vector& has) const noexcept;
+    [[nodiscard]] const delta_interval* find_interval(const batch_vector& has) const noexcept;
 
     /// True if `has` covers all kept changes.
-    [[nodiscard]] bool is_covered_by(const crdt::version_vector& has) const;
+    [[nodiscard]] bool is_covered_by(const batch_vector& has) const;
 
     /// Updates and returns the batches of which every majority has a holder. May omit origins without kept batches.
-    const crdt::version_vector& update_held();
+    const batch_vector& update_held();
 
     // --- Restarts.
 
@@ -89,7 +89,7 @@ public:
     void restore(net::monotonic_time now, std::vector<unsent_part> parts);
 
     /// Restores a result of update_held().
-    void restore_held(const crdt::version_vector& held) { held_.merge(held); }
+    void restore_held(const batch_vector& held) { held_.merge(held); }
 
 private:
     void update_held(const crdt::replica_id& origin);
@@ -103,7 +103,7 @@ private:
     std::vector<delta_interval> intervals_;
     /// The pairs of origin and batch number after which a new interval begins.
     std::vector<std::pair<crdt::replica_id, std::uint64_t>> splits_;
-    crdt::version_vector held_;
+    batch_vector held_;
 };
 
 } // namespace phoenix::replication

@@ -27,7 +27,7 @@ net::monotonic_time absence_monitor::serve(net::monotonic_time now, protocol_out
     if (absent_.empty() && !named_nodes_) [[likely]] {
         return check_due_;
     }
-    const net::monotonic_time census_due = census_.serve(now);
+    const net::monotonic_time census_due = census_.count_pinned(now);
     if (is_due && !absent_.empty()) {
         judge(now, out);
     }
@@ -38,7 +38,7 @@ net::monotonic_time absence_monitor::serve(net::monotonic_time now, protocol_out
 }
 
 void absence_monitor::reset() noexcept {
-    census_.reset();
+    census_.forget_pinned();
     absent_.clear();
     check_due_ = {};
     exceeded_since_ = net::no_deadline;
@@ -105,7 +105,7 @@ void absence_monitor::find_absent(net::monotonic_time now) {
 }
 
 bool absence_monitor::measure_excess(net::monotonic_time now) {
-    static_cast<void>(census_.serve(now));
+    static_cast<void>(census_.count_pinned(now));
     return is_above_bound() || is_short_of_memory();
 }
 
@@ -124,10 +124,8 @@ bool absence_monitor::is_above_bound() {
 }
 
 bool absence_monitor::is_short_of_memory() const {
-    // The census counts encoded bytes. A set of small elements takes several times as much memory.
     const std::size_t limit = context_.memory_max;
-    return limit != 0 && memory_gauge_ && census_.pinned_bytes() > limit / 64 &&
-           memory_gauge_() > limit / 4 * 3;
+    return limit != 0 && census_.pinned_bytes() > limit / 64 && census_.used_bytes() > limit / 4 * 3;
 }
 
 void absence_monitor::judge(net::monotonic_time now, protocol_output& out) {
@@ -147,7 +145,7 @@ void absence_monitor::judge(net::monotonic_time now, protocol_output& out) {
     }
 
     // A program that measures its memory may use all of it, and refuses writes by itself.
-    const bool is_limited_by_program = memory_gauge_ && context_.memory_max != 0;
+    const bool is_limited_by_program = census_.has_gauge() && context_.memory_max != 0;
     const bool is_stuck = !is_majority && net::later(exceeded_since_, options.absence_min) <= now;
     if (is_exceeded && has_waited && (!may_exclude || (is_stuck && !is_limited_by_program))) {
         refuse_writes(out);
@@ -165,7 +163,7 @@ void absence_monitor::count_answers(net::monotonic_time now, protocol_output& ou
     if (!context_.delta.acks().members().is_majority_without(*unreachable)) {
         return;
     }
-    const bool is_urgent = is_short_of_memory() && memory_gauge_() > context_.memory_max / 8 * 7;
+    const bool is_urgent = is_short_of_memory() && census_.used_bytes() > context_.memory_max / 8 * 7;
     for (const node_id node : *unreachable) {
         // A member that has only just gone may merely be restarting.
         const auto found = absent_.find(node);

@@ -1,6 +1,6 @@
 // Bounds the memory that absent members can pin.
 //
-//   absence_monitor absences(context);
+//   absence_monitor absences(context, census);
 //   absences.recheck();                             // the links or the members have changed
 //   const net::monotonic_time due = absences.serve(now, out);
 //
@@ -28,10 +28,8 @@ namespace phoenix::replication {
 
 class absence_monitor {
 public:
-    explicit absence_monitor(gc_context& context) noexcept : context_(context), census_(context) {}
-
-    /// See node::set_memory_gauge().
-    void set_memory_gauge(std::function<std::size_t()> gauge) noexcept { memory_gauge_ = std::move(gauge); }
+    absence_monitor(gc_context& context, memory_census& census) noexcept
+        : context_(context), census_(census) {}
 
     /// Holds expiry back while this node dials more nodes than it has ever heard of, within the bound on pinned data.
     /// Call it after reading the disk: such a node may have joined meanwhile, and be the only one that has a renewal.
@@ -68,8 +66,7 @@ private:
     void refuse_writes(protocol_output& out);
 
     gc_context& context_;
-    memory_census census_;
-    std::function<std::size_t()> memory_gauge_;
+    memory_census& census_;
     /// Set only while expiry waits for unknown nodes.
     std::function<std::size_t()> named_nodes_;
     /// The absent members that are not excluded, and the times at which their absences began.

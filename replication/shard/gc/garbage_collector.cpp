@@ -10,19 +10,19 @@
 namespace phoenix::replication {
 
 garbage_collector::garbage_collector(gc_context context)
-    : context_(std::move(context)), collector_(context_), pruner_(context_), expiry_(context_),
-      absences_(context_) {
+    : context_(std::move(context)), collector_(context_), pruner_(context_), incarnations_(context_),
+      expiry_(context_), census_(context_), absences_(context_, census_) {
     context_.options.validate();
 }
 
 void garbage_collector::tick(net::monotonic_time now, protocol_output& out) {
-    next_tick_ = net::no_deadline;
+    next_tick_ = census_.serve(now);
     // A node that is loading does not know all members yet.
     if (context_.delta.acks().phase() == codec::node_phase::open) {
-        next_tick_ = expiry_.serve(now);
+        next_tick_ = std::min(next_tick_, expiry_.serve(now));
         if (context_.options.is_enabled) {
-            next_tick_ =
-                std::min({next_tick_, absences_.serve(now, out), collector_.serve(now), pruner_.serve(now)});
+            next_tick_ = std::min({next_tick_, absences_.serve(now, out), collector_.serve(now),
+                                   pruner_.serve(now), incarnations_.serve(now)});
         }
     }
     if (excluded_ != context_.delta.acks().members().excluded()) [[unlikely]] {
@@ -108,6 +108,7 @@ bool garbage_collector::awaits_disk(net::monotonic_time now, protocol_output& ou
 
 void garbage_collector::members_changed() {
     pruner_.members_changed();
+    incarnations_.reset();
     absences_.recheck();
 }
 
@@ -115,12 +116,13 @@ void garbage_collector::reset() {
     draft_.reset();
     collector_.reset();
     pruner_.reset();
+    incarnations_.reset();
     absences_.reset();
 }
 
 gc_status garbage_collector::status(net::monotonic_time now) const {
     gc_status status;
-    for (const crdt::version_vector& each : context_.delta.marks().all()) {
+    for (const batch_vector& each : context_.delta.marks().all()) {
         status.watermark.merge(each);
     }
     status.removed_objects = context_.objects.table().removed();
@@ -138,6 +140,7 @@ void gc_options::validate() const {
     expect(search_interval > net::nanoseconds(0), "search_interval", "above zero");
     expect(copies_bytes_max > 0, "copies_bytes_max", "at least 1");
     expect(absence_min >= net::nanoseconds(0), "absence_min", "no less than zero");
+    expect(incarnations_kept > 0, "incarnations_kept", "at least 1");
 }
 
 } // namespace phoenix::replication

@@ -1,7 +1,7 @@
-// Collects three kinds of data: removed data (tombstone_collector.hpp), the counter shares of former incarnations
-// (counter_pruner.hpp), and expired objects (expiry_sweeper.hpp).
+// Collects four kinds of data: removed data (tombstone_collector.hpp), the counter shares of former incarnations
+// (counter_pruner.hpp), their vector entries (incarnation_pruner.hpp), and expired objects (expiry_sweeper.hpp).
 //
-//   garbage_collector gc({objects, delta, barrier, members, options, memory_max, is_copying, clock});
+//   garbage_collector gc({objects, delta, barrier, members, options, memory_max, objects_share, is_copying, clock});
 //   node.add(gc)        ;                           // after the other protocols of the context
 //
 // The garbage_collector sends no frames of its own. Once all changes of this node are in batches and on disk, the
@@ -19,6 +19,7 @@
 #include <phoenix/replication/shard/gc/expiry_sweeper.hpp>
 #include <phoenix/replication/shard/gc/gc_context.hpp>
 #include <phoenix/replication/shard/gc/gc_status.hpp>
+#include <phoenix/replication/shard/gc/incarnation_pruner.hpp>
 #include <phoenix/replication/shard/gc/tombstone_collector.hpp>
 #include <phoenix/replication/shard/persistence/persistence.hpp>
 
@@ -64,6 +65,10 @@ public:
 
     [[nodiscard]] absence_monitor& absences() noexcept { return absences_; }
 
+    [[nodiscard]] memory_census& census() noexcept { return census_; }
+
+    [[nodiscard]] const memory_census& census() const noexcept { return census_; }
+
     [[nodiscard]] gc_status status(net::monotonic_time now) const;
 
 private:
@@ -78,7 +83,9 @@ private:
     persistence* disk_ = nullptr;
     tombstone_collector collector_;
     counter_pruner pruner_;
+    incarnation_pruner incarnations_;
     expiry_sweeper expiry_;
+    memory_census census_;
     absence_monitor absences_;
     /// The excluded members at the last call of announce_exclusions().
     std::vector<node_id> excluded_;

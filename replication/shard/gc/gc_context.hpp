@@ -24,8 +24,9 @@ struct gc_context {
     barriers& barrier;
     member_exchange& members;
     gc_options options;
-    /// node_options::memory_max.
+    /// node_options::memory_max, and memory_status::objects_share.
     std::size_t memory_max;
+    std::size_t objects_share;
     /// Returns true while a repair is in progress or a snapshot is being written. Both copy objects.
     std::function<bool()> is_copying;
     /// Returns the current time. Unlike loop::now(), it advances during a turn of the event loop.

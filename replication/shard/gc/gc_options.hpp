@@ -38,6 +38,11 @@ struct gc_options {
     /// A shorter absence, such as a restart, causes no reaction unless the memory is nearly full.
     net::nanoseconds absence_min = std::chrono::seconds(5);
 
+    /// The number of this node's former incarnations that keep their own entries in the version vector; at least 1.
+    /// Above twice as many, the older ones are retired. Backups and causal tokens from their time are then refused by
+    /// the running cluster (docs/reference/guarantees.md).
+    std::size_t incarnations_kept = 64;
+
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;
 };

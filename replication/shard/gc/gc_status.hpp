@@ -7,9 +7,17 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string>
 #include <vector>
 
 namespace phoenix::replication {
+
+/// The estimated memory of the objects of one type, including removed ones and the entries in the node's indexes.
+struct type_memory {
+    std::string type;
+    std::size_t objects = 0;
+    std::size_t bytes = 0;
+};
 
 struct gc_status {
     /// The batches whose removals may have been forgotten. A node that lacks any of them may have to reload its data.

@@ -1,7 +1,10 @@
 #include <phoenix/replication/shard/gc/memory_census.hpp>
 
 #include <algorithm>
+#include <exception>
+#include <limits>
 #include <memory>
+#include <utility>
 
 namespace phoenix::replication {
 
@@ -9,9 +12,19 @@ namespace {
 
 /// The pause after a pass, as a multiple of its duration. Each kind of pass thus takes at most 3 % of a processor.
 constexpr int pause_per_pass = 32;
+/// The same, for passes that only feed the status.
+constexpr int pause_per_status_pass = 256;
 constexpr std::size_t census_objects_per_turn = 4096;
-/// The memory of an object in the indexes by name and by deadline.
-constexpr std::size_t index_bytes = 160;
+/// A smaller object is measured in about the time that it takes to read the clock.
+constexpr std::size_t timed_bytes_min = 1024;
+constexpr std::size_t size_unit_bytes = 16;
+
+[[nodiscard]] std::size_t memory_of(const stored_object& object) {
+    // The entries in the indexes by name, by number and for repairs; and by deadline, which such a type may have.
+    const std::size_t index_bytes = object.type().is_expirable() ? 64 : 56;
+    const std::size_t own_bytes = object.block_bytes() + (object.is_packed() ? 0 : object.key().size());
+    return index_bytes + crdt::heap_meter::block(own_bytes) + object.heap_bytes({});
+}
 
 [[nodiscard]] std::size_t encoded_bytes_of(const stored_object& object) {
     crdt::byte_writer state(crdt::large_strings::shared);
@@ -21,67 +34,204 @@ constexpr std::size_t index_bytes = 160;
 
 } // namespace
 
-net::monotonic_time memory_census::serve(net::monotonic_time now) {
-    if (!state_.is_counting) {
-        if (now < state_.pass_due) {
-            return state_.pass_due;
+memory_census::memory_census(gc_context& context) : context_(context) {
+    set_gauge(nullptr);
+}
+
+memory_census::~memory_census() {
+    context_.objects.remove_observer(*this);
+    context_.objects.remove_erasure_observer(*this);
+}
+
+// --- The limit.
+
+void memory_census::set_gauge(std::function<std::size_t()> gauge) {
+    object_store& objects = context_.objects;
+    gauge_ = std::move(gauge);
+    objects.remove_observer(*this);
+    objects.remove_erasure_observer(*this);
+    if (enforces_limit()) {
+        objects.add_observer(*this);
+        objects.add_erasure_observer(*this);
+    } else {
+        sizes_ = {};
+        tracked_bytes_ = 0;
+        objects.set_exceeded_share(0);
+    }
+}
+
+std::size_t memory_census::used_bytes() const {
+    return has_gauge() ? gauge_() : tracked_bytes_ + context_.memory_max - context_.objects_share;
+}
+
+void memory_census::track(const stored_object& object) noexcept {
+    try {
+        if (sizes_[object.index()] * size_unit_bytes < timed_bytes_min || object.is_removed()) {
+            record(object.index(), memory_of(object));
+        } else if (const net::monotonic_time began = context_.clock(); began >= tracking_due_) {
+            record(object.index(), memory_of(object));
+            tracking_due_ = net::later(began, pause_per_pass * (context_.clock() - began));
         }
-        state_.is_counting = true;
-        pass_ = {.is_full = state_.full_pass_due <= now};
+    } catch (const std::exception&) {
+        // The next pass measures the object.
+    }
+}
+
+void memory_census::erasing(const stored_object& object) noexcept {
+    if (sizes_[object.index()] != 0) {
+        record(object.index(), 0);
+    }
+}
+
+void memory_census::packed(const stored_object& object) noexcept {
+    if (sizes_[object.index()] != 0) {
+        record(object.index(), memory_of(object));
+    }
+}
+
+void memory_census::record(std::size_t index, std::size_t bytes) {
+    const auto units = static_cast<std::uint32_t>(std::min<std::size_t>(
+        (bytes + size_unit_bytes - 1) / size_unit_bytes, std::numeric_limits<std::uint32_t>::max()));
+    std::uint32_t& size = sizes_[index] != 0 ? sizes_.at(index) : sizes_.insert(index);
+    tracked_bytes_ = tracked_bytes_ + units * size_unit_bytes - size * size_unit_bytes;
+    size = units;
+    if (units == 0) {
+        sizes_.erase(index);
+    }
+    context_.objects.set_exceeded_share(tracked_bytes_ > context_.objects_share ? context_.objects_share : 0);
+}
+
+// --- Passes.
+
+net::monotonic_time memory_census::count_pinned(net::monotonic_time now) {
+    if (std::exchange(pinned_.is_counted, true)) {
+        return due();
+    }
+    pass_ = {};
+    pass_due_ = now;
+    return serve(now);
+}
+
+std::pair<std::uint64_t, std::size_t> memory_census::revision() const noexcept {
+    const object_store& objects = context_.objects;
+    return {objects.changes() + objects.table().rebuilds(), objects.size()};
+}
+
+net::monotonic_time memory_census::due() const noexcept {
+    if (pass_.is_running || tracked_bytes_ > recount_bytes_) {
+        return pass_.is_running ? net::monotonic_time() : std::min(recount_due_, pass_due_);
+    }
+    const bool is_needed = revision() != counted_ || pinned_.is_counted || context_.objects.is_memory_full();
+    return is_needed ? pass_due_ : idle_pass_due_;
+}
+
+net::monotonic_time memory_census::serve(net::monotonic_time now) {
+    if (const net::monotonic_time next = due(); now < next) [[likely]] {
+        return next;
+    }
+    if (!std::exchange(pass_.is_running, true)) {
+        counted_ = revision();
+        pass_.is_full = pinned_.full_pass_due <= now;
     }
     const object_table& objects = context_.objects.table();
-    const std::uint64_t cluster_time = context_.objects.wall_time();
+    const std::size_t indices = objects.indices();
+    const std::size_t end = std::min(indices, pass_.index + census_objects_per_turn);
+    const std::uint64_t cluster_time = pinned_.is_counted ? context_.objects.wall_time() : 0;
     const net::monotonic_time began = context_.clock();
-    net::nanoseconds spent{0};
-    for (std::size_t left = census_objects_per_turn; left > 0 && spent < context_.turn_max; --left) {
-        pass_.index = objects.find_present(pass_.index);
-        if (pass_.index == no_index) {
-            break;
+    for (std::size_t untimed_bytes = 0; pass_.index < end;) {
+        if (const stored_object* const object = objects.find_at(pass_.index++)) {
+            untimed_bytes += count(*object, cluster_time);
         }
-        count(objects.at(pass_.index++), cluster_time);
-        spent = context_.clock() - began;
+        if (untimed_bytes >= 8 * timed_bytes_min) {
+            untimed_bytes = 0;
+            if (context_.clock() - began >= context_.turn_max / 4) {
+                break;
+            }
+        }
     }
-    pass_.duration += spent;
-    if (pass_.index != no_index) {
+    pass_.duration += context_.clock() - began;
+    if (pass_.index < indices) {
         return now;
     }
     end_pass(now);
-    return state_.pass_due;
+    return due();
 }
 
-void memory_census::count(const stored_object& object, std::uint64_t cluster_time) {
-    const std::size_t fixed = object.type().object_bytes() + object.key().size();
-    if (object.is_expired(cluster_time)) {
-        pass_.expired_bytes += fixed + index_bytes + encoded_bytes_of(object);
-    } else if (pass_.is_full) {
-        const std::size_t all = encoded_bytes_of(object);
-        std::size_t live = all;
-        if (const std::unique_ptr<stored_object> copy = object.has_garbage() ? object.clone() : nullptr) {
-            copy->collect({}, context_.objects.self());
-            live = std::min(all, encoded_bytes_of(*copy));
-        }
-        pass_.live_bytes += fixed + live;
-        pass_.garbage_bytes += all - live;
+std::size_t memory_census::count(const stored_object& object, std::uint64_t cluster_time) {
+    const std::size_t bytes = memory_of(object);
+    type_total& total = pass_.types[object.type().id()];
+    ++total.objects;
+    total.bytes += bytes;
+    if (enforces_limit()) {
+        record(object.index(), bytes);
     }
+    if (!pinned_.is_counted) {
+        return bytes;
+    }
+    if (object.is_removed()) {
+        // The table counts only the fixed part of a removed object.
+        pass_.garbage_bytes += pass_.is_full ? object.heap_bytes({}) : 0;
+    } else if (object.is_expired(cluster_time)) {
+        pass_.expired_bytes += bytes;
+    } else if (pass_.is_full) {
+        const std::size_t garbage = std::min(bytes, garbage_in(object));
+        pass_.live_bytes += bytes - garbage;
+        pass_.garbage_bytes += garbage;
+    }
+    return bytes;
+}
+
+std::size_t memory_census::garbage_in(const stored_object& object) const {
+    // A trial collection finds all kinds of garbage, but needs a copy of the object.
+    constexpr std::size_t copied_bytes_max = 128UL * 1024;
+    if (const std::size_t all = object.heap_bytes({}); all > copied_bytes_max) {
+        return all - std::min(all, object.heap_bytes({.counts_garbage = false}));
+    }
+    const std::unique_ptr<stored_object> copy = object.has_garbage() ? object.clone() : nullptr;
+    if (copy == nullptr) {
+        return 0;
+    }
+    const std::size_t before = encoded_bytes_of(*copy);
+    copy->collect({}, context_.objects.self());
+    return before - std::min(before, encoded_bytes_of(*copy));
 }
 
 void memory_census::end_pass(net::monotonic_time now) {
     const gc_options& options = context_.options;
-    const net::nanoseconds pause = pause_per_pass * pass_.duration;
-    state_.is_counting = false;
-    state_.expired_bytes = pass_.expired_bytes;
-    state_.pass_due = net::later(now, pass_.is_full ? options.interval : std::max(options.interval, pause));
-    if (pass_.is_full) {
-        state_.garbage_bytes = pass_.garbage_bytes;
-        state_.live_bytes = pass_.live_bytes;
+    pass ended = std::exchange(pass_, {});
+    const net::nanoseconds pause =
+        (pinned_.is_counted || enforces_limit() ? pause_per_pass : pause_per_status_pass) * ended.duration;
+    types_ = std::move(ended.types);
+    pass_due_ = net::later(now, ended.is_full ? options.interval : std::max(options.interval, pause));
+    idle_pass_due_ = types_.empty() ? net::no_deadline : net::later(pass_due_, options.search_interval);
+    recount_due_ = net::later(now, 2 * ended.duration);
+    const std::size_t room = context_.objects_share - std::min(context_.objects_share, tracked_bytes_);
+    recount_bytes_ = tracked_bytes_ + std::max(room / 2, context_.objects_share / 32);
+    if (!pinned_.is_counted) {
+        return;
     }
-    if (pass_.is_full || state_.full_pass_due == net::no_deadline) {
-        state_.full_pass_due = net::later(now, std::max(options.search_interval, pause));
+    pinned_.expired_bytes = ended.expired_bytes;
+    if (ended.is_full) {
+        pinned_.garbage_bytes = ended.garbage_bytes;
+        pinned_.live_bytes = ended.live_bytes;
+    }
+    if (ended.is_full || pinned_.full_pass_due == net::no_deadline) {
+        pinned_.full_pass_due = net::later(now, std::max(options.search_interval, pause));
     }
 }
 
+std::vector<type_memory> memory_census::types() const {
+    std::vector<type_memory> rows;
+    for (const auto& type : context_.objects.types().all()) {
+        const auto found = types_.find(type->id());
+        const type_total total = found != types_.end() ? found->second : type_total();
+        rows.push_back({type->name(), total.objects, total.bytes});
+    }
+    return rows;
+}
+
 std::size_t memory_census::pinned_bytes() const noexcept {
-    return context_.objects.table().removed_bytes() + state_.expired_bytes + state_.garbage_bytes;
+    return context_.objects.table().removed_bytes() + pinned_.expired_bytes + pinned_.garbage_bytes;
 }
 
 } // namespace phoenix::replication

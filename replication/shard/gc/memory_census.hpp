@@ -1,66 +1,135 @@
-// Estimates how much memory the objects need for live data, and how much for data that waits to be forgotten.
+// Estimates the memory of the objects: by type, against the memory limit, and for data that waits to be forgotten.
 //
 //   memory_census census(context);
-//   const net::monotonic_time due = census.serve(now);  // in each turn, for as long as the figures are needed
-//   if (census.pinned_bytes() > limit) { ... }
+//   const net::monotonic_time due = census.serve(now);  // in each turn
+//   for (const type_memory& each : census.types()) { ... }
 //
-// The size of an object is that of its encoding, plus the fixed size of its C++ type. Most passes over the objects
-// encode only the expired ones. A full pass encodes all, and is made once in gc_options::search_interval.
-// Not thread-safe.
+// The census visits all objects in passes of short turns, and measures each with a crdt::heap_meter. A full pass also
+// looks for garbage inside the objects; it is made once in gc_options::search_interval while pinned data is counted.
+// Passes are too slow to stop a burst of writes. So a census that enforces a limit also remembers the size of each
+// object, and measures it again when it changes. Not thread-safe.
 #pragma once
 
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/shard/gc/gc_context.hpp>
+#include <phoenix/replication/shard/gc/gc_status.hpp>
+#include <phoenix/replication/shard/store/sparse_array.hpp>
+#include <phoenix/replication/shard/store/store_observers.hpp>
 
 #include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
 #include <optional>
+#include <utility>
+#include <vector>
 
 namespace phoenix::replication {
 
-class memory_census {
+class memory_census final : private change_observer, private erasure_observer {
 public:
-    explicit memory_census(gc_context& context) noexcept : context_(context) {}
+    explicit memory_census(gc_context& context);
+    memory_census(const memory_census&) = delete;
+    memory_census& operator=(const memory_census&) = delete;
+    ~memory_census() override;
 
     /// Does a small part of the work. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
-    /// Drops the figures.
-    void reset() noexcept { state_ = {}; }
+    /// Returns the results of the last pass, for each registered type.
+    [[nodiscard]] std::vector<type_memory> types() const;
+
+    /// See node::set_memory_gauge().
+    void set_gauge(std::function<std::size_t()> gauge);
+
+    [[nodiscard]] bool has_gauge() const noexcept { return gauge_ != nullptr; }
+
+    /// Returns the result of the gauge; without one, the size of the objects plus the shares of the buffers.
+    /// Precondition: the node has a memory limit.
+    [[nodiscard]] std::size_t used_bytes() const;
+
+    /// Makes the passes count pinned data, until forget_pinned(). Returns the latest time for the next serve().
+    net::monotonic_time count_pinned(net::monotonic_time now);
+
+    void forget_pinned() noexcept { pinned_ = {}; }
 
     /// Makes the next pass a full one.
-    void request_full_pass() noexcept { state_.full_pass_due = {}; }
+    void request_full_pass() noexcept { pinned_.full_pass_due = {}; }
 
     /// The size of removed objects, of expired objects, and of the records of removals inside other objects.
     [[nodiscard]] std::size_t pinned_bytes() const noexcept;
 
     /// The size of all other data; nothing before the first full pass.
-    [[nodiscard]] std::optional<std::size_t> live_bytes() const noexcept { return state_.live_bytes; }
+    [[nodiscard]] std::optional<std::size_t> live_bytes() const noexcept { return pinned_.live_bytes; }
 
 private:
+    struct type_total {
+        std::size_t objects = 0;
+        std::size_t bytes = 0;
+    };
+
+    /// By the id of the type.
+    using type_totals = std::map<std::uint64_t, type_total>;
+
     struct pass {
+        bool is_running = false;
         bool is_full = false;
         std::size_t index = 0;
         std::size_t expired_bytes = 0;
         std::size_t garbage_bytes = 0;
         std::size_t live_bytes = 0;
         net::nanoseconds duration{0};
+        type_totals types;
     };
 
-    struct state {
+    struct pinned_data {
+        bool is_counted = false;
         std::size_t expired_bytes = 0;
         std::size_t garbage_bytes = 0;
         std::optional<std::size_t> live_bytes;
-        bool is_counting = false;
-        net::monotonic_time pass_due{};
         net::monotonic_time full_pass_due = net::no_deadline;
     };
 
-    void count(const stored_object& object, std::uint64_t cluster_time);
+    void changed_locally(const stored_object& object) noexcept override { track(object); }
+
+    void changed_remotely(const stored_object& object) noexcept override { track(object); }
+
+    void erasing(const stored_object& object) noexcept override;
+    void packed(const stored_object& object) noexcept override;
+
+    [[nodiscard]] bool enforces_limit() const noexcept { return context_.objects_share != 0 && !has_gauge(); }
+
+    void track(const stored_object& object) noexcept;
+    /// Updates `sizes_`, and tells the store whether it is full. A size of 0 drops the entry.
+    void record(std::size_t index, std::size_t bytes);
+    /// Returns a value that differs after nearly all changes of the objects' sizes.
+    [[nodiscard]] std::pair<std::uint64_t, std::size_t> revision() const noexcept;
+    /// Returns the time at which the next pass begins; a past time during a pass.
+    [[nodiscard]] net::monotonic_time due() const noexcept;
+    /// Returns the object's size.
+    std::size_t count(const stored_object& object, std::uint64_t cluster_time);
+    [[nodiscard]] std::size_t garbage_in(const stored_object& object) const;
     void end_pass(net::monotonic_time now);
 
     gc_context& context_;
-    state state_;
+    std::function<std::size_t()> gauge_;
     pass pass_;
+    /// The revision at the beginning of the last pass.
+    std::pair<std::uint64_t, std::size_t> counted_;
+    /// The earliest time for the next pass: usually, while the revision is unchanged, and above `recount_bytes_`.
+    net::monotonic_time pass_due_{};
+    net::monotonic_time idle_pass_due_ = net::no_deadline;
+    net::monotonic_time recount_due_{};
+    /// An object is often larger just after a change than later. So it is measured again before writes are refused.
+    std::size_t recount_bytes_ = 0;
+    /// The results of the last pass.
+    type_totals types_;
+    pinned_data pinned_;
+    /// While the limit is enforced: the size of each object by its index, in units of 16 bytes, and their sum in bytes.
+    sparse_array<std::uint32_t> sizes_;
+    std::size_t tracked_bytes_ = 0;
+    /// track() skips large objects before this time.
+    net::monotonic_time tracking_due_{};
 };
 
 } // namespace phoenix::replication

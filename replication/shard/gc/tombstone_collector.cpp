@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
 #include <utility>
 
 namespace phoenix::replication {
@@ -15,6 +16,12 @@ constexpr std::size_t copied_bytes_per_turn = 64UL * 1024;
 /// Searching and garbage collection then take about 1 % of a processor's time at most.
 constexpr int pause_per_search = 100;
 constexpr net::nanoseconds pause_per_byte = std::chrono::nanoseconds(500);
+
+/// glibc merges small free blocks only at the next large allocation, however many they are. This function makes one.
+void merge_free_blocks() noexcept {
+    void* const volatile block = std::malloc(4096);
+    std::free(block);
+}
 
 } // namespace
 
@@ -51,6 +58,7 @@ net::monotonic_time tombstone_collector::serve(net::monotonic_time now) {
             return net::no_deadline;
         }
         step_ = erase(now) ? step::idle : step::erasing;
+        merge_free_blocks();
         return now;
     }
     return net::no_deadline;
@@ -108,9 +116,14 @@ bool tombstone_collector::search(net::monotonic_time now) {
             break;
         }
         const stored_object& object = all.at(search_index_);
-        if (!object.is_removed() && object.has_garbage()) {
+        // A busy queue may be empty at every search, and yet never rest for long enough to be erased.
+        if ((!object.is_removed() || object.type().keeps_tombstones()) && object.has_garbage()) {
             crdt::byte_writer state(crdt::large_strings::shared);
-            object.write_state(state);
+            if (crdt::slice_cursor outline(crdt::slice_purpose::collect); object.is_large(outline.purpose)) {
+                object.slice(outline)->write_state(state);
+            } else {
+                object.write_state(state);
+            }
             copied_bytes_ += sizeof(copied_state) + state.size();
             copies_.push_back({search_index_, state.split_off()});
         }

@@ -15,8 +15,8 @@
 #pragma once
 
 #include <phoenix/crdt/byte_rope.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/gc/gc_context.hpp>
 #include <phoenix/replication/shard/gc/gc_status.hpp>
 
@@ -86,7 +86,7 @@ private:
     /// The number of the last change covered by this collection (`changes_`) and by the previous one (`collected_`).
     std::uint64_t changes_ = 0;
     std::uint64_t collected_ = 0;
-    crdt::version_vector stable_;
+    batch_vector stable_;
     /// The next index that erase() visits.
     std::size_t erased_until_ = 0;
     /// Usually the member with the lowest id retires removed objects (crdt::retiring) on behalf of all members. At

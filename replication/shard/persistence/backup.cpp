@@ -57,8 +57,8 @@ constexpr auto end_record = record_kind{0x454E44};
     snapshot_head head;
     head.id = head.next_record = 1;
     head.owner = owner;
-    const snapshot_gate gate = []() -> net::task<crdt::version_vector> {
-        co_return crdt::version_vector();
+    const snapshot_gate gate = []() -> net::task<batch_vector> {
+        co_return batch_vector();
     };
     snapshot_content content;
     const codec::limits limits;

@@ -133,7 +133,7 @@ void durable_vectors::send_vector(link_id id, link_state& link, protocol_output&
 }
 
 bool durable_vectors::is_durable_at(const crdt::replica_id& peer,
-                                    const crdt::version_vector& batches) const noexcept {
+                                    const batch_vector& batches) const noexcept {
     const auto found = peers_.find(peer);
     return found != peers_.end() && found->second->has_disk && batches.leq(found->second->has);
 }

@@ -11,8 +11,8 @@
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/core/pacing.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/progress/ack_guard.hpp>
@@ -55,13 +55,13 @@ public:
     [[nodiscard]] bool is_sync_wanted() const noexcept;
 
     /// True if this node would have all of these batches after a crash.
-    [[nodiscard]] bool is_durable_here(const crdt::version_vector& batches) const noexcept {
+    [[nodiscard]] bool is_durable_here(const batch_vector& batches) const noexcept {
         return own_ != nullptr && batches.leq(own_->entries());
     }
 
     /// True if the process `peer` is linked, has a disk, and would have all of these batches after a crash.
     [[nodiscard]] bool is_durable_at(const crdt::replica_id& peer,
-                                     const crdt::version_vector& batches) const noexcept;
+                                     const batch_vector& batches) const noexcept;
 
     /// Increases whenever the result of is_durable_here() or is_durable_at() may have changed.
     [[nodiscard]] std::uint64_t changes() const noexcept {
@@ -73,7 +73,7 @@ private:
         crdt::replica_id peer;
         /// True once the peer has sent a vector, which may be empty.
         bool has_disk = false;
-        crdt::version_vector has = {};
+        batch_vector has = {};
         /// The revision of this node's vector that was last sent to the peer; empty before the first message.
         std::optional<std::uint64_t> sent = {};
         /// The numbers in the last `sync_request` to the peer, and in the last one from the peer.
@@ -92,8 +92,8 @@ private:
     ack_guard& guard_;
     codec::limits frames_;
     /// The batches of this process that callers want on this node's disk, and on the disks of its peers.
-    crdt::version_vector wanted_here_;
-    crdt::version_vector wanted_elsewhere_;
+    batch_vector wanted_here_;
+    batch_vector wanted_elsewhere_;
     const tracked_vector* own_ = nullptr;
     std::map<link_id, link_state> links_;
     /// The element of `links_` for each peer.

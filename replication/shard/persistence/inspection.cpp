@@ -71,7 +71,8 @@ public:
     std::vector<codec::frame> members;
     codec::transfer_begin begin;
     std::uint64_t messages = 0;
-    std::uint64_t count = 0;
+    std::uint64_t count = 0; ///< includes `further_slices`
+    std::uint64_t further_slices = 0;
     bool is_intact = false;
 
 private:
@@ -88,6 +89,8 @@ private:
         }
         const part_assembly whole = std::exchange(object_, {});
         ++count;
+        const std::pair name(whole.type(), std::string(whole.key()));
+        further_slices += std::exchange(last_parted_, name) == name ? 1U : 0U;
         const std::size_t most = codec::part_bytes_max(whole.key().size(), any_limits());
         const std::span<const std::byte> all = whole.bytes();
         for (std::size_t at = 0; keeps && at < all.size(); at += most) {
@@ -102,6 +105,7 @@ private:
 
     std::uint64_t id_;
     part_assembly object_;
+    std::pair<std::uint64_t, std::string> last_parted_;
     bool has_ended_ = false;
 };
 
@@ -201,7 +205,7 @@ private:
     if (found.snapshot) {
         const snapshot_frames frames =
             co_await read_frames(snapshot_path(directory, found.snapshot->id), *found.snapshot, false);
-        found.objects = frames.count;
+        found.objects = frames.count - frames.further_slices;
         found.is_snapshot_intact = frames.is_intact;
     }
     co_return found;

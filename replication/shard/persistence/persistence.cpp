@@ -18,6 +18,7 @@
 #include <phoenix/replication/storage/file_io.hpp>
 
 #include <algorithm>
+#include <bit>
 #include <chrono>
 #include <cstddef>
 #include <memory>
@@ -110,7 +111,7 @@ bool persistence::is_healed() const {
     // The damage is considered repaired once this node has every batch that one of its peers has.
     return delta_.covered().leq(delta_.joined()) &&
            std::ranges::any_of(delta_.links(), [&](const auto& each) {
-               const crdt::version_vector& has = each.second.peer.has;
+               const batch_vector& has = each.second.peer.has;
                return each.second.peer.has_acked && !has.empty() && has.leq(delta_.joined());
            });
 }
@@ -242,7 +243,10 @@ void persistence::tick() {
         fail_if_interrupted();
     }
     if (needs_snapshot()) {
-        snapshot_due_.set();
+        is_snapshot_due_ = true;
+        snapshot_work_.set();
+    } else if (reserved_growth_ < options_.snapshot_after_bytes && reserved_growth_ < expected_growth()) {
+        snapshot_work_.set();
     }
     if (is_open() && std::exchange(is_reloading_, false) && !has_all_durable()) {
         loop_.log(
@@ -417,7 +421,14 @@ net::task<> persistence::write_snapshots() {
     co_await reserve_snapshot();
     net::nanoseconds pause = snapshot_pause_min;
     for (;;) {
-        co_await snapshot_due_.wait();
+        co_await snapshot_work_.wait();
+        snapshot_work_.reset();
+        if (!is_snapshot_due_) {
+            if (reserved_growth_ < expected_growth()) {
+                co_await reserve_snapshot();
+            }
+            continue;
+        }
         const std::uint64_t overflows = journal_->overflows();
         const std::string failure = co_await failure_of(write_snapshot());
         next_.reset();
@@ -435,7 +446,7 @@ net::task<> persistence::write_snapshots() {
             co_await net::sleep_for(pause);
             pause = std::min(2 * pause, snapshot_pause_max);
         }
-        snapshot_due_.reset();
+        is_snapshot_due_ = false;
         wake_();
     }
 }
@@ -461,7 +472,7 @@ net::task<> persistence::write_snapshot() {
     content.watermarks = delta_.marks().all();
     content.unsent = delta_.unsent().parts();
     next_ = coverage{content.has, {}};
-    const crdt::version_vector has = content.has;
+    const batch_vector has = content.has;
     const bool heals = is_damaged_ && is_healed();
     const snapshot_gate gate = [this] {
         return end_snapshot();
@@ -492,11 +503,11 @@ net::task<> persistence::write_snapshot() {
     journal_progressed();
 }
 
-net::task<crdt::version_vector> persistence::end_snapshot() {
+net::task<batch_vector> persistence::end_snapshot() {
     // The snapshot may contain changes made after its start. Their batches must be durable before the snapshot is
     // complete: if a crash lost the batches, no other node would ever receive these changes.
     delta_.close_batch(loop_.now());
-    const crdt::version_vector covered = delta_.covered();
+    const batch_vector covered = delta_.covered();
     journal_->use_reserve(true);
     if (journal_->is_full() && !journal_->fits_reserve()) {
         // Avoids a deadlock: the snapshot waits for the journal, but the journal has no space until the snapshot ends.
@@ -512,10 +523,17 @@ net::task<crdt::version_vector> persistence::end_snapshot() {
     co_return covered;
 }
 
+std::uint64_t persistence::expected_growth() const noexcept {
+    // Stays ahead of a young journal, including the free segments that it can fill once the disk is full.
+    constexpr std::uint64_t journal_bytes_min = 512UL * 1024;
+    const std::uint64_t ahead = 4 * std::bit_floor(std::max(journal_->bytes(), journal_bytes_min));
+    return std::max(std::min(options_.snapshot_after_bytes, ahead), snapshot_raw_bytes_);
+}
+
 net::task<> persistence::reserve_snapshot() {
-    const std::uint64_t growth = std::max(options_.snapshot_after_bytes, snapshot_raw_bytes_);
+    reserved_growth_ = expected_growth();
     const std::string failure = co_await replication::reserve_snapshot(
-        snapshot_path(directory_, snapshot_id_ + 1), snapshot_raw_bytes_, growth);
+        snapshot_path(directory_, snapshot_id_ + 1), snapshot_raw_bytes_, reserved_growth_);
     if (!failure.empty()) {
         loop_.log(net::log_level::warning, disk_component, "snapshot_reserve_failed",
                   "there is not enough space in reserve for the next snapshot: " + failure,

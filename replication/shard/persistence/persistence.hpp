@@ -17,7 +17,6 @@
 // Use it only on the loop's thread.
 #pragma once
 
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/loop.hpp>
@@ -25,6 +24,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/cluster/clock_exchange.hpp>
 #include <phoenix/replication/cluster/member_exchange.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/shard/delta/replicator.hpp>
 #include <phoenix/replication/shard/persistence/durability_options.hpp>
@@ -97,7 +97,7 @@ public:
 
     /// The result of save(). has_saved() tells whether everything up to this position is durable.
     struct position {
-        crdt::version_vector batches;
+        batch_vector batches;
         std::uint64_t record = 0;
     };
 
@@ -114,7 +114,7 @@ public:
     }
 
     /// True from the decision to write a snapshot until it is complete.
-    [[nodiscard]] bool is_writing_snapshot() const noexcept { return snapshot_due_.is_set(); }
+    [[nodiscard]] bool is_writing_snapshot() const noexcept { return is_snapshot_due_; }
 
     /// True if the directory may have the previous version of a finalized upgrade. The next snapshot removes it.
     [[nodiscard]] bool has_outdated_files() const noexcept {
@@ -154,7 +154,7 @@ private:
 
     /// The batches that a snapshot and the journal contain without a gap.
     struct coverage {
-        crdt::version_vector journaled;
+        batch_vector journaled;
         /// Batches that are in the journal but not yet in `durable_`.
         std::deque<journaled_batch> waiting;
 
@@ -168,7 +168,8 @@ private:
     void append_formats_if_changed();
 
     [[nodiscard]] std::uint64_t outdated_changes() const noexcept {
-        return members_.list().formats().upgrades() + objects_.outdated_changes();
+        return members_.list().formats().upgrades() + objects_.outdated_changes() +
+               delta_.retired().adoptions();
     }
 
     /// Records which batches other members hold, often enough for a replay to learn it before its log overflows.
@@ -188,10 +189,12 @@ private:
     [[nodiscard]] bool is_open() const noexcept { return delta_.acks().phase() == codec::node_phase::open; }
 
     [[nodiscard]] bool needs_snapshot() const noexcept;
+    /// Returns the number of bytes by which the next snapshot may exceed the last one.
+    [[nodiscard]] std::uint64_t expected_growth() const noexcept;
     [[nodiscard]] static net::task<> run_both(net::scope& children, persistence* self);
     [[nodiscard]] net::task<> write_snapshots();
     [[nodiscard]] net::task<> write_snapshot();
-    [[nodiscard]] net::task<crdt::version_vector> end_snapshot();
+    [[nodiscard]] net::task<batch_vector> end_snapshot();
     /// Allocates space for the next snapshot, so that the snapshot can be written even when the disk is full.
     [[nodiscard]] net::task<> reserve_snapshot();
 
@@ -246,7 +249,11 @@ private:
     std::uint64_t journal_base_ = 0;
     /// True from the start of a new incarnation until the node is open. The node may have dropped its objects.
     bool is_reloading_ = false;
-    net::event snapshot_due_;
+    bool is_snapshot_due_ = false;
+    /// The result of expected_growth() when space was last reserved for the next snapshot.
+    std::uint64_t reserved_growth_ = 0;
+    /// Set when a snapshot is due, or needs more space in reserve.
+    net::event snapshot_work_;
     /// Reused by batch_joined().
     std::vector<std::span<const std::byte>> pieces_;
 };

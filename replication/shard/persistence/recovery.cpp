@@ -31,9 +31,10 @@ net::task<recovered_data> recovery::run() {
         from = head->next_record;
     }
     const std::uint64_t changes = objects_.changes();
-    const crdt::version_vector has = delta_.joined();
+    const batch_vector has = delta_.joined();
     const auto visit = [this](const record& each) {
         restore(each);
+        objects_.pack(loop_.now());
     };
     found_.journal = co_await read_journal(directory_, from, visit);
     for (const record_range& each : found_.journal.damaged) {
@@ -75,8 +76,9 @@ net::task<> recovery::restore_snapshot(const snapshot_head& head) {
     snapshot_content content =
         co_await read_snapshot(path, head, objects_, members_.list().formats(), &delta_.buffers());
     if (content.is_complete) {
+        delta_.retired().prepare_restore(loop_.now(), content.has);
         delta_.restore_vector(content.has);
-        for (crdt::version_vector& each : content.watermarks) {
+        for (batch_vector& each : content.watermarks) {
             // Skips watermarks that `content.has` does not cover: `phoenix-admin journal --repair` may have cleared it.
             if (each.leq(content.has)) {
                 delta_.marks().raise(std::move(each));
@@ -146,7 +148,7 @@ void recovery::restore_members(std::span<const codec::member> rows) {
     }
 }
 
-void recovery::restore_leftovers(const crdt::version_vector& covered) {
+void recovery::restore_leftovers(const batch_vector& covered) {
     std::vector<std::size_t> all(objects_.indices());
     std::iota(all.begin(), all.end(), std::size_t{0});
     delta_.restore_leftovers(loop_.now(), all, covered);

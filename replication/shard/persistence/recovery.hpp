@@ -9,11 +9,11 @@
 #pragma once
 
 #include <phoenix/codec/member_messages.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/cluster/clock_exchange.hpp>
 #include <phoenix/replication/cluster/member_exchange.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/delta/replicator.hpp>
 #include <phoenix/replication/shard/persistence/snapshot.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
@@ -65,7 +65,7 @@ private:
     void restore_members(std::span<const codec::member> rows);
     /// Records that the objects may contain changes from batches that were not restored. The version vector `covered`
     /// includes those batches.
-    void restore_leftovers(const crdt::version_vector& covered);
+    void restore_leftovers(const batch_vector& covered);
     void report_damage(const std::string& what);
     /// Creates a file that marks the directory as damaged. Once the peers have replaced the damaged data, the next
     /// complete snapshot removes the file.
@@ -83,7 +83,7 @@ private:
     const bool has_peers_;
     recovered_data found_;
     /// A version vector that covers every change in the snapshot's objects.
-    crdt::version_vector covered_;
+    batch_vector covered_;
     /// The types that this node knew when it last ran.
     std::vector<std::uint64_t> former_types_;
 };

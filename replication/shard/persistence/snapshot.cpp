@@ -27,7 +27,7 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint32_t snapshot_format = 5;
+constexpr std::uint32_t snapshot_format = 6;
 constexpr net::nanoseconds between_reports = std::chrono::seconds(1);
 constexpr auto head_kind = record_kind{0x534E4150};
 
@@ -120,7 +120,7 @@ net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, sn
     members.rows = std::move(content.members);
     members.formats = std::move(content.formats);
     co_await write_snapshot_frame(frames, codec::encode(members, vectors));
-    for (const crdt::version_vector& mark : content.watermarks) {
+    for (const batch_vector& mark : content.watermarks) {
         const std::vector<codec::frame> pages = encode_watermark(mark, vectors);
         for (const codec::frame& each : pages) {
             co_await frames.add(each.bytes());
@@ -145,7 +145,7 @@ net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, sn
     co_await file.sync_data();
 
     codec::behind covered;
-    const crdt::version_vector all = co_await until_durable();
+    const batch_vector all = co_await until_durable();
     covered.has = to_wire(all);
     co_await write_snapshot_frame(frames, codec::encode(covered, vectors));
     co_await frames.flush();
@@ -415,6 +415,7 @@ net::task<snapshot_content> read_snapshot(std::string path, snapshot_head head, 
     snapshot_reader reader(objects, formats, directory_of(path), limits, head.id, buffers);
     const frame_visitor visit = [&](const codec::received_frame& frame) {
         reader.take(frame);
+        objects.pack(here.now());
         if (here.now() >= next_report) {
             next_report = net::later(here.now(), between_reports);
             here.log(net::log_level::info, "replication.durability", "restoring",

@@ -23,9 +23,9 @@
 #include <phoenix/codec/member_messages.hpp>
 #include <phoenix/crdt/buffer_builder.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/cluster/format_catalog.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/delta/unsent_changes.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/storage/block_file.hpp>
@@ -41,18 +41,18 @@ namespace phoenix::replication {
 
 struct snapshot_content {
     /// The batches that the snapshot's objects contain completely.
-    crdt::version_vector has;
+    batch_vector has;
     /// The node's latest timestamp when the snapshot was begun.
     crdt::timestamp latest;
     std::vector<codec::member> members;
     /// Only for writing: read_snapshot() passes them to the catalog.
     std::vector<codec::data_format> formats;
     /// The batches whose removals the node may have collected (shard/progress/watermarks.hpp).
-    std::vector<crdt::version_vector> watermarks;
+    std::vector<batch_vector> watermarks;
     /// A version vector that covers every change in the objects. It exceeds `has` if the objects changed while the
     /// snapshot was being written, or if they contain changes from batches that were not joined
     /// (uncovered_objects.hpp).
-    crdt::version_vector covered;
+    batch_vector covered;
     /// The changes in `has` that a majority of the members may lack. Of a batch, only the frames are restored.
     std::vector<unsent_part> unsent;
     /// False if a part of the snapshot cannot be read. The objects before that part were still joined.
@@ -61,7 +61,7 @@ struct snapshot_content {
 
 /// Called after all objects were written. Waits until every change in them is durable in the journal. Returns
 /// snapshot_content::covered.
-using snapshot_gate = std::function<net::task<crdt::version_vector>()>;
+using snapshot_gate = std::function<net::task<batch_vector>()>;
 
 /// Replaces the file with a snapshot. `content` describes the node at the time of the call; its fields `covered` and
 /// `is_complete` are ignored. Returns the head with its sizes set. Yields to other tasks often. Throws

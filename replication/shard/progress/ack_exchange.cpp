@@ -140,7 +140,7 @@ void ack_exchange::announce_origin(net::monotonic_time now, const crdt::replica_
     }
 }
 
-void ack_exchange::await(net::monotonic_time now, const crdt::version_vector& batches) {
+void ack_exchange::await(net::monotonic_time now, const batch_vector& batches) {
     if (!pace().takes_turns()) {
         return;
     }
@@ -300,10 +300,10 @@ void ack_exchange::add_rival(const peer_link& to, std::vector<codec::peer_ack>& 
 // --- Incoming acks.
 
 void ack_exchange::check_ack(const peer_link& from, const codec::ack& message) {
-    static const crdt::version_vector nothing;
+    static const batch_vector nothing;
     for (const codec::peer_ack& each : message.peers) {
         const known_peer* const known = peers_.find(from_wire(each.about));
-        const crdt::version_vector& before = known != nullptr ? known->has.entries() : nothing;
+        const batch_vector& before = known != nullptr ? known->has.entries() : nothing;
         if (from_wire(each.about) == from.peer) {
             guard_.check_vector(from.peer, each.has, before);
         } else {

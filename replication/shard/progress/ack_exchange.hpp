@@ -122,7 +122,7 @@ public:
 
     /// Records that a caller waits until the peers have reported these batches, which other nodes have made. Peers that
     /// take turns are then asked for their acks.
-    void await(net::monotonic_time now, const crdt::version_vector& batches);
+    void await(net::monotonic_time now, const batch_vector& batches);
 
     /// Wakes the links whose timers have expired, or whose turn it is.
     void wake_due(net::monotonic_time now) noexcept;
@@ -171,7 +171,7 @@ public:
     void time_stepped_back();
 
     // --- membership
-    [[nodiscard]] const crdt::version_vector& joined() const noexcept override { return joined_.entries(); }
+    [[nodiscard]] const batch_vector& joined() const noexcept override { return joined_.entries(); }
 
     [[nodiscard]] codec::node_phase phase() const noexcept override { return phase_; }
 
@@ -188,7 +188,7 @@ public:
         return known != nullptr ? known->replica.incarnation : 0;
     }
 
-    [[nodiscard]] bool has_joined(node_id node, const crdt::version_vector& batches) const noexcept override {
+    [[nodiscard]] bool has_joined(node_id node, const batch_vector& batches) const noexcept override {
         const known_peer* const known = peers_.find(node);
         return known != nullptr && batches.leq(known->has.entries());
     }
@@ -295,7 +295,7 @@ private:
     net::monotonic_time last_turn_{};
     net::monotonic_time turn_due_ = net::no_deadline;
     /// All batches that await() was given. Polling ends after a round, since the peers' own turns then add little delay.
-    crdt::version_vector awaited_;
+    batch_vector awaited_;
     net::monotonic_time awaited_until_{};
     net::monotonic_time poll_due_ = net::no_deadline;
     /// Every link already has an ack scheduled at or before this time, so schedule_all() can ignore later times.

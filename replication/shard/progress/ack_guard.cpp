@@ -9,7 +9,7 @@
 namespace phoenix::replication {
 
 void ack_guard::check_vector(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
-                             const crdt::version_vector& known) {
+                             const batch_vector& known) {
     check_relayed(from, has, known);
     for (const codec::vector_entry& each : has) {
         if (from_wire(each.origin) == self_) {
@@ -19,11 +19,11 @@ void ack_guard::check_vector(const crdt::replica_id& from, const std::vector<cod
 }
 
 void ack_guard::check_relayed(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
-                              const crdt::version_vector& known) const {
+                              const batch_vector& known) const {
     std::size_t added = 0;
     for (const codec::vector_entry& each : has) {
         const crdt::replica_id origin = from_wire(each.origin);
-        check_range(from, origin, each.number);
+        check_range(from, origin, batch_vector::is_summary(each.number) ? 0 : each.number);
         added += known.at(origin) == 0 ? 1 : 0;
     }
     check_room(from, known.size(), added);

@@ -39,11 +39,11 @@ public:
     /// Like check_vector(), for the vector of a third node. Accepts unmade batches, since the sender cannot recognize
     /// them: the caller must drop these entries.
     void check_relayed(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
-                       const crdt::version_vector& known) const;
+                       const batch_vector& known) const;
 
     /// Checks a vector, or a part of one, that will be merged into `known`.
     void check_vector(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
-                      const crdt::version_vector& known);
+                      const batch_vector& known);
 
     /// Checks the identity of `origin` and the number of one of its batches.
     void check_origin(const crdt::replica_id& from, const crdt::replica_id& origin, std::uint64_t number);

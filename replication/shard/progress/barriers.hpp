@@ -23,7 +23,7 @@
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
 
@@ -109,7 +109,7 @@ private:
         /// in `waiting`. If each new row raised the vector `until` instead, no row would ever be accepted under
         /// constant load.
         rows claimed = {};
-        crdt::version_vector until = {};
+        batch_vector until = {};
         rows waiting = {};
         /// The nodes whose rows still have to be sent to the peer.
         std::set<node_id> unsent = {};

@@ -7,7 +7,7 @@
 
 namespace phoenix::replication {
 
-void change_history::add(std::uint64_t changes, const crdt::version_vector& batches) {
+void change_history::add(std::uint64_t changes, const batch_vector& batches) {
     PHOENIX_ASSERT(last() < changes, "changes are numbered in ascending order", last(), changes);
     marks_.push_back({changes, batches});
     if (marks_.size() > marks_max) {
@@ -28,7 +28,7 @@ void change_history::thin_out() {
     marks_.erase(marks_.begin() + static_cast<std::ptrdiff_t>(std::ranges::min(inner, {}, cost_of)));
 }
 
-std::uint64_t change_history::find(const crdt::version_vector& has) const noexcept {
+std::uint64_t change_history::find(const batch_vector& has) const noexcept {
     const auto known = std::ranges::find_if(std::views::reverse(marks_),
                                             [&](const mark& each) { return each.batches.leq(has); });
     return known != marks_.rend() ? known->changes : 0;

@@ -9,7 +9,7 @@
 // node therefore contains a few percent more changes than necessary. Not thread-safe.
 #pragma once
 
-#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -22,10 +22,10 @@ public:
     static constexpr std::size_t marks_max = 64;
 
     /// Records that `batches` contain all changes up to number `changes` (object_store::changes).
-    void add(std::uint64_t changes, const crdt::version_vector& batches);
+    void add(std::uint64_t changes, const batch_vector& batches);
 
     /// Returns the number of the last change that a node with these batches is known to have; 0 if it may have none.
-    [[nodiscard]] std::uint64_t find(const crdt::version_vector& has) const noexcept;
+    [[nodiscard]] std::uint64_t find(const batch_vector& has) const noexcept;
 
     /// The number of the last change that was recorded; 0 before the first.
     [[nodiscard]] std::uint64_t last() const noexcept { return marks_.empty() ? 0 : marks_.back().changes; }
@@ -33,7 +33,7 @@ public:
 private:
     struct mark {
         std::uint64_t changes;
-        crdt::version_vector batches;
+        batch_vector batches;
     };
 
     /// Removes the mark that matters least.

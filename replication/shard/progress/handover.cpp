@@ -31,7 +31,7 @@ bool handover::is_delivered() const {
     });
 }
 
-void handover::add_holdings(const peer_link& link, crdt::version_vector& to) const {
+void handover::add_holdings(const peer_link& link, batch_vector& to) const {
     if (acks_.is_complete(link)) {
         to.merge(link.has);
     }
@@ -40,13 +40,13 @@ void handover::add_holdings(const peer_link& link, crdt::version_vector& to) con
 
 std::uint64_t handover::undelivered() const {
     // Only nodes that are linked, or have stopped together with this one, count. Others may have lost their data.
-    crdt::version_vector elsewhere = at_ended_;
+    batch_vector elsewhere = at_ended_;
     for (const auto& [id, link] : acks_.links()) {
         add_holdings(link, elsewhere);
     }
     std::uint64_t count = has_leftovers_ ? 1 : 0;
     for (const auto& [origin, number] : wanted_) {
-        count += number - std::min(number, elsewhere.at(origin));
+        count += batch_vector::distance(elsewhere.at(origin), number);
     }
     return count;
 }

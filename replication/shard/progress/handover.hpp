@@ -10,8 +10,8 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/progress/peer_table.hpp>
 
@@ -53,7 +53,7 @@ public:
 private:
     [[nodiscard]] bool is_everybody_stopping(const named_peers& named) const;
     /// Adds the batches that the peer on a link has.
-    void add_holdings(const peer_link& link, crdt::version_vector& to) const;
+    void add_holdings(const peer_link& link, batch_vector& to) const;
     void check() const noexcept;
 
     const ack_exchange& acks_;
@@ -61,8 +61,8 @@ private:
     std::set<node_id> met_;
     /// Nodes that were stopping and went down after this handover began, and the batches that they had.
     std::set<node_id> ended_;
-    crdt::version_vector at_ended_;
-    crdt::version_vector wanted_;
+    batch_vector at_ended_;
+    batch_vector wanted_;
     net::monotonic_time due_;
     bool has_leftovers_;
 };

@@ -46,7 +46,7 @@ bool loading::is_promise_kept() const {
     if (promised_.leq(acks_.joined())) {
         return true;
     }
-    crdt::version_vector within_reach = acks_.joined();
+    batch_vector within_reach = acks_.joined();
     for (const auto& [id, link] : acks_.links()) {
         within_reach.merge(link.has);
     }

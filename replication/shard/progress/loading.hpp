@@ -12,8 +12,8 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/progress/peer_table.hpp>
 #include <phoenix/replication/shard/progress/progress_options.hpp>
@@ -72,13 +72,13 @@ private:
     /// How often the link to each process has broken since the start.
     std::map<crdt::replica_id, std::size_t> breaks_;
     /// The batches that the peers with broken links had. Cleared when the wait for links reaches its time limit.
-    crdt::version_vector promised_;
+    batch_vector promised_;
     /// True if a newly broken link may start the wait for links again.
     bool may_wait_again_ = false;
     /// True while this node waits for batches that neither it nor a linked peer has.
     bool is_interrupted_ = false;
     /// The join of the vectors that the linked peers had when they answered.
-    std::optional<crdt::version_vector> wanted_;
+    std::optional<batch_vector> wanted_;
 };
 
 } // namespace phoenix::replication

@@ -3,8 +3,8 @@
 
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/progress/probe_log.hpp>
 #include <phoenix/replication/shard/progress/relay.hpp>
@@ -48,9 +48,9 @@ struct peer_link {
     /// True if the peer has reported its own vector.
     bool has_acked = false;
     /// The batches that the peer has joined: those that it has reported or sent.
-    crdt::version_vector has;
+    batch_vector has;
     /// The entries of `has` that the peer's last ack contained.
-    crdt::version_vector reported;
+    batch_vector reported;
     codec::node_phase phase = codec::node_phase::loading;
     /// True if the peer knows of nodes that it has not reported yet.
     bool has_more = true;
@@ -58,7 +58,7 @@ struct peer_link {
     /// The (replica, time) pairs of an ack. Once this node has joined the batches in `until`, it has everything that
     /// each of these replicas had at the given time.
     struct joined_claim {
-        crdt::version_vector until;
+        batch_vector until;
         std::vector<std::pair<crdt::replica_id, std::uint64_t>> joined_us;
     };
 

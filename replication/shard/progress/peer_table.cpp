@@ -44,7 +44,7 @@ bool peer_table::raise(known_peer& known, const crdt::replica_id& origin, std::u
     return true;
 }
 
-bool peer_table::raise_vector(const crdt::replica_id& replica, const crdt::version_vector& has) {
+bool peer_table::raise_vector(const crdt::replica_id& replica, const batch_vector& has) {
     known_peer* const known = meet(replica);
     if (known == nullptr) {
         return false;
@@ -113,7 +113,7 @@ void peer_table::set_present(node_id node) {
 }
 
 void peer_table::keep_local_entries(known_peer& known) const {
-    crdt::version_vector kept;
+    batch_vector kept;
     for (const auto& [origin, number] : known.has.entries()) {
         if (origin.node == self_) {
             kept.advance(origin, number);

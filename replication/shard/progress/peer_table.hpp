@@ -70,7 +70,7 @@ public:
     [[nodiscard]] const known_peer* find(const crdt::replica_id& replica) const noexcept;
 
     /// Adds batches that a node is reported to have joined. Returns true if any of them was new.
-    bool raise_vector(const crdt::replica_id& replica, const crdt::version_vector& has);
+    bool raise_vector(const crdt::replica_id& replica, const batch_vector& has);
 
     /// Like the overload above, for the batches of `origin` up to `number`.
     bool raise_vector(const crdt::replica_id& replica, const crdt::replica_id& origin, std::uint64_t number);

@@ -2,8 +2,8 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/cluster/member_list.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/progress/peer_table.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
 

@@ -80,7 +80,7 @@ void relay::add_row(net::monotonic_time now, const known_peer& known, std::vecto
     const net::monotonic_time settled =
         net::later(peer != nullptr ? std::max(peer->linked, known.linked) : known.linked, settling);
     const bool is_withheld = has_vector && now < settled;
-    const std::uint64_t number = is_withheld ? known.has.at(to_) : 0;
+    const std::uint64_t number = is_withheld && !known.has.entries().is_retired(to_) ? known.has.at(to_) : 0;
     if (is_withheld) {
         withheld_until_ = std::min(settled, withheld_until_.value_or(settled));
     }

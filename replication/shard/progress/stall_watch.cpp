@@ -64,7 +64,7 @@ bool stall_watch::advance(const peer_link& link, link_progress& progress) const 
     return progress.missing == 0 || progress.missing < before;
 }
 
-std::uint64_t stall_watch::count_missing(const crdt::version_vector& batches) const noexcept {
+std::uint64_t stall_watch::count_missing(const batch_vector& batches) const noexcept {
     // No honest peer is this far ahead. The cap keeps the sum from overflowing.
     constexpr std::uint64_t gap_max = std::uint64_t{1} << 40;
     std::uint64_t missing = 0;

@@ -9,8 +9,8 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/progress/progress_options.hpp>
 
@@ -46,7 +46,7 @@ private:
     struct link_progress {
         /// The batches that the peer had at some moment. They are replaced only once all have arrived, so that newer
         /// writes do not count as progress.
-        crdt::version_vector awaited;
+        batch_vector awaited;
         /// The number of awaited batches that were missing at the last update.
         std::uint64_t missing = 0;
         /// True once this node has had everything that the peer had at some moment.
@@ -55,7 +55,7 @@ private:
 
     /// Returns true if the peer owes nothing, or if awaited batches have arrived.
     [[nodiscard]] bool advance(const peer_link& link, link_progress& progress) const;
-    [[nodiscard]] std::uint64_t count_missing(const crdt::version_vector& batches) const noexcept;
+    [[nodiscard]] std::uint64_t count_missing(const batch_vector& batches) const noexcept;
 
     const ack_exchange& acks_;
     loading_options options_;

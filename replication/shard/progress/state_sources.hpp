@@ -6,7 +6,7 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 
 #include <vector>
 
@@ -17,27 +17,29 @@ public:
     /// Records that the node may hold arbitrarily old data of this origin, from the origin's first batch or from disk.
     void add_origin(const crdt::replica_id& origin) { origins_.advance(origin, 1); }
 
-    void add_origins(const crdt::version_vector& all);
+    void add_origins(const batch_vector& all);
 
     /// Records a transfer that is about to begin. `source` is the sender's version vector, and `joined` is this node's.
-    void add_transfer(crdt::version_vector source, const crdt::version_vector& joined);
+    void add_transfer(batch_vector source, const batch_vector& joined);
 
     /// Records that objects may contain changes from these batches, although the batches were not joined.
-    void add_leftovers(const crdt::version_vector& batches) { leftovers_.merge(batches); }
+    void add_leftovers(const batch_vector& batches) { leftovers_.merge(batches); }
 
-    [[nodiscard]] bool is_stale_for(const crdt::version_vector& watermark,
-                                    const crdt::version_vector& joined) const;
+    /// Replaces the origins that the node has retired.
+    void shorten(const batch_vector::entry& summary) { origins_.shorten(summary); }
+
+    [[nodiscard]] bool is_stale_for(const batch_vector& watermark, const batch_vector& joined) const;
 
     /// Returns, in ascending order, each replica for which this node may hold changes beyond the vector `theirs`.
-    [[nodiscard]] std::vector<crdt::replica_id> writers_beyond(const crdt::version_vector& theirs,
-                                                               crdt::version_vector joined) const;
+    [[nodiscard]] std::vector<crdt::replica_id> writers_beyond(const batch_vector& theirs,
+                                                               batch_vector joined) const;
 
 private:
     /// Only the replicas matter, not their numbers.
-    crdt::version_vector origins_;
+    batch_vector origins_;
     /// The vectors of the senders of recent transfers.
-    std::vector<crdt::version_vector> transfers_;
-    crdt::version_vector leftovers_;
+    std::vector<batch_vector> transfers_;
+    batch_vector leftovers_;
 };
 
 } // namespace phoenix::replication

@@ -7,7 +7,7 @@
 // Not thread-safe.
 #pragma once
 
-#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/core/change_log.hpp>
 
 #include <cstdint>
@@ -17,7 +17,7 @@ namespace phoenix::replication {
 
 class tracked_vector {
 public:
-    [[nodiscard]] const crdt::version_vector& entries() const noexcept { return entries_; }
+    [[nodiscard]] const batch_vector& entries() const noexcept { return entries_; }
 
     /// Returns 0 for an unknown replica.
     [[nodiscard]] std::uint64_t at(const crdt::replica_id& replica) const noexcept {
@@ -34,7 +34,7 @@ public:
         return true;
     }
 
-    void assign(crdt::version_vector entries) {
+    void assign(batch_vector entries) {
         entries_ = std::move(entries);
         changes_.discard();
     }
@@ -46,8 +46,12 @@ public:
     /// Visits all entries if too much has changed since then.
     template <class Visit>
     void visit_changes(std::uint64_t seen, Visit&& visit) const {
-        if (changes_.visit_since(seen,
-                                 [&](const crdt::replica_id& each) { visit(each, entries_.at(each)); })) {
+        const auto visit_unless_retired = [&](const crdt::replica_id& each) {
+            if (const std::uint64_t number = entries_.at(each); number != batch_vector::retired) {
+                visit(each, number);
+            }
+        };
+        if (changes_.visit_since(seen, visit_unless_retired)) {
             return;
         }
         for (const auto& [replica, number] : entries_) {
@@ -56,7 +60,7 @@ public:
     }
 
 private:
-    crdt::version_vector entries_;
+    batch_vector entries_;
     change_log<crdt::replica_id> changes_;
 };
 

@@ -36,7 +36,7 @@ private:
     void take(const crdt::replica_id& origin, std::uint64_t number,
               std::vector<codec::vector_entry>& unreported);
 
-    crdt::version_vector sent_;
+    batch_vector sent_;
     std::uint64_t sent_revision_ = 0;
     /// The last origin of the previous page.
     crdt::replica_id page_end_;

@@ -18,11 +18,11 @@ namespace {
 constexpr std::size_t marks_max = 8;
 
 /// Adds `mark` to `all`, unless a watermark in `all` covers it. Drops the watermarks that `mark` covers.
-void add_to(std::vector<crdt::version_vector>& all, crdt::version_vector mark) {
+void add_to(std::vector<batch_vector>& all, batch_vector mark) {
     if (mark.empty() || std::ranges::any_of(all, [&](const auto& each) { return mark.leq(each); })) {
         return;
     }
-    std::erase_if(all, [&](const crdt::version_vector& each) { return each.leq(mark); });
+    std::erase_if(all, [&](const batch_vector& each) { return each.leq(mark); });
     if (all.size() == marks_max) {
         all.back().merge(mark);
     } else {
@@ -32,7 +32,7 @@ void add_to(std::vector<crdt::version_vector>& all, crdt::version_vector mark) {
 
 } // namespace
 
-std::vector<codec::frame> encode_watermark(const crdt::version_vector& mark, const codec::limits& frames) {
+std::vector<codec::frame> encode_watermark(const batch_vector& mark, const codec::limits& frames) {
     std::vector<codec::frame> pages;
     codec::watermark page;
     for (const codec::vector_entry& each : to_wire(mark)) {
@@ -75,7 +75,7 @@ void watermarks::receive(net::monotonic_time /*now*/, link_id link, const codec:
     is_unsettled_ = true;
 }
 
-void watermarks::raise(crdt::version_vector mark) {
+void watermarks::raise(batch_vector mark) {
     PHOENIX_ASSERT(mark.leq(acks_.joined()), "a node has the batches of its watermarks", mark.size());
     add_to(own_, std::move(mark));
     ++revision_;
@@ -90,7 +90,7 @@ void watermarks::tick(net::monotonic_time /*now*/, protocol_output& out) {
     for (auto& [id, link] : links_) {
         // Adopt the peer's watermarks once their batches are joined. If this node got its state from the peer, it also
         // lacks the removal records that the peer has collected.
-        std::erase_if(link.theirs, [this](const crdt::version_vector& mark) {
+        std::erase_if(link.theirs, [this](const batch_vector& mark) {
             const bool is_joined = mark.leq(acks_.joined());
             if (is_joined) {
                 raise(mark);
@@ -118,7 +118,7 @@ bool watermarks::serve(peer_link& peer, link_state& link, protocol_output& out) 
     }
     peer.has_further_watermark = !link.theirs.empty();
     peer.lacks_watermark = false;
-    for (const crdt::version_vector& mark : own_) {
+    for (const batch_vector& mark : own_) {
         if (mark.leq(peer.has)) {
             continue;
         }
@@ -153,7 +153,7 @@ bool watermarks::covers(const crdt::replica_id& origin, std::uint64_t number) co
 }
 
 bool watermarks::is_stale_for(const link_state& link) const {
-    return std::ranges::any_of(link.theirs, [this](const crdt::version_vector& mark) {
+    return std::ranges::any_of(link.theirs, [this](const batch_vector& mark) {
         return sources_.is_stale_for(mark, acks_.joined());
     });
 }
@@ -163,7 +163,7 @@ bool watermarks::accepts_transfer(link_id from) const {
     return found == links_.end() || found->second.is_peer_stale || !is_stale_for(found->second);
 }
 
-crdt::version_vector watermarks::with_marks_of(link_id link, crdt::version_vector has) const {
+batch_vector watermarks::with_marks_of(link_id link, batch_vector has) const {
     if (const auto found = links_.find(link); found != links_.end()) {
         std::ranges::for_each(found->second.theirs, [&](const auto& mark) { has.merge(mark); });
     }
@@ -174,7 +174,14 @@ std::optional<std::vector<crdt::replica_id>>
 watermarks::writers_to_hand_over(std::optional<link_id> link) const {
     for (const auto& [id, each] : links_) {
         if (link.value_or(id) == id && is_stale_for(each)) {
-            return sources_.writers_beyond(acks_.links().at(id).has, acks_.joined());
+            const peer_link& peer = acks_.links().at(id);
+            // Retired writers cannot be listed. A peer that has lost their batches needs whole objects.
+            const auto is_lost = [&](const batch_vector::entry& own) {
+                return batch_vector::is_summary(own.counter) && peer.has.at(own.replica) == 0;
+            };
+            if (!each.is_backed_by(peer) || std::ranges::none_of(acks_.joined(), is_lost)) {
+                return sources_.writers_beyond(peer.has, acks_.joined());
+            }
         }
     }
     return std::nullopt;
@@ -197,7 +204,7 @@ bool watermarks::probe_staleness() {
     return is_known;
 }
 
-bool watermarks::can_catch_up_with(const crdt::version_vector& mark) const {
+bool watermarks::can_catch_up_with(const batch_vector& mark) const {
     return std::ranges::any_of(links_, [&](const auto& each) {
         return mark.leq(acks_.links().at(each.first).has) && !is_stale_for(each.second);
     });

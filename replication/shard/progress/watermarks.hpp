@@ -16,7 +16,7 @@
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
-#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/progress/state_sources.hpp>
@@ -30,7 +30,7 @@
 namespace phoenix::replication {
 
 /// Returns the frames of one watermark.
-[[nodiscard]] std::vector<codec::frame> encode_watermark(const crdt::version_vector& mark,
+[[nodiscard]] std::vector<codec::frame> encode_watermark(const batch_vector& mark,
                                                          const codec::limits& frames);
 
 class watermarks final : public protocol {
@@ -49,12 +49,12 @@ public:
     void tick(net::monotonic_time now, protocol_output& out) override;
 
     /// Adds `mark`, and drops the watermarks that it covers. Precondition: this node has joined the batches in `mark`.
-    void raise(crdt::version_vector mark);
+    void raise(batch_vector mark);
 
     /// Drops all watermarks. Precondition: the node has no links.
     void clear() noexcept { own_.clear(); }
 
-    [[nodiscard]] const std::vector<crdt::version_vector>& all() const noexcept { return own_; }
+    [[nodiscard]] const std::vector<batch_vector>& all() const noexcept { return own_; }
 
     /// True if a watermark contains this batch.
     [[nodiscard]] bool covers(const crdt::replica_id& origin, std::uint64_t number) const noexcept;
@@ -64,7 +64,7 @@ public:
     [[nodiscard]] bool accepts_transfer(link_id from) const;
 
     /// Returns the version vector `has`, joined with each watermark of the peer that this node lacks.
-    [[nodiscard]] crdt::version_vector with_marks_of(link_id link, crdt::version_vector has) const;
+    [[nodiscard]] batch_vector with_marks_of(link_id link, batch_vector has) const;
 
     /// If this node is stale for a peer, returns the replicas whose changes the peer may lack. This node must not send
     /// live data from any other replica, since that data may have been removed. Without `link`, considers all peers.
@@ -84,8 +84,8 @@ private:
         /// The value of `revision_` when the peer was last told the watermarks that it lacks.
         std::uint64_t sent_revision = 0;
         /// The peer's watermarks that this node lacks. `partial` holds a watermark whose frames are still arriving.
-        std::vector<crdt::version_vector> theirs = {};
-        crdt::version_vector partial = {};
+        std::vector<batch_vector> theirs = {};
+        batch_vector partial = {};
         bool is_peer_stale = false;
         bool has_sent_stale = false;
         /// A watermark can precede the ack of its batches, but not the answer to this probe (probe_log.hpp).
@@ -96,7 +96,7 @@ private:
     };
 
     [[nodiscard]] bool is_stale_for(const link_state& link) const;
-    [[nodiscard]] bool can_catch_up_with(const crdt::version_vector& mark) const;
+    [[nodiscard]] bool can_catch_up_with(const batch_vector& mark) const;
     /// Returns true if the link must be served again when a version vector changes.
     bool serve(peer_link& peer, link_state& link, protocol_output& out);
 
@@ -104,7 +104,7 @@ private:
     const state_sources& sources_;
     const codec::limits& frames_;
     /// This node's watermarks. None covers another, and this node has joined all their batches.
-    std::vector<crdt::version_vector> own_;
+    std::vector<batch_vector> own_;
     std::uint64_t revision_ = 1;
     std::map<link_id, link_state> links_;
     /// False while this node and all its peers have each other's watermarks.

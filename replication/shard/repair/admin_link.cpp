@@ -47,6 +47,11 @@ net::monotonic_time admin_link::serve(net::monotonic_time now, protocol_output& 
             answers_.begin(codec::decode<codec::merkle_request>(request->payload(), context_.frames));
             break;
         case codec::frame_kind::object_request:
+            if (!states_.is_queued(id_) &&
+                !server_.prepare(codec::decode<codec::object_request>(request->payload(), context_.frames))) {
+                probe_ = std::move(request);
+                return now;
+            }
             if (!send_objects(*request, out)) {
                 probe_ = std::move(request);
                 return net::later(now, std::chrono::milliseconds(50));
@@ -89,6 +94,8 @@ codec::frame admin_link::digest() const {
     codec::state_digest made{context_.objects.wall_time(), all.scope, all.objects, all.root,
                              to_wire(context_.others.joined())};
     const std::size_t room = std::min<std::size_t>(bounds_.vector_entries_max, bounds_.frame_bytes_max / 32);
+    // Clients count batches, and a summary has no count.
+    std::erase_if(made.has, [](const auto& each) { return batch_vector::is_summary(each.number); });
     made.has.resize(std::min(made.has.size(), room));
     return codec::encode(made, bounds_);
 }

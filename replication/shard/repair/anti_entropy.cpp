@@ -277,7 +277,7 @@ bool anti_entropy::is_corrupt(std::size_t index) {
 bool anti_entropy::check_memory() {
     constexpr std::size_t bytes_an_object = 256;
     for (std::size_t bytes = 0; plan_.checks_memory && checked_ < objects_.indices(); ++checked_) {
-        if (bytes >= bytes_a_turn) {
+        if (bytes >= bytes_a_turn || !prepare_check(checked_)) {
             return false;
         }
         bytes += bytes_an_object + index_.bytes(checked_);
@@ -297,6 +297,8 @@ net::monotonic_time anti_entropy::scrub(net::monotonic_time now) {
     scrubbed_ = objects_.table().find_present(scrubbed_);
     if (scrubbed_ == no_index) {
         scrubbed_ = 0;
+    } else if (!prepare_check(scrubbed_)) {
+        return now;
     } else {
         static_cast<void>(is_corrupt(scrubbed_++));
     }

@@ -77,6 +77,9 @@ public:
     /// error, schedules a repair, and returns true. Objects that have changed since the last round cannot be checked.
     [[nodiscard]] bool is_corrupt(std::size_t index);
 
+    /// See state_index::prepare_check().
+    [[nodiscard]] bool prepare_check(std::size_t index) { return index_.prepare_check(index); }
+
     /// True while this node searches for differences, or waits for copies of objects.
     [[nodiscard]] bool is_busy() const noexcept {
         return std::ranges::any_of(active_, [this](link_id id) { return links_.at(id).is_busy(); });

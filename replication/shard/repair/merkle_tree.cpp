@@ -10,6 +10,7 @@
 #include <cstring>
 #include <iterator>
 #include <limits>
+#include <new>
 #include <utility>
 
 namespace phoenix::replication {
@@ -26,10 +27,9 @@ constexpr std::array merkle_inner_mark{std::byte{1}};
     return key_range::of(key, bits + merkle_tree::level_bits).prefix % merkle_tree::fanout;
 }
 
-[[nodiscard]] digest256 hash_leaf(std::span<const std::uint64_t> words, sha256_stream& stream) {
-    stream.add(merkle_leaf_mark);
-    stream.add(std::as_bytes(words));
-    return stream.finish();
+/// Rounds a number of slots up to one that fills its block of malloc. Doubling would leave a third of them unused.
+[[nodiscard]] constexpr std::size_t leaf_capacity(std::size_t slots) noexcept {
+    return (slots + 1) / 4 * 4 + 2;
 }
 
 } // namespace
@@ -42,55 +42,108 @@ merkle_tree::merkle_tree(std::size_t value_bytes) : entry_words_(1 + value_bytes
     }
 }
 
+merkle_tree::merkle_tree(const merkle_tree& other)
+    : entry_words_(other.entry_words_), pages_(other.pages_), root_(other.root_.clone()) {}
+
+merkle_tree& merkle_tree::operator=(const merkle_tree& other) {
+    if (this != &other) {
+        *this = merkle_tree(other);
+    }
+    return *this;
+}
+
+merkle_tree::node merkle_tree::node::clone() const {
+    node copy{nullptr, slots, attached, size, hash};
+    if (children != nullptr) {
+        copy.children = std::make_unique<std::array<node, fanout>>();
+        std::ranges::transform(*children, copy.children->begin(), &node::clone);
+    }
+    return copy;
+}
+
 // --- Searching.
 
 merkle_tree::node& merkle_tree::find(const key_range& range) const noexcept {
     node* found = &root_;
-    for (unsigned bits = 0; !found->children.empty() && bits + level_bits <= range.bits; bits += level_bits) {
-        found = &found->children[child_index(range.first(), bits)];
+    for (unsigned bits = 0; found->children != nullptr && bits + level_bits <= range.bits;
+         bits += level_bits) {
+        found = &(*found->children)[child_index(range.first(), bits)];
     }
     return *found;
 }
 
-std::span<const std::uint64_t> merkle_tree::words_in(const node& leaf,
-                                                     const key_range& range) const noexcept {
-    std::size_t begin = 0;
-    while (begin < leaf.words.size() && leaf.words[begin] < range.first()) {
-        begin += entry_words_;
+const std::uint64_t* merkle_tree::words_of(std::size_t slot) const noexcept {
+    return &pages_[slot / page_slots].words[slot % page_slots * entry_words_];
+}
+
+bool merkle_tree::has_value(std::size_t slot) const noexcept {
+    return pages_[slot / page_slots].has_value[slot % page_slots];
+}
+
+std::uint64_t merkle_tree::key_at(std::size_t slot) const noexcept {
+    return slot / page_slots < pages_.size() && pages_[slot / page_slots].attached > 0 ? *words_of(slot) : 0;
+}
+
+digest256 merkle_tree::value_at(std::size_t slot) const noexcept {
+    digest256 value{};
+    if (slot / page_slots < pages_.size() && has_value(slot)) {
+        std::memcpy(value.data(), words_of(slot) + 1, 8 * (entry_words_ - 1));
     }
-    std::size_t end = begin;
-    while (end < leaf.words.size() && leaf.words[end] <= range.last()) {
-        end += entry_words_;
+    return value;
+}
+
+std::optional<std::size_t> merkle_tree::find_slot(std::uint64_t key) const noexcept {
+    for (const std::uint32_t slot : find({64, key}).slots) {
+        if (*words_of(slot) == key) {
+            return slot;
+        }
     }
-    return std::span(leaf.words).subspan(begin, end - begin);
+    return std::nullopt;
 }
 
 template <class Visit>
 void merkle_tree::visit_range(const key_range& range, Visit visit) const {
     const node& around = find(range);
-    if (around.children.empty()) {
+    if (around.children == nullptr) {
         return visit(around);
     }
     const unsigned bits = range.bits - range.bits % level_bits;
     for (std::size_t index = child_index(range.first(), bits); index <= child_index(range.last(), bits);
          ++index) {
-        visit(around.children[index]);
+        visit((*around.children)[index]);
     }
 }
 
 std::size_t merkle_tree::size(const key_range& range) const noexcept {
     std::size_t count = 0;
     visit_range(range, [&](const node& each) {
-        count += each.children.empty() ? words_in(each, range).size() / entry_words_ : each.size;
+        count += each.children != nullptr ? each.size : 0;
+        for (const std::uint32_t slot : each.slots) {
+            count += has_value(slot) && range.contains(*words_of(slot)) ? 1U : 0U;
+        }
     });
     return count;
 }
 
 void merkle_tree::gather(const node& from, const key_range& range, std::vector<std::uint64_t>& words) const {
-    const std::span<const std::uint64_t> own = words_in(from, range);
-    words.insert(words.end(), own.begin(), own.end());
-    for (const node& each : from.children) {
-        gather(each, range, words);
+    if (from.size == 0) {
+        return;
+    }
+    if (from.children != nullptr) {
+        for (const node& each : *from.children) {
+            gather(each, range, words);
+        }
+        return;
+    }
+    // The keys are read in a loop of their own, so that their cache misses overlap.
+    std::vector<std::pair<std::uint64_t, std::uint32_t>> sorted(from.slots.size());
+    std::ranges::transform(from.slots, sorted.begin(),
+                           [this](std::uint32_t slot) { return std::pair(*words_of(slot), slot); });
+    std::erase_if(sorted,
+                  [&](const auto& each) { return !range.contains(each.first) || !has_value(each.second); });
+    std::ranges::sort(sorted, {}, [](const auto& each) { return each.first; });
+    for (const auto& [key, slot] : sorted) {
+        words.insert(words.end(), words_of(slot), words_of(slot) + entry_words_);
     }
 }
 
@@ -108,63 +161,149 @@ std::vector<merkle_tree::entry> merkle_tree::entries(const key_range& range) con
 // --- Changes.
 
 bool merkle_tree::insert(std::uint64_t key, const digest256& value) {
-    node* leaf = &root_;
-    for (unsigned bits = 0; !leaf->children.empty() || leaf->size == leaf_entries_max; bits += level_bits) {
-        // The node may be split although the key is not new. rehash() then joins it again.
-        leaf->is_outdated = true;
-        if (leaf->children.empty()) {
-            split(*leaf, key_range::of(key, bits));
-        }
-        leaf = &leaf->children[child_index(key, bits)];
+    const std::optional<std::size_t> found = find_slot(key);
+    const std::size_t slot = found.value_or(root_.attached);
+    if (!found) {
+        attach(slot, key);
     }
-    std::vector<std::uint64_t>& words = leaf->words;
-    const std::span<const std::uint64_t> present = words_in(*leaf, {64, key});
-    const std::ptrdiff_t at = present.data() - words.data();
-    const bool is_new = present.empty();
-    if (is_new) {
-        if (words.size() + entry_words_ > words.capacity()) {
-            // Doubling would leave a third of the tree's memory unused.
-            words.reserve(words.size() + (4 + leaf->size / 8) * entry_words_);
-        }
-        words.insert(words.begin() + at, entry_words_, key);
-    }
-    std::memcpy(words.data() + at + 1, value.data(), 8 * (entry_words_ - 1));
-    mark_path(key, is_new ? 1 : 0);
-    return is_new;
+    assign(slot, value);
+    return !found;
 }
 
 bool merkle_tree::erase(std::uint64_t key) noexcept {
-    node& leaf = find({64, key});
-    const std::span<const std::uint64_t> present = words_in(leaf, {64, key});
-    if (present.empty()) {
+    const std::optional<std::size_t> slot = find_slot(key);
+    if (!slot) {
         return false;
     }
-    const auto at = leaf.words.begin() + (present.data() - leaf.words.data());
-    leaf.words.erase(at, at + std::ssize(present));
-    mark_path(key, -1);
+    assign(*slot, std::nullopt);
+    unlink(*slot);
+    // The last entry fills the gap, so that insert() needs no list of free slots.
+    const std::uint32_t last = root_.attached;
+    if (*slot != last) {
+        page& home = pages_[*slot / page_slots];
+        std::copy_n(words_of(last), entry_words_, &home.words[*slot % page_slots * entry_words_]);
+        home.has_value[*slot % page_slots] = true;
+        std::ranges::replace(find({64, *words_of(last)}).slots, last, static_cast<std::uint32_t>(*slot));
+    }
+    clear_slot(last);
     return true;
 }
 
-void merkle_tree::split(node& leaf, const key_range& range) const {
-    std::vector<node> parts(fanout);
-    for (std::size_t index = 0; index < fanout; ++index) {
-        gather(leaf, child(range, index), parts[index].words);
-        parts[index].size = parts[index].words.size() / entry_words_;
-    }
-    leaf.children = std::move(parts);
-    leaf.words = std::vector<std::uint64_t>();
-}
-
-void merkle_tree::mark_path(std::uint64_t key, std::ptrdiff_t added) noexcept {
+template <class Visit>
+void merkle_tree::visit_path(std::uint64_t key, Visit visit) noexcept {
     node* each = &root_;
     for (unsigned bits = 0; each != nullptr; bits += level_bits) {
-        each->is_outdated = true;
-        each->size += static_cast<std::size_t>(added);
-        each = each->children.empty() ? nullptr : &each->children[child_index(key, bits)];
+        visit(*each);
+        each = each->children == nullptr ? nullptr : &(*each->children)[child_index(key, bits)];
+    }
+}
+
+void merkle_tree::attach(std::size_t slot, std::uint64_t key) {
+    PHOENIX_ASSERT(slot < std::numeric_limits<std::uint32_t>::max(), "a slot fits into 32 bits", slot);
+    pages_.resize(std::max(pages_.size(), slot / page_slots + 1));
+    page& home = pages_[slot / page_slots];
+    home.words.resize(page_slots * entry_words_);
+    node* leaf = &root_;
+    for (unsigned bits = 0; bits < 64 && (leaf->children != nullptr || leaf->attached == leaf_entries_max);
+         bits += level_bits) {
+        leaf->hash = {};
+        if (leaf->children == nullptr) {
+            split(*leaf, bits);
+        }
+        leaf = &(*leaf->children)[child_index(key, bits)];
+    }
+    if (leaf->slots.size() == leaf->slots.capacity()) {
+        leaf->slots.reserve(leaf_capacity(leaf->slots.size() + 1 + leaf->slots.size() / 8));
+    }
+    leaf->slots.push_back(static_cast<std::uint32_t>(slot));
+    home.words[slot % page_slots * entry_words_] = key;
+    ++home.attached;
+    visit_path(key, [](node& each) { ++each.attached; });
+}
+
+void merkle_tree::assign(std::size_t slot, const std::optional<digest256>& value) noexcept {
+    const bool had_value = has_value(slot);
+    if (!value && !had_value) {
+        return;
+    }
+    page& home = pages_[slot / page_slots];
+    home.has_value[slot % page_slots] = value.has_value();
+    if (value) {
+        std::memcpy(&home.words[slot % page_slots * entry_words_ + 1], value->data(), 8 * (entry_words_ - 1));
+    }
+    visit_path(*words_of(slot), [&](node& each) {
+        each.hash = {};
+        each.size = each.size + (value ? 1U : 0U) - (had_value ? 1U : 0U);
+    });
+}
+
+void merkle_tree::detach(std::size_t slot) noexcept {
+    assign(slot, std::nullopt);
+    unlink(slot);
+    clear_slot(slot);
+}
+
+void merkle_tree::unlink(std::size_t slot) noexcept {
+    visit_path(*words_of(slot), [slot](node& each) {
+        if (--each.attached <= leaf_entries_max / 2 && each.children != nullptr) {
+            join(each);
+        }
+        std::erase(each.slots, static_cast<std::uint32_t>(slot));
+    });
+}
+
+void merkle_tree::clear_slot(std::size_t slot) noexcept {
+    page& home = pages_[slot / page_slots];
+    home.words[slot % page_slots * entry_words_] = 0;
+    home.has_value[slot % page_slots] = false;
+    if (--home.attached == 0) {
+        home = page();
+    }
+}
+
+void merkle_tree::split(node& leaf, unsigned bits) const {
+    auto parts = std::make_unique<std::array<node, fanout>>();
+    for (const std::uint32_t slot : leaf.slots) {
+        ++(*parts)[child_index(*words_of(slot), bits)].attached;
+    }
+    for (const std::uint32_t slot : leaf.slots) {
+        node& part = (*parts)[child_index(*words_of(slot), bits)];
+        part.slots.reserve(leaf_capacity(part.attached));
+        part.slots.push_back(slot);
+        part.size += has_value(slot) ? 1U : 0U;
+    }
+    leaf.children = std::move(parts);
+    leaf.slots = std::vector<std::uint32_t>();
+}
+
+void merkle_tree::join(node& parent) noexcept {
+    try {
+        std::vector<std::uint32_t> slots;
+        for (std::vector<const node*> left{&parent}; !left.empty();) {
+            const node& next = *left.back();
+            left.pop_back();
+            slots.insert(slots.end(), next.slots.begin(), next.slots.end());
+            for (std::size_t index = 0; next.children != nullptr && index < fanout; ++index) {
+                left.push_back(&(*next.children)[index]);
+            }
+        }
+        parent.slots = std::move(slots);
+        parent.children.reset();
+    } catch (const std::bad_alloc&) {
+        // Joining only saves memory.
     }
 }
 
 // --- Hashes.
+
+digest256 merkle_tree::hash_leaf(const node& from, const key_range& range, sha256_stream& stream) const {
+    std::vector<std::uint64_t> words;
+    words.reserve(from.size * entry_words_);
+    gather(from, range, words);
+    stream.add(merkle_leaf_mark);
+    stream.add(std::as_bytes(std::span(words)));
+    return stream.finish();
+}
 
 std::size_t merkle_tree::update(std::size_t bytes) const {
     if (is_up_to_date()) {
@@ -175,36 +314,26 @@ std::size_t merkle_tree::update(std::size_t bytes) const {
 }
 
 std::size_t merkle_tree::rehash(node& outdated, std::size_t bytes, sha256_stream& stream) const {
-    if (outdated.size <= leaf_entries_max) {
-        if (!outdated.children.empty() || outdated.words.capacity() > 2 * outdated.words.size()) {
-            std::vector<std::uint64_t> words;
-            words.reserve(outdated.size * entry_words_);
-            gather(outdated, {}, words);
-            outdated.words = std::move(words);
-            outdated.children = std::vector<node>();
-        }
-        PHOENIX_ASSERT(outdated.words.size() == outdated.size * entry_words_, "a leaf counts its entries",
-                       outdated.words.size(), outdated.size);
-        outdated.hash = hash_leaf(outdated.words, stream);
-        outdated.is_outdated = false;
-        // SHA-256 pads each message with up to one block.
-        return 8 * outdated.words.size() + 64;
-    }
     std::size_t hashed = 0;
-    for (node& each : outdated.children) {
-        if (each.is_outdated && hashed < bytes) {
+    for (std::size_t index = 0; outdated.children != nullptr && index < fanout; ++index) {
+        node& each = (*outdated.children)[index];
+        if (each.is_outdated() && hashed < bytes) {
             hashed += rehash(each, bytes - hashed, stream);
         }
-        if (each.is_outdated) {
+        if (each.is_outdated()) {
             return hashed;
         }
     }
+    if (outdated.size <= leaf_entries_max || outdated.children == nullptr) {
+        outdated.hash = hash_leaf(outdated, {}, stream);
+        // SHA-256 pads each message with up to one block.
+        return hashed + 8 * entry_words_ * outdated.size + 64;
+    }
     stream.add(merkle_inner_mark);
-    for (const node& each : outdated.children) {
+    for (const node& each : *outdated.children) {
         stream.add(each.hash);
     }
     outdated.hash = stream.finish();
-    outdated.is_outdated = false;
     return hashed + fanout * sizeof(digest256);
 }
 
@@ -222,13 +351,13 @@ std::array<digest256, merkle_tree::fanout> merkle_tree::children(const key_range
     update(std::numeric_limits<std::size_t>::max());
     const node& around = find(subtree);
     std::array<digest256, fanout> hashes{};
-    if (!around.children.empty()) {
-        std::ranges::transform(around.children, hashes.begin(), &node::hash);
+    if (around.children != nullptr) {
+        std::ranges::transform(*around.children, hashes.begin(), &node::hash);
         return hashes;
     }
     sha256_stream stream;
     for (std::size_t index = 0; index < fanout; ++index) {
-        hashes[index] = hash_leaf(words_in(around, child(subtree, index)), stream);
+        hashes[index] = hash_leaf(around, child(subtree, index), stream);
     }
     return hashes;
 }
@@ -252,9 +381,9 @@ void merkle_tree::compare(const merkle_tree& other, const key_range& subtree,
                           std::vector<std::uint64_t>& keys) const {
     const node& ours = find(subtree);
     const node& theirs = other.find(subtree);
-    if (!ours.children.empty() && !theirs.children.empty()) {
+    if (ours.children != nullptr && theirs.children != nullptr) {
         for (std::size_t index = 0; index < fanout; ++index) {
-            if (ours.children[index].hash != theirs.children[index].hash) {
+            if ((*ours.children)[index].hash != (*theirs.children)[index].hash) {
                 compare(other, child(subtree, index), keys);
             }
         }

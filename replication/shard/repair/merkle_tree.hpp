@@ -22,10 +22,12 @@
 #include <phoenix/replication/core/sha256.hpp>
 
 #include <array>
+#include <bitset>
 #include <compare>
 #include <cstddef>
 #include <cstdint>
-#include <span>
+#include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -97,16 +99,18 @@ public:
     /// Keeps only the first 8, 16, 24 or 32 bytes of each value. Throws errc::invalid_options for other sizes.
     explicit merkle_tree(std::size_t value_bytes);
 
-    merkle_tree(const merkle_tree&) = default;
-    merkle_tree& operator=(const merkle_tree&) = default;
+    merkle_tree(const merkle_tree& other);
+    merkle_tree& operator=(const merkle_tree& other);
     ~merkle_tree() = default;
 
     /// Both leave the other tree empty.
     merkle_tree(merkle_tree&& other) noexcept
-        : entry_words_(other.entry_words_), root_(std::exchange(other.root_, node())) {}
+        : entry_words_(other.entry_words_), pages_(std::exchange(other.pages_, {})),
+          root_(std::exchange(other.root_, node())) {}
 
     merkle_tree& operator=(merkle_tree&& other) noexcept {
         entry_words_ = other.entry_words_;
+        pages_ = std::exchange(other.pages_, {});
         root_ = std::exchange(other.root_, node());
         return *this;
     }
@@ -142,38 +146,77 @@ public:
     std::size_t update(std::size_t bytes) const;
 
     /// True if update() has nothing left to do.
-    [[nodiscard]] bool is_up_to_date() const noexcept { return !root_.is_outdated; }
+    [[nodiscard]] bool is_up_to_date() const noexcept { return !root_.is_outdated(); }
+
+    // --- Slots: an alternative to insert() and erase(), for a caller that numbers its items densely, below 2^32 - 1.
+    // The tree then also maps these numbers to keys and values, and back. Do not use both ways with one tree.
+
+    /// Gives a key to a free slot. The slot counts as an entry only while it has a value.
+    void attach(std::size_t slot, std::uint64_t key);
+
+    /// Sets or removes the value of an attached slot.
+    void assign(std::size_t slot, const std::optional<digest256>& value) noexcept;
+
+    /// Frees an attached slot.
+    void detach(std::size_t slot) noexcept;
+
+    [[nodiscard]] std::optional<std::size_t> find_slot(std::uint64_t key) const noexcept;
+
+    /// Both return zero if the slot has none.
+    [[nodiscard]] std::uint64_t key_at(std::size_t slot) const noexcept;
+    [[nodiscard]] digest256 value_at(std::size_t slot) const noexcept;
 
 private:
-    /// An outdated node has an outdated parent. A node that is not outdated has children only if it is too large for a
-    /// leaf.
-    struct node {
-        /// Empty in a leaf.
-        std::vector<node> children;
-        /// In a leaf, the entries as they are hashed.
+    static constexpr std::size_t page_slots = 256;
+
+    struct page {
+        /// The key and the value of each slot. Empty while no slot is attached.
         std::vector<std::uint64_t> words;
-        std::size_t size = 0;
-        bool is_outdated = true;
-        digest256 hash{};
+        std::bitset<page_slots> has_value;
+        std::size_t attached = 0;
     };
 
+    /// An outdated node has an outdated parent. A node with few entries is hashed as a leaf even if it has children.
+    struct node {
+        std::unique_ptr<std::array<node, fanout>> children;
+        /// In any order. Empty if the node has children.
+        std::vector<std::uint32_t> slots;
+        /// The number of slots in the subtree, and the number of those that have a value.
+        std::uint32_t attached = 0;
+        std::uint32_t size = 0;
+        /// Zero while the node is outdated.
+        digest256 hash{};
+
+        [[nodiscard]] bool is_outdated() const noexcept { return hash == digest256(); }
+
+        [[nodiscard]] node clone() const;
+    };
+
+    /// Both need an attached slot.
+    [[nodiscard]] const std::uint64_t* words_of(std::size_t slot) const noexcept;
+    [[nodiscard]] bool has_value(std::size_t slot) const noexcept;
+    /// Removes a slot from the nodes, but keeps its words. Precondition: the slot has no value.
+    void unlink(std::size_t slot) noexcept;
+    void clear_slot(std::size_t slot) noexcept;
     /// Returns the deepest node that contains the whole range.
     [[nodiscard]] node& find(const key_range& range) const noexcept;
-    /// Returns the words of a leaf's entries in a range. An empty result still points to the range's position.
-    [[nodiscard]] std::span<const std::uint64_t> words_in(const node& leaf,
-                                                          const key_range& range) const noexcept;
     /// Calls visit(node) for the largest nodes in a range; or for the leaf that contains the range.
     template <class Visit>
     void visit_range(const key_range& range, Visit visit) const;
-    /// Appends the words of all entries below a node that are in a range.
+    /// Appends the words of all entries below a node that are in a range, sorted by key.
     void gather(const node& from, const key_range& range, std::vector<std::uint64_t>& words) const;
-    void split(node& leaf, const key_range& range) const;
-    /// Marks the path to a key as outdated, and adds `added` to its sizes.
-    void mark_path(std::uint64_t key, std::ptrdiff_t added) noexcept;
+    /// `bits` is the length of the leaf's prefix.
+    void split(node& leaf, unsigned bits) const;
+    static void join(node& parent) noexcept;
+    /// Calls visit(node) for each node on the path to a key, from the root down.
+    template <class Visit>
+    void visit_path(std::uint64_t key, Visit visit) noexcept;
+    [[nodiscard]] digest256 hash_leaf(const node& from, const key_range& range, sha256_stream& stream) const;
     std::size_t rehash(node& outdated, std::size_t bytes, sha256_stream& stream) const;
     void compare(const merkle_tree& other, const key_range& subtree, std::vector<std::uint64_t>& keys) const;
 
     std::size_t entry_words_ = 1 + sizeof(digest256) / 8;
+    std::vector<page> pages_;
     mutable node root_;
 };
 

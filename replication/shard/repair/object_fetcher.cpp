@@ -31,6 +31,19 @@ constexpr std::size_t objects_a_request = 512;
 
 } // namespace
 
+bool object_fetcher::prepare() {
+    for (std::size_t at = 0; asked_ == 0 && at < std::min(wanted_.size(), objects_a_request); ++at) {
+        if (wanted_object& wanted = wanted_[at]; !wanted.is_checked) {
+            const std::optional<std::size_t> index = index_.find(field_element(wanted.key_hash));
+            if (index && !index_.prepare_check(*index)) {
+                return false;
+            }
+            wanted.is_checked = true;
+        }
+    }
+    return true;
+}
+
 std::optional<codec::object_request> object_fetcher::ask(const codec::limits& bounds, std::uint64_t settled) {
     if (asked_ > 0 || wanted_.empty()) {
         return std::nullopt;
@@ -142,6 +155,7 @@ difference object_fetcher::join(const codec::object_copy& copy) {
             is_corrupt || (wanted.why == purpose::replace && wanted.correct == copy.hash && known);
         if (is_replaced && object->changed() <= settled_) {
             objects_.restore(copy.type, key, copy.state);
+            object = &objects_.at(*known);
             index_.set_replaced(*known);
             ++repaired_;
         } else if (is_corrupt || wanted.why == purpose::replace) {
@@ -152,7 +166,9 @@ difference object_fetcher::join(const codec::object_copy& copy) {
             ++repaired_;
         }
     }
-    if (wanted.why == purpose::exchange && object != nullptr && index_.hash(*object).value() != copy.hash) {
+    // A needless offer costs only a digest, whereas hashing a large collection here would stall the loop.
+    if (wanted.why == purpose::exchange && object != nullptr &&
+        (object->is_large(crdt::slice_purpose::hash) || index_.hash(*object).value() != copy.hash)) {
         offers_.push_back(wanted.key_hash);
     }
     return result;

@@ -47,6 +47,10 @@ public:
         }
     }
 
+    /// Checks the memory of the large collections in the next request. Call it once per turn until it returns true,
+    /// before ask().
+    [[nodiscard]] bool prepare();
+
     /// Returns the next request, or nothing if the queue is empty or the last request has not been answered yet.
     /// `bounds` are the limits of the peer. The peer must already have all of this node's changes up to number
     /// `settled` (object_store::changes).
@@ -72,6 +76,7 @@ private:
         std::uint64_t key_hash;
         purpose why;
         std::uint64_t correct;
+        bool is_checked = false;
     };
 
     /// Returns a digest of this node's copy; empty if the whole object is to be requested.

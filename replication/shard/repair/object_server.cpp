@@ -38,6 +38,23 @@ std::vector<std::byte> object_server::copy_of(const stored_object& object,
     return out.take();
 }
 
+bool object_server::prepare(const codec::object_request& request) {
+    if (request.offset != 0) {
+        return true;
+    }
+    std::erase_if(checked_, [&](std::uint64_t name) { return std::ranges::count(request.names, name) == 0; });
+    for (const std::uint64_t name : request.names) {
+        const std::optional<std::size_t> index = index_.find(field_element(name));
+        if (index && objects_.at(*index).is_large(crdt::slice_purpose::hash) && !checked_.contains(name)) {
+            if (index_.prepare_check(*index)) {
+                checked_.insert(name);
+            }
+            return false;
+        }
+    }
+    return true;
+}
+
 codec::frame object_server::answer(const codec::object_request& request, const codec::limits& bounds,
                                    std::uint64_t settled) {
     if (request.offset != 0 && large_.state != nullptr && large_.key_hash == request.names.front()) {
@@ -50,6 +67,7 @@ codec::frame object_server::answer(const codec::object_request& request, const c
     std::size_t left = codec::part_bytes_max(0, bounds);
     for (std::size_t row = 0; row < request.names.size(); ++row) {
         const stored_object* const object = find(request.names[row], settled);
+        checked_.erase(request.names[row]);
         std::vector<std::byte> state;
         if (object != nullptr) {
             state = copy_of(*object, request.digests[row]);

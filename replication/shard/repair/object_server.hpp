@@ -24,6 +24,9 @@ public:
     object_server(const object_store& objects, state_index& index) noexcept
         : objects_(objects), index_(index) {}
 
+    /// Checks the memory of the requested large collections. Call it once per turn until it returns true, before answer().
+    [[nodiscard]] bool prepare(const codec::object_request& request);
+
     /// Returns one frame with as many of the requested objects as fit. If the first object is larger than a frame, the
     /// frame contains only a part of that object. `bounds` are the limits of the peer. An object is left out if it has
     /// changed after change number `settled`. So the peer never gets a change before the batch with that change.
@@ -63,6 +66,8 @@ private:
     const object_store& objects_;
     state_index& index_;
     large_object large_;
+    /// The names that prepare() has checked, and that no answer has reached yet.
+    std::set<std::uint64_t> checked_;
     std::set<field_element> sent_;
 };
 

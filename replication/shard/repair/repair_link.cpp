@@ -179,6 +179,9 @@ net::monotonic_time repair_link::serve(net::monotonic_time now, protocol_output&
         handle(now, next, out);
         due = inbox_.empty() ? due : now;
     }
+    if (requested_ && server_.prepare(*requested_)) {
+        out.send(id_, server_.answer(*std::exchange(requested_, std::nullopt), bounds_, last_settled()));
+    }
     if (answers_.is_busy() && answers_.work()) {
         finish_answer(out);
     }
@@ -194,10 +197,12 @@ net::monotonic_time repair_link::serve(net::monotonic_time now, protocol_output&
     }
     if (next_request_ > now) {
         due = std::min(due, next_request_);
+    } else if (!fetcher_.prepare()) {
+        due = now;
     } else if (const auto request = fetcher_.ask(bounds_, last_settled())) {
         out.send(id_, codec::encode(*request, bounds_));
     }
-    return answers_.is_busy() ? now : due;
+    return answers_.is_busy() || requested_ ? now : due;
 }
 
 void repair_link::finish_answer(protocol_output& out) {
@@ -258,8 +263,7 @@ void repair_link::handle(net::monotonic_time now, const codec::frame& frame, pro
         }
         break;
     case codec::frame_kind::object_request:
-        out.send(id_, server_.answer(codec::decode<codec::object_request>(payload, context_.frames), bounds_,
-                                     last_settled()));
+        requested_ = codec::decode<codec::object_request>(payload, context_.frames);
         break;
     case codec::frame_kind::object_copies:
         take_copies(now, frame, out);

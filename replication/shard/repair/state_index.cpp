@@ -3,16 +3,13 @@
 #include <phoenix/config.hpp>
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
 #include <utility>
 
 namespace phoenix::replication {
 
 namespace {
-
-/// Maximum average number of objects in a group. Above this average, the number of groups is quadrupled.
-constexpr std::size_t group_objects_max = 128;
-constexpr unsigned group_bits_step = 2;
 
 /// Hashing an object above this size can take many milliseconds, since its elements must be sorted first.
 constexpr std::size_t large_bytes = 64UL * 1024;
@@ -32,17 +29,13 @@ constexpr std::size_t tree_bytes_min = 4096;
     return made == field_element() ? field_element(1) : made;
 }
 
-[[nodiscard]] std::uint32_t end_of(field_element key_hash) noexcept {
-    return static_cast<std::uint32_t>(key_hash.value());
-}
-
 } // namespace
 
 state_index::state_index(object_store& objects, std::span<const std::byte> key, repair_method method,
                          std::optional<std::vector<std::uint64_t>> types)
     : objects_(objects), has_sketches_(method == repair_method::tree_and_sketches), types_(std::move(types)),
       hash_(key, method), key_check_(first_word(hash_({})) ^ version),
-      tree_(has_sketches_ ? sizeof(field_element) : sizeof(digest256)), groups_(1) {
+      tree_(has_sketches_ ? sizeof(field_element) : sizeof(digest256)) {
     objects_.add_erasure_observer(*this);
 }
 
@@ -55,11 +48,13 @@ void state_index::erasing(const stored_object& object) noexcept {
     if (!is_known(index)) {
         return;
     }
-    if (partial_ && partial_->index == index) {
+    checks_.erase(index);
+    failed_checks_.erase(index);
+    if (partial_ && partial_->index() == index) {
         partial_.reset();
     }
     set_value(index, {});
-    unlink(index);
+    tree_.detach(index);
     if (rows_[index].is_deferred) {
         std::erase(deferred_, index);
     }
@@ -90,11 +85,10 @@ bool state_index::update(std::size_t bytes, std::uint64_t changes) {
         scope_ = scope;
         covered_ = index_ = 0;
         partial_.reset();
-        rows_.for_each([](row& each) { each.changed = 0; });
+        std::ranges::fill(reviewed_, 0U);
     }
     budget left(bytes, work_);
-    if (!hash_partial(left) || !hash_changed(left, changes) || !hash_deferred(left) || partial_ ||
-        !link_objects(left)) {
+    if (!hash_partial(left) || !hash_changed(left, changes) || !hash_deferred(left) || partial_) {
         return false;
     }
     PHOENIX_ASSERT(tree_.size() <= rows_.size(), "each object is counted once", tree_.size(), rows_.size());
@@ -108,7 +102,7 @@ void state_index::begin_round(bool is_thorough) noexcept {
 }
 
 bool state_index::is_busy(std::size_t index) const noexcept {
-    return rows_[index].bytes >= large_bytes && objects_.at(index).changed() > quiet_since_;
+    return bytes(index) >= large_bytes && objects_.at(index).changed() > quiet_since_;
 }
 
 bool state_index::hash_deferred(budget& left) {
@@ -121,7 +115,7 @@ bool state_index::hash_deferred(budget& left) {
         if (left.is_spent()) {
             return false;
         }
-        if (rows_[index].changed < objects_.at(index).changed()) {
+        if (!is_current(index)) {
             hash_object(index, left);
         }
         rows_.at(index).is_deferred = false;
@@ -144,11 +138,12 @@ bool state_index::hash_changed(budget& left, std::uint64_t changes) {
             constexpr std::size_t bytes_a_visit = 32;
             left.spend(bytes_a_visit);
             // The previous pass may already have hashed the latest change.
-            if (rows_[index_].changed < objects_.at(index_).changed()) {
+            if (!is_current(index_)) {
                 if (!is_busy(index_)) {
                     hash_object(index_, left);
-                } else if (!std::exchange(rows_.at(index_).is_deferred, true)) {
+                } else if (!rows_[index_].is_deferred) {
                     deferred_.push_back(index_);
+                    rows_.at(index_).is_deferred = true;
                 }
             }
             ++index_;
@@ -172,16 +167,26 @@ field_element state_index::key_hash_of(std::uint64_t type, std::string_view key)
 
 field_element state_index::hash(const stored_object& object) {
     const field_element key_hash =
-        is_known(object.index()) ? rows_[object.index()].key_hash : find_key_hash(object);
-    if (!write_content(object)) {
-        return {};
+        is_known(object.index()) ? this->key_hash(object.index()) : find_key_hash(object);
+    crdt::byte_rope content;
+    if (!is_sliced(object)) {
+        if (!write_content(object)) {
+            return {};
+        }
+        if (content_.is_flat()) {
+            return to_element(to_value(key_hash, hash_(content_.bytes())));
+        }
+        content = content_.split_off();
+    } else if (is_known(object.index()) && is_current(object.index())) {
+        return value_hash(object.index());
     }
-    if (content_.is_flat()) {
-        return to_element(to_value(key_hash, hash_(content_.bytes())));
-    }
-    partial_hash whole = begin_partial(object);
-    whole.advance(whole.content.size());
-    return to_element(to_value(key_hash, whole.hash.finish()));
+    content_hasher whole(object, hash_, std::move(content));
+    whole.advance(object, std::numeric_limits<std::size_t>::max());
+    return field_element(first_word(finish(key_hash, whole).value));
+}
+
+bool state_index::is_sliced(const stored_object& object) const {
+    return object.is_large(crdt::slice_purpose::hash) && covers(object.type());
 }
 
 bool state_index::write_content(const stored_object& object) {
@@ -198,41 +203,51 @@ digest256 state_index::to_value(field_element key_hash, const digest256& content
     return value;
 }
 
-std::size_t state_index::partial_hash::advance(std::size_t bytes) {
-    const std::size_t before = done;
-    while (done - before < bytes && done < content.size()) {
-        const std::span<const std::byte> next = content.piece(done, bytes - (done - before));
-        hash.add(next);
-        done += next.size();
-    }
-    return done - before;
+state_index::hashed_content state_index::finish(field_element key_hash, content_hasher& pass) {
+    // The object is newer than an interrupted hash, so no repair acts on that hash.
+    const std::size_t size = pass.is_interrupted() ? large_bytes : pass.bytes();
+    return {size > 0 ? to_value(key_hash, pass.finish()) : digest256(), size};
 }
 
-state_index::partial_hash state_index::begin_partial(const stored_object& object) {
-    return {object.index(), object.changed(), content_.split_off(), object_hash::stream(hash_)};
+bool state_index::prepare_check(std::size_t index) {
+    const stored_object* const object = is_known(index) ? &objects_.at(index) : nullptr;
+    if (object == nullptr || !is_sliced(*object) || !is_current(index) ||
+        value_hash(index) == field_element()) {
+        checks_.erase(index);
+        return true;
+    }
+    content_hasher& pass = checks_.try_emplace(index, *object, hash_).first->second;
+    pass.advance(*object, large_bytes);
+    if (!pass.is_done()) {
+        return false;
+    }
+    // A caller may have abandoned this pass before the object's last change.
+    const bool is_current = pass.changed() == object->changed();
+    if (is_current && field_element(first_word(finish(key_hash(index), pass).value)) != value_hash(index)) {
+        failed_checks_.insert(index);
+    }
+    checks_.erase(index);
+    return is_current;
 }
 
 bool state_index::hash_partial(budget& left) {
     if (!partial_) {
         return true;
     }
-    left.spend(partial_->advance(left.bytes()));
-    if (partial_->done < partial_->content.size()) {
+    const std::size_t index = partial_->index();
+    left.spend(partial_->advance(objects_.at(index), left.bytes()));
+    if (!partial_->is_done()) {
         return false;
     }
-    partial_hash whole = *std::exchange(partial_, std::nullopt);
-    set_hashed(whole.index, whole.changed,
-               {to_value(rows_[whole.index].key_hash, whole.hash.finish()), whole.done});
+    content_hasher whole = *std::exchange(partial_, std::nullopt);
+    set_hashed(index, whole.changed(), finish(key_hash(index), whole));
     return true;
 }
 
 void state_index::hash_object(std::size_t index, budget& left) {
     const stored_object& object = objects_.at(index);
-    const bool is_new = !is_known(index);
-    row& known = is_new ? rows_.insert(index) : rows_.at(index);
-    if (is_new) {
-        known.key_hash = find_key_hash(object);
-        link(index);
+    if (!is_known(index)) {
+        add_row(index, find_key_hash(object));
         if (objects_.find_object(object.type(), object.key()) != &object) {
             abandon(index);
             damaged_keys_.push_back(index);
@@ -240,13 +255,16 @@ void state_index::hash_object(std::size_t index, budget& left) {
     }
     constexpr std::size_t bytes_an_object = 256;
     left.spend(bytes_an_object);
-    if (!write_content(object)) {
+    if (is_sliced(object)) {
+        partial_.emplace(object, hash_);
+        hash_partial(left);
+    } else if (!write_content(object)) {
         set_hashed(index, object.changed(), {});
     } else if (const std::size_t bytes = content_.size(); content_.is_flat()) {
         left.spend(bytes);
-        set_hashed(index, object.changed(), {to_value(known.key_hash, hash_(content_.bytes())), bytes});
+        set_hashed(index, object.changed(), {to_value(key_hash(index), hash_(content_.bytes())), bytes});
     } else {
-        partial_ = begin_partial(object);
+        partial_.emplace(object, hash_, content_.split_off());
         hash_partial(left);
     }
 }
@@ -255,23 +273,38 @@ void state_index::set_hashed(std::size_t index, std::uint64_t changed, const has
     row& known = rows_.at(index);
     // A corrupt copy stays corrupt even if it is written to later.
     set_value(index, known.is_corrupt ? digest256() : found.value);
-    known.changed = changed;
-    known.bytes = static_cast<std::uint32_t>(
-        std::min<std::size_t>(found.bytes, std::numeric_limits<std::uint32_t>::max()));
+    if (std::uint64_t& reviewed = reviewed_[index / group_size]; reviewed < changed) {
+        const std::size_t first = index - index % group_size;
+        for (std::size_t each = first; each < first + group_size; ++each) {
+            if (rows_[each].was_current) {
+                rows_.at(each).was_current = is_current(each);
+            }
+        }
+        reviewed = objects_.changes();
+    }
+    known.was_current = objects_.at(index).changed() == changed;
+    known.size_bits =
+        static_cast<unsigned>(std::bit_width(std::min(found.bytes, std::size_t{1} << 30))) & 31U;
+}
+
+void state_index::add_row(std::size_t index, field_element key_hash) {
+    reviewed_.resize(std::max(reviewed_.size(), index / group_size + 1));
+    rows_.insert(index);
+    try {
+        tree_.attach(index, tree_key(key_hash));
+    } catch (...) {
+        rows_.erase(index);
+        throw;
+    }
 }
 
 void state_index::set_value(std::size_t index, const digest256& value) {
-    row& known = rows_.at(index);
-    const field_element value_hash(first_word(value));
-    if (value_hash != field_element()) {
-        tree_.insert(tree_key(known.key_hash), value);
-    } else if (known.value_hash != field_element()) {
-        tree_.erase(tree_key(known.key_hash));
+    const field_element before = value_hash(index);
+    const field_element after = value_hash_in(value);
+    tree_.assign(index, after != field_element() ? std::optional(value) : std::nullopt);
+    if (has_sketches_) {
+        sketches_.change(key_hash(index), before, after);
     }
-    if (index < linked_) {
-        add_to_sketch(known.key_hash, value_hash - known.value_hash);
-    }
-    known.value_hash = value_hash;
 }
 
 bool state_index::is_corrupt(std::size_t index) {
@@ -280,13 +313,12 @@ bool state_index::is_corrupt(std::size_t index) {
     }
     const stored_object& object = objects_.at(index);
     row& known = rows_.at(index);
-    if (!known.is_corrupt && find_key_hash(object) != known.key_hash) {
+    if (!known.is_corrupt && find_key_hash(object) != key_hash(index)) {
         abandon(index);
     }
-    const bool is_changed =
-        !known.is_corrupt && object.changed() == known.changed && hash(object) != known.value_hash;
+    const bool is_changed = !known.is_corrupt && is_current(index) && hash(object) != value_hash(index);
     // If the scope has changed, the index covers other types, so a different hash does not mean damage.
-    if (is_changed && find_scope() == scope_) {
+    if ((failed_checks_.erase(index) > 0 || is_changed) && find_scope() == scope_) {
         known.is_corrupt = true;
         set_value(index, {});
     }
@@ -295,90 +327,32 @@ bool state_index::is_corrupt(std::size_t index) {
 
 void state_index::abandon(std::size_t index) {
     set_value(index, {});
-    unlink(index);
-    row& known = rows_.at(index);
-    known.is_corrupt = true;
+    rows_.at(index).is_corrupt = true;
     // Frees the key hash for the repaired object. Squaring gives an arbitrary key hash that is very unlikely to be in
     // use.
-    known.key_hash = known.key_hash * known.key_hash;
-    link(index);
-}
-
-void state_index::add_to_sketch(field_element key_hash, field_element value_hash) noexcept {
-    if (has_sketches_) {
-        group_of(key_hash).sketch.add(key_hash, value_hash);
-    }
-}
-
-void state_index::link(std::size_t index) {
-    if (const field_element key_hash = rows_[index].key_hash; index < linked_) {
-        group_of(key_hash).members.push_back({end_of(key_hash), static_cast<std::uint32_t>(index)});
-    }
-}
-
-void state_index::unlink(std::size_t index) noexcept {
-    std::vector<member>& all = group_of(rows_[index].key_hash).members;
-    if (const auto found = std::ranges::find(all, index, &member::index); found != all.end()) {
-        *found = all.back();
-        all.pop_back();
-    }
-}
-
-bool state_index::link_objects(budget& left) {
-    const std::size_t room = groups_.size() * group_objects_max;
-    if (rows_.size() > room || (group_bits_ > 0 && rows_.size() < room / 16)) {
-        for (group_bits_ = 0; rows_.size() > group_objects_max << group_bits_;) {
-            group_bits_ += group_bits_step;
-        }
-        groups_ = std::vector<group>(std::size_t{1} << group_bits_);
-        linked_ = 0;
-    }
-    while (linked_ < indices_) {
-        if (left.is_spent()) {
-            return false;
-        }
-        const std::size_t index = linked_++;
-        constexpr std::size_t bytes_an_object = 64;
-        left.spend(is_known(index) ? bytes_an_object : 1);
-        if (is_known(index)) {
-            add_to_sketch(rows_[index].key_hash, rows_[index].value_hash);
-            link(index);
-        }
-    }
-    return true;
+    const field_element unused = key_hash(index) * key_hash(index);
+    tree_.detach(index);
+    tree_.attach(index, tree_key(unused));
 }
 
 std::vector<std::pair<field_element, field_element>> state_index::list(const key_range& of) const {
     std::vector<std::pair<field_element, field_element>> found;
     for (const merkle_tree::entry& each : tree_.entries(of)) {
-        found.emplace_back(key_range::of(each.key, field_element::bits).prefix, first_word(each.value));
+        // If two keys have the same hash, only one is listed, since a peer refuses a list with duplicates.
+        if (found.empty() || found.back().first != key_hash_in(each.key)) {
+            found.emplace_back(key_hash_in(each.key), value_hash_in(each.value));
+        }
     }
     return found;
 }
 
 key_sketch state_index::sketch(const key_range& of) const {
     PHOENIX_ASSERT(has_sketches_, "only an index with sketches is asked for one");
-    key_sketch all;
-    if (of.bits <= group_bits_) {
-        const std::size_t count = std::size_t{1} << (group_bits_ - of.bits);
-        for (const group& each : std::span(groups_).subspan(of.prefix * count, count)) {
-            all += each.sketch;
-        }
-    } else {
-        for (const auto& [key_hash, value_hash] : list(of)) {
-            all.add(key_hash, value_hash);
-        }
-    }
-    return all;
+    return sketches_.of(of);
 }
 
 std::optional<std::size_t> state_index::find(field_element key_hash) const noexcept {
-    for (const member& each : groups_[key_range::of(tree_key(key_hash), group_bits_).prefix].members) {
-        if (each.key_hash_end == end_of(key_hash) && rows_[each.index].key_hash == key_hash) {
-            return each.index;
-        }
-    }
-    return std::nullopt;
+    return tree_.find_slot(tree_key(key_hash));
 }
 
 } // namespace phoenix::replication

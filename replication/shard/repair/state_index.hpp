@@ -12,23 +12,26 @@
 // different versions of that type, since the older version cannot hold all the content.
 //
 // Each object has a key hash, which covers its type and key, and a value hash, which covers its content. A Merkle
-// tree maps key hashes to value hashes. Objects are also divided into groups by the first bits of their key hashes,
-// with a sketch for each group. Sketches are linear, so the sketch of a larger range is the sum of its groups'
-// sketches. Use only on the store's thread.
+// tree maps key hashes to value hashes. The slot of an object in that tree is its index in the store, so each hash is
+// kept only once. Use only on the store's thread.
 #pragma once
 
+#include <phoenix/replication/shard/repair/content_hasher.hpp>
 #include <phoenix/replication/shard/repair/field_element.hpp>
 #include <phoenix/replication/shard/repair/key_sketch.hpp>
 #include <phoenix/replication/shard/repair/merkle_tree.hpp>
 #include <phoenix/replication/shard/repair/object_hash.hpp>
-#include <phoenix/replication/shard/repair/sparse_array.hpp>
+#include <phoenix/replication/shard/repair/range_sketches.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/shard/store/sparse_array.hpp>
 
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
+#include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -46,16 +49,11 @@ struct difference {
     friend bool operator==(const difference&, const difference&) = default;
 };
 
-/// Returns the key of an object in the Merkle tree, which begins with the bits of its key hash.
-[[nodiscard]] constexpr std::uint64_t tree_key(field_element key_hash) noexcept {
-    return key_hash.value() << (64 - field_element::bits);
-}
-
 class state_index final : private erasure_observer {
 public:
     /// The version of the hashed encoding. Increase it whenever that encoding changes. It is part of totals::scope, so
     /// nodes with different versions do not compare their objects.
-    static constexpr std::uint8_t version = 4;
+    static constexpr std::uint8_t version = 5;
 
     /// A summary of the index. If two object stores have the same content, their totals are equal.
     struct totals {
@@ -112,11 +110,13 @@ public:
     /// unknown.
     [[nodiscard]] std::optional<std::size_t> find(field_element key_hash) const noexcept;
 
-    [[nodiscard]] field_element key_hash(std::size_t index) const noexcept { return rows_[index].key_hash; }
+    [[nodiscard]] field_element key_hash(std::size_t index) const noexcept {
+        return key_hash_in(tree_.key_at(index));
+    }
 
     /// Returns 0 if the object has no content.
     [[nodiscard]] field_element value_hash(std::size_t index) const noexcept {
-        return rows_[index].value_hash;
+        return value_hash_in(tree_.value_at(index));
     }
 
     /// Returns 0 if there is no such object, or if it has no content.
@@ -125,22 +125,29 @@ public:
         return index ? value_hash(*index) : field_element();
     }
 
-    /// Returns the value that stored_object::changed() had when the object was hashed.
-    [[nodiscard]] std::uint64_t changed(std::size_t index) const noexcept { return rows_[index].changed; }
+    /// Returns stored_object::changed() if the object has not changed since it was hashed; otherwise 2^64 - 1.
+    [[nodiscard]] std::uint64_t changed(std::size_t index) const noexcept {
+        return is_current(index) ? objects_.at(index).changed() : std::numeric_limits<std::uint64_t>::max();
+    }
 
-    /// Returns the size of the object's encoded content.
-    [[nodiscard]] std::size_t bytes(std::size_t index) const noexcept { return rows_[index].bytes; }
+    /// Returns the size of the object's encoded content, rounded down to a power of two of at most 2^30.
+    [[nodiscard]] std::size_t bytes(std::size_t index) const noexcept {
+        return (std::size_t{1} << rows_[index].size_bits) / 2;
+    }
 
     /// False for free indices, and for objects that were created since the last update().
-    [[nodiscard]] bool is_known(std::size_t index) const noexcept {
-        return rows_[index].key_hash != field_element();
-    }
+    [[nodiscard]] bool is_known(std::size_t index) const noexcept { return tree_.key_at(index) != 0; }
 
     /// Returns the key hash that an object has, or would have.
     [[nodiscard]] field_element key_hash_of(std::uint64_t type, std::string_view key);
 
     /// Hashes the present content of an object, without changing the index. Returns 0 if the object has no content.
+    /// A large collection is hashed only if it has changed since update().
     [[nodiscard]] field_element hash(const stored_object& object);
+
+    /// Hashes a large collection for one turn. Call this until it returns true, and then call is_corrupt(), which
+    /// cannot check such an object by itself. Returns true at once for any other index.
+    [[nodiscard]] bool prepare_check(std::size_t index);
 
     /// Checks the memory of an object. Returns true if the hash of its content has changed without any write to the
     /// object. The index treats a corrupt object as empty until set_replaced() is called. If the object's key is
@@ -157,45 +164,23 @@ public:
     void set_replaced(std::size_t index) noexcept { rows_.at(index).is_corrupt = false; }
 
 private:
+    /// The number of consecutive indices that share an element of `reviewed_`.
+    static constexpr std::size_t group_size = 64;
+
     struct row {
-        field_element key_hash;
-        field_element value_hash;
-        std::uint64_t changed = 0;
-        /// Size of the content, or 2^32 - 1 if it is larger.
-        std::uint32_t bytes = 0;
-        bool is_corrupt = false;
+        /// The bit width of the size of the content.
+        std::uint8_t size_bits : 5 = 0;
+        /// True if the hash describes the object as it was at the change number in `reviewed_`.
+        bool was_current : 1 = false;
+        bool is_corrupt : 1 = false;
         /// True if the object is in deferred_.
-        bool is_deferred = false;
-    };
-
-    /// An object in a group. `key_hash_end` holds the last bits of the object's key hash, so find() can skip most rows.
-    struct member {
-        std::uint32_t key_hash_end;
-        std::uint32_t index;
-    };
-
-    struct group {
-        key_sketch sketch;
-        std::vector<member> members;
+        bool is_deferred : 1 = false;
     };
 
     struct hashed_content {
         /// Zero if the object has no content.
         digest256 value{};
         std::size_t bytes = 0;
-    };
-
-    /// An unfinished hash of an object with large strings. `content` stays valid if the object changes.
-    struct partial_hash {
-        std::size_t index;
-        /// The value of stored_object::changed() at the time `content` was encoded.
-        std::uint64_t changed;
-        crdt::byte_rope content;
-        object_hash::stream hash;
-        std::size_t done = 0;
-
-        /// Continues hashing for at most `bytes` bytes. Returns the number of bytes hashed.
-        std::size_t advance(std::size_t bytes);
     };
 
     /// Work that update() may still do, in bytes.
@@ -231,22 +216,19 @@ private:
     bool hash_partial(budget& left);
     /// Writes the object's content to `content_`. Returns false if the object has none, or if its type is not covered.
     [[nodiscard]] bool write_content(const stored_object& object);
-    [[nodiscard]] partial_hash begin_partial(const stored_object& object);
+    [[nodiscard]] bool is_sliced(const stored_object& object) const;
+    [[nodiscard]] hashed_content finish(field_element key_hash, content_hasher& pass);
     /// Returns the value hash of an object, given its key hash and the hash of its content.
     [[nodiscard]] digest256 to_value(field_element key_hash, const digest256& content);
     void set_hashed(std::size_t index, std::uint64_t changed, const hashed_content& found);
     [[nodiscard]] field_element find_key_hash(const stored_object& object);
     /// Does not throw if the value is zero.
     void set_value(std::size_t index, const digest256& value);
-    void add_to_sketch(field_element key_hash, field_element value_hash) noexcept;
-    /// link() adds an object to its group, and unlink() removes it. Objects from index `linked_` on are in no group.
-    void link(std::size_t index);
-    void unlink(std::size_t index) noexcept;
-    /// Adds objects to their groups. Returns false if the budget runs out before all are added.
-    bool link_objects(budget& left);
+    /// Adds a row and a slot for an object that is not known yet.
+    void add_row(std::size_t index, field_element key_hash);
 
-    [[nodiscard]] group& group_of(field_element key_hash) noexcept {
-        return groups_[key_range::of(tree_key(key_hash), group_bits_).prefix];
+    [[nodiscard]] bool is_current(std::size_t index) const noexcept {
+        return rows_[index].was_current && objects_.at(index).changed() <= reviewed_[index / group_size];
     }
 
     [[nodiscard]] bool covers(const object_type& type) const noexcept;
@@ -262,10 +244,9 @@ private:
     /// The number of indices when the present pass began.
     std::size_t indices_ = 0;
     merkle_tree tree_;
-    std::vector<group> groups_;
-    unsigned group_bits_ = 0;
-    /// The objects before this index are in groups.
-    std::size_t linked_ = 0;
+    range_sketches sketches_{tree_};
+    /// For each group of indices, the change number to which row::was_current refers.
+    std::vector<std::uint64_t> reviewed_;
     std::uint64_t work_ = 0;
     /// The index covers all changes up to number `covered_`. The present pass over the objects has reached
     /// `index_`. For the objects before that index, the index covers all changes up to `next_covered_`.
@@ -282,7 +263,10 @@ private:
     /// Kept between calls to reuse its memory.
     crdt::byte_writer content_{crdt::large_strings::shared};
     /// update() finishes this hash before it begins another one.
-    std::optional<partial_hash> partial_;
+    std::optional<content_hasher> partial_;
+    /// The unfinished passes of prepare_check() by index, and the damage that is_corrupt() has yet to report.
+    std::map<std::size_t, content_hasher> checks_;
+    std::set<std::size_t> failed_checks_;
 };
 
 } // namespace phoenix::replication

@@ -299,7 +299,7 @@ void change_feed::replace_store(object_store& next) noexcept {
     PHOENIX_ASSERT(empty(), "no notification or search refers to the indices of the previous store");
     stop_observing();
     const object_store& previous = *std::exchange(objects_, &next);
-    deadlines_ = {};
+    deadlines_.clear();
     expired_.clear();
     if (topics_.empty() && to_all_.empty() && to_changes_elsewhere_.empty()) {
         return;
@@ -447,7 +447,11 @@ void change_feed::continue_scan(const std::shared_ptr<scan>& search) {
 void change_feed::notify(const notification& next, const error_handler& failed) {
     std::size_t hint = next.index;
     objects_->table().locate(*next.type, next.key, hint);
-    const stored_object* const stored = objects_->find_object(*next.type, next.key);
+    const stored_object* const found = objects_->find_object(*next.type, next.key);
+    // Subscribers get a typed_object, which also shows the changes that their callbacks make.
+    const bool has_event = next.here || next.elsewhere || next.crosses_deadline;
+    const stored_object* const stored =
+        found != nullptr && has_event ? &objects_->unpack(found->index()) : found;
     notified_.clear();
     for_each_topic(*next.type, next.key, [this](topic& each) { notified_.push_back(&each); });
     if (stored != nullptr && next.type->is_expirable()) {
@@ -465,7 +469,7 @@ void change_feed::notify(const notification& next, const error_handler& failed) 
             each->followers.call(next, failed);
         }
     }
-    if (next.here || next.elsewhere || next.crosses_deadline) {
+    if (has_event) {
         const std::unique_ptr<stored_object> erased =
             stored == nullptr ? next.type->create(next.key) : nullptr;
         const stored_object& object = stored != nullptr ? *stored : *erased;

@@ -85,7 +85,7 @@ struct follow_request {
 template <class T>
 [[nodiscard]] std::unique_ptr<object_delta> snapshot_of(const stored_object& object) {
     auto copy = std::make_unique<typed_delta<T>>();
-    copy->delta = static_cast<const typed_object<T>&>(object).state();
+    copy->delta = *state_view<T>(object);
     return copy;
 }
 

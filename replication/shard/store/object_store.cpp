@@ -4,6 +4,9 @@
 #include <phoenix/crdt/core/sorted_keys.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
+#include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/shard/store/packed_object.hpp>
+#include <phoenix/replication/shard/store/working_set.hpp>
 
 #include <fmt/format.h>
 
@@ -65,10 +68,18 @@ struct latest_version {
 
 } // namespace
 
+void store_options::validate() const {
+    constexpr options_check expect("store_options");
+    expect(unpacked_objects_min <= unpacked_objects_max, "unpacked_objects_min",
+           "at most unpacked_objects_max");
+}
+
 object_store::object_store(const type_registry& types, const crdt::replica_id& self,
                            const store_options& options)
-    : types_(types), self_(self), options_(options), clock_(options.clock),
-      key_bytes_max_(options.key_bytes_max), versions_(types) {
+    : types_(types), self_(self), options_(options),
+      working_set_(std::make_unique<working_set>(objects_, erasure_observers_, options.unpacked_objects_min,
+                                                 options.unpacked_objects_max)),
+      clock_(options.clock), key_bytes_max_(options.key_bytes_max), versions_(types) {
     set_wall_time(0);
 }
 
@@ -80,7 +91,28 @@ stored_object& object_store::find_or_create(const object_type& type, std::string
         object.is_watched_ = watcher_ != nullptr && watcher_->watches(object);
         object.start_above(used_);
     }
-    return object;
+    return object.is_used_ ? object : working_set_->use(object);
+}
+
+stored_object& object_store::begin_use(std::size_t index) const {
+    return working_set_->use(objects_.at(index));
+}
+
+const stored_object& object_store::unpack(std::size_t index) const {
+    return working_set_->admit(objects_.at(index));
+}
+
+void object_store::erase(stored_object& object) noexcept {
+    working_set_->erase(object);
+    objects_.erase(object);
+}
+
+net::monotonic_time object_store::pack(net::monotonic_time now) noexcept {
+    return working_set_->pack(now);
+}
+
+void object_store::set_packing_alert(std::function<void()> alert) noexcept {
+    working_set_->set_alert(std::move(alert));
 }
 
 const object_type* object_store::find_or_skip(std::uint64_t id) {
@@ -108,12 +140,13 @@ stored_object* object_store::change_from_bytes(const object_type& type, std::str
                                                Change&& change) {
     const std::size_t before = objects_.size();
     stored_object& object = find_or_create(type, key);
+    const crdt::reclaimer::scope deferring(reclaimer_);
     bool changed = false;
     try {
         changed = change(object);
     } catch (...) {
         if (objects_.size() > before) {
-            objects_.erase(object);
+            erase(object);
         } else {
             // The object may have changed before the exception.
             note_replacement(object);
@@ -124,7 +157,7 @@ stored_object* object_store::change_from_bytes(const object_type& type, std::str
     }
     if (!changed) {
         if (objects_.size() > before) {
-            objects_.erase(object);
+            erase(object);
         }
         return nullptr;
     }
@@ -200,6 +233,14 @@ std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::s
                     "restoring an object: no type with id " + type_to_string(id) + " is registered here");
     }
     const latest_version latest(*type, id, state, versions_);
+    if (stored_object* const old = objects_.find(*type, key)) {
+        try {
+            working_set_->admit(*old);
+        } catch (const crdt::decode_error&) {
+            // The packed bytes are damaged.
+            working_set_->admit_for_overwrite(*old).start_above(used_);
+        }
+    }
     return *notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
         object.restore(latest.bytes.base, self_);
         note_replacement(object);
@@ -214,7 +255,7 @@ void object_store::note_replacement(const stored_object& object) const noexcept 
 }
 
 void object_store::compact(std::size_t index, std::span<const std::byte> stable) {
-    stored_object& object = objects_.at(index);
+    stored_object& object = working_set_->admit_for_cleanup(objects_.at(index));
     if (stable.empty()) {
         object.compact();
     } else {
@@ -226,11 +267,11 @@ void object_store::compact(std::size_t index, std::span<const std::byte> stable)
 }
 
 void object_store::publish(std::size_t index, const stored_object& part) {
-    stored_object& object = objects_.at(index);
+    stored_object& object = working_set_->admit(objects_.at(index));
     note_pending(object);
     note_change(object);
     note_removal(object, object.is_removed());
-    object.publish(part);
+    object.publish(part.is_packed() ? object : part);
 }
 
 void object_store::set_wall_time(std::uint64_t wall_us) {
@@ -280,6 +321,14 @@ bool object_store::can_change(const object_type& type, std::string_view key) con
 void object_store::update_restriction() noexcept {
     is_restricted_ = is_frozen() || is_reloading_ || is_disk_full_ || versions_.is_any_limited() ||
                      !absence_error_.empty();
+}
+
+void object_store::refuse_growth() const {
+    throw_error(
+        errc::memory_full,
+        fmt::format("changing an object: the objects of node {} exceed {} bytes, their share of "
+                    "node_options::memory_max: free memory with remove() or shrink(), or raise the limit",
+                    self_.node, exceeded_share_));
 }
 
 void object_store::check_change(const object_type& type, std::string_view key) const {
@@ -452,7 +501,7 @@ void object_store::set_aside(stored_object& object) noexcept {
 }
 
 void object_store::resume(std::size_t index) {
-    note_pending(objects_.at(index));
+    note_pending(working_set_->admit(objects_.at(index)));
     note_change(objects_.at(index));
 }
 
@@ -464,7 +513,7 @@ void object_store::sweep_pending() noexcept {
 
 template <class Write>
 bool object_store::write_invisibly(std::size_t index, Write&& write) {
-    stored_object& object = objects_.at(index);
+    stored_object& object = working_set_->admit(objects_.at(index));
     if (!can_change(object.type(), object.key())) {
         return false;
     }
@@ -494,16 +543,17 @@ bool object_store::retire(std::size_t index, const crdt::byte_source& stable) {
 }
 
 void object_store::remove(std::size_t index) {
-    stored_object& object = objects_.at(index);
+    stored_object& object = working_set_->admit(objects_.at(index));
     check_change(object.type(), object.key());
     note_pending(object);
     note_change(object);
+    const crdt::reclaimer::scope deferring(reclaimer_);
     const notification<stored_object> at_end{*this, object};
     object.remove_all(self_, delta_of(object));
 }
 
 bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
-    stored_object& object = objects_.at(index);
+    stored_object& object = working_set_->admit_for_cleanup(objects_.at(index));
     const bool is_bottom = object.collect(stable, self_);
     if (is_watched(object)) {
         watcher_->cleaned(object, cleanup_kind::collect, stable);
@@ -512,7 +562,7 @@ bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
     if (!stable.empty()) {
         objects_.note_rebuild();
         if (is_bottom && !object.is_removed()) {
-            // The object held only tombstones, like an lww_map without keys. Mark it, so that the collector erases it.
+            // The object held only tombstones, and its type is not removable. Mark it, so that the collector erases it.
             note_change(object);
             note_removal(object, true);
         }
@@ -528,7 +578,7 @@ bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
     for (erasure_observer* const each : erasure_observers_) {
         each->erasing(object);
     }
-    objects_.erase(object);
+    erase(object);
     return true;
 }
 
@@ -565,23 +615,37 @@ void object_store::shrink() {
 }
 
 std::unique_ptr<stored_object> object_store::relocate(std::size_t index) {
-    const stored_object& object = objects_.at(index);
+    stored_object& object = objects_.at(index);
     if (object.is_pending_ || object.changed() >= first_change_in_use()) {
         return nullptr;
     }
+    if (object.is_packed()) {
+        return objects_.replace(index, static_cast<const packed_object&>(object).copy());
+    }
     std::unique_ptr<stored_object> copy = object.clone();
-    return copy != nullptr ? objects_.replace(index, std::move(copy)) : nullptr;
+    if (copy == nullptr) {
+        return nullptr;
+    }
+    working_set_->erase(object);
+    working_set_->admit(*copy);
+    return objects_.replace(index, std::move(copy));
 }
 
 void object_store::drop_all() {
+    const crdt::reclaimer::scope deferring(reclaimer_);
     PHOENIX_ASSERT(pending_.empty(), "a state is dropped after all its changes were sent", pending_.size());
     for (std::size_t index = 0; index < objects_.indices(); ++index) {
-        if (stored_object* const object = objects_.find_at(index)) {
+        if (stored_object* const found = objects_.find_at(index)) {
+            const bool was_packed = found->is_packed();
+            unpacked_object* const object = &working_set_->admit_for_overwrite(*found);
             object->drop();
             note_replacement(*object);
             note_change(*object);
             note_removal(*object, true);
             notify_elsewhere(object);
+            if (was_packed) {
+                working_set_->evict(*object);
+            }
         }
     }
 }

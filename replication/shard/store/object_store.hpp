@@ -13,7 +13,9 @@
 #pragma once
 
 #include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/reclaimer.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/time.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/shard/store/object_table.hpp>
 #include <phoenix/replication/shard/store/provisional_deadlines.hpp>
@@ -39,11 +41,21 @@
 
 namespace phoenix::replication {
 
+class working_set;
+
 struct store_options {
     /// Local changes of objects with longer keys are refused.
     std::size_t key_bytes_max = 64UL * 1024;
 
     crdt::hybrid_clock_options clock;
+
+    /// Limits for the number of recently used objects that stay unpacked (docs/guides/memory.md). Between them, the
+    /// number follows the demand. A store with at most `unpacked_objects_min` objects packs none.
+    std::size_t unpacked_objects_min = 4096;
+    std::size_t unpacked_objects_max = 256UL * 1024;
+
+    /// Throws errc::invalid_options with the name of the first invalid field.
+    void validate() const;
 };
 
 class object_store {
@@ -65,7 +77,7 @@ public:
     template <class T>
     [[nodiscard]] const T* find(std::string_view key) const {
         const stored_object* const found = find_object(types_.at<T>(), key);
-        return found != nullptr ? &static_cast<const typed_object<T>*>(found)->state() : nullptr;
+        return found != nullptr ? &static_cast<const typed_object<T>&>(use(*found)).state() : nullptr;
     }
 
     /// Returns the object's state, or the empty state (bottom) if there is no such object.
@@ -253,6 +265,22 @@ public:
 
     [[nodiscard]] bool is_disk_full() const noexcept { return is_disk_full_; }
 
+    /// Records that the objects exceed their share of node_options::memory_max, which is `share` bytes; 0 if they fit.
+    void set_exceeded_share(std::size_t share) noexcept { exceeded_share_ = share; }
+
+    [[nodiscard]] bool is_memory_full() const noexcept { return exceeded_share_ != 0 && !allows_excess_; }
+
+    /// While this is set, is_memory_full() is false. Returns the previous setting.
+    bool allow_excess(bool allows) noexcept { return std::exchange(allows_excess_, allows); }
+
+    /// Throws errc::memory_full if is_memory_full(). Call it before a change that may add data: edit() and change()
+    /// cannot tell such a change from a removal.
+    void check_memory() const {
+        if (is_memory_full()) [[unlikely]] {
+            refuse_growth();
+        }
+    }
+
     /// True if an object with durability::disk has had a local or remote change since reset_strict_changes().
     [[nodiscard]] bool has_strict_changes() const noexcept { return has_strict_changes_; }
 
@@ -283,6 +311,23 @@ public:
         return objects_.find(type, key);
     }
 
+    // --- The compact form. Reading or changing a state unpacks its object; at() and find_object() do not.
+
+    /// Returns an object of this store as a typed_object, and keeps it in that form for a while.
+    [[nodiscard]] const stored_object& use(const stored_object& object) const {
+        return object.is_used_ ? object : begin_use(object.index());
+    }
+
+    /// Like use(), but the object does not count as being in demand.
+    [[nodiscard]] const stored_object& unpack(std::size_t index) const;
+
+    /// Packs a limited number of objects that are not in use, which invalidates references to objects and states.
+    /// Returns the time for the next call. Also call this after pending changes were settled.
+    net::monotonic_time pack(net::monotonic_time now) noexcept;
+
+    /// Sets a function that asks for an early call of pack(), after many objects were unpacked. It must not throw.
+    void set_packing_alert(std::function<void()> alert) noexcept;
+
     // --- Garbage collection. `stable` is an encoded stable state (crdt/gc.hpp); empty means the current state.
 
     /// Removes all of an object's content that this node has seen. Throws like edit().
@@ -304,6 +349,9 @@ public:
 
     /// Frees memory after many objects were erased.
     void shrink();
+
+    /// The large tables that changes have dropped. The replicator frees a part of them in each tick.
+    [[nodiscard]] crdt::reclaimer& reclaimer() noexcept { return reclaimer_; }
 
     /// Moves an object to new memory, which invalidates references. Returns the old copy; null if the object is in use.
     [[nodiscard]] std::unique_ptr<stored_object> relocate(std::size_t index);
@@ -360,6 +408,7 @@ private:
         // Recorded before the change: if an edit throws halfway, the changes that it has made must still be sent.
         note_pending(object);
         note_change(object);
+        const crdt::reclaimer::scope deferring(reclaimer_);
         const notification<typed_object<T>> at_end{*this, object};
         if constexpr (expirable<T>) {
             const bool is_recording = deadlines_.is_recording();
@@ -414,6 +463,7 @@ private:
     void note_replacement(const stored_object& object) const noexcept;
     void note_pending(stored_object& object);
     void update_restriction() noexcept;
+    [[noreturn]] void refuse_growth() const;
 
     void note_change(stored_object& object) noexcept {
         objects_.set_changed(object, ++changes_);
@@ -425,7 +475,11 @@ private:
         last_removal_ = is_removed ? changes_ : last_removal_;
     }
 
+    /// These two return an unpacked object.
     [[nodiscard]] stored_object& find_or_create(const object_type& type, std::string_view key);
+    [[nodiscard]] stored_object& begin_use(std::size_t index) const;
+
+    void erase(stored_object& object) noexcept;
 
     /// Calls `write(object)`, which returns true if it has made a pending change.
     template <class Write>
@@ -443,6 +497,8 @@ private:
     crdt::replica_id self_;
     store_options options_;
     object_table objects_;
+    std::vector<erasure_observer*> erasure_observers_;
+    const std::unique_ptr<working_set> working_set_;
     std::vector<stored_object*> pending_;
     std::size_t pending_changes_ = 0;
     bool is_kept_together_ = false;
@@ -457,6 +513,8 @@ private:
     bool is_restricted_ = false;
     std::optional<errc> frozen_by_;
     std::string absence_error_;
+    std::size_t exceeded_share_ = 0;
+    bool allows_excess_ = false;
     bool is_reloading_ = false;
     bool is_disk_full_ = false;
     bool has_strict_changes_ = false;
@@ -466,6 +524,7 @@ private:
     wire_versions versions_;
     std::vector<const object_type*> mixed_types_;
     undo_logs undo_;
+    crdt::reclaimer reclaimer_;
     std::uint64_t outdated_changes_ = 0;
     std::vector<std::uint64_t> skipped_types_;
     /// The types whose objects find_unsent() checks, and the index from which it continues.
@@ -475,7 +534,6 @@ private:
     /// The highest dot and counter total that this replica used in erased objects. New objects start above them.
     crdt::used_numbers used_;
     std::vector<change_observer*> observers_;
-    std::vector<erasure_observer*> erasure_observers_;
     delta_observer* delta_observer_ = nullptr;
     store_watcher* watcher_ = nullptr;
 };

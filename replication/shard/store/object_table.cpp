@@ -21,27 +21,38 @@ std::size_t object_table::indices() const noexcept {
 
 stored_object* object_table::find(const object_type& type, std::string_view key,
                                   std::uint64_t hash) const noexcept {
-    stored_object* const* const found = by_name_.find(
-        hash, [&](const stored_object* each) { return &each->type() == &type && each->key() == key; });
-    if (found == nullptr) {
+    stored_object* candidate = nullptr;
+    const auto is_sought = [&](std::uint32_t index) {
+        candidate = &at(index);
+        return &candidate->type() == &type && candidate->key() == key;
+    };
+    if (by_name_.find(hash, is_sought) == nullptr) {
         return nullptr;
     }
-    recent_ = *found;
+    recent_ = candidate;
     return recent_;
 }
 
-void object_table::prefetch_object(std::uint64_t hash, std::size_t bytes) const noexcept {
+std::size_t object_table::prefetch_address(std::uint64_t hash) const noexcept {
+    const std::uint32_t* const found = by_name_.find(hash, [](std::uint32_t /*index*/) { return true; });
+    if (found == nullptr) {
+        return no_index;
+    }
+    crdt::detail::prefetch(&owner_of(*found));
+    return *found;
+}
+
+void object_table::prefetch_object(std::size_t index, std::size_t bytes) const noexcept {
     constexpr std::size_t line = 64;
     constexpr std::size_t bytes_max = 8 * line;
-    (void)by_name_.find(hash, [size = std::min(bytes, bytes_max)](const stored_object* each) {
-        const char* const begin = reinterpret_cast<const char*>(each);
+    if (const char* const begin = reinterpret_cast<const char*>(find_at(index))) {
+        const std::size_t size = std::min(bytes, bytes_max);
         for (std::size_t offset = 0; offset < size; offset += line) {
             crdt::detail::prefetch(begin + offset);
         }
         // Objects do not begin at the start of a cache line, so the loop may have missed the last line.
         crdt::detail::prefetch(begin + size - 1);
-        return true;
-    });
+    }
 }
 
 object_table::found_object object_table::search_or_create(const object_type& type, std::string_view key) {
@@ -68,7 +79,7 @@ object_table::found_object object_table::search_or_create(const object_type& typ
     made->index_ = static_cast<std::uint32_t>(first_free_ * group_size + index);
     home.used |= bit_of(index);
     recent_ = made.get();
-    by_name_.insert(hash, recent_);
+    by_name_.insert(hash, recent_->index_);
     owner_of(recent_->index_) = std::move(made);
     return {*recent_, true};
 }
@@ -80,7 +91,7 @@ bool object_table::is_unused(std::size_t page_index) const noexcept {
 void object_table::erase(stored_object& gone) noexcept {
     const std::size_t index = gone.index();
     set_removed(gone, false);
-    by_name_.erase(hash_of(gone.type(), gone.key()), &gone);
+    by_name_.erase(hash_of(gone.type(), gone.key()), gone.index_);
     recent_ = nullptr;
     group& home = groups_[index / group_size];
     owner_of(index).reset();
@@ -102,10 +113,7 @@ std::unique_ptr<stored_object> object_table::replace(std::size_t index,
     copy->index_ = original->index_;
     copy->is_watched_ = original->is_watched_;
     copy->is_removed_ = original->is_removed_;
-    const std::uint64_t hash = hash_of(copy->type(), copy->key());
-    by_name_.erase(hash, original.get());
-    by_name_.insert(hash, copy.get());
-    recent_ = nullptr;
+    recent_ = copy.get();
     return std::exchange(original, std::move(copy));
 }
 

@@ -53,10 +53,12 @@ public:
         }
     }
 
-    /// The two steps of object_prefetcher. `hash` comes from hash_of(), and `bytes` is the size of the object.
+    /// The three steps of object_prefetcher. `hash` comes from hash_of(), and `bytes` is the size of the object.
     void prefetch_index(std::uint64_t hash) const noexcept { by_name_.prefetch(hash); }
 
-    void prefetch_object(std::uint64_t hash, std::size_t bytes) const noexcept;
+    /// Returns the probable index of the object, or no_index.
+    [[nodiscard]] std::size_t prefetch_address(std::uint64_t hash) const noexcept;
+    void prefetch_object(std::size_t index, std::size_t bytes) const noexcept;
 
     struct found_object {
         stored_object& object;
@@ -70,7 +72,7 @@ public:
 
     void erase(stored_object& gone) noexcept;
 
-    /// Puts `copy`, a result of stored_object::clone(), into the place of its original. Returns the original.
+    /// Puts `copy`, which may have the other form, into the place of its original. Returns the original.
     [[nodiscard]] std::unique_ptr<stored_object> replace(std::size_t index,
                                                          std::unique_ptr<stored_object> copy) noexcept;
 
@@ -92,7 +94,8 @@ public:
     /// Records that the contents of a state may have moved in memory, although its value is unchanged.
     void note_rebuild() noexcept { ++rebuilds_; }
 
-    /// References into a state stay valid as long as neither this number nor stored_object::changed() changes.
+    /// References into a state stay valid as long as neither this number nor stored_object::changed() changes,
+    /// unless the state is small enough to be packed.
     [[nodiscard]] std::uint64_t rebuilds() const noexcept { return rebuilds_; }
 
     [[nodiscard]] std::size_t removed() const noexcept { return removed_; }
@@ -156,7 +159,7 @@ private:
     std::vector<std::unique_ptr<page>> pages_;
     /// All groups before this one are full.
     std::size_t first_free_ = 0;
-    crdt::detail::hash_index<stored_object*> by_name_;
+    crdt::detail::hash_index<std::uint32_t> by_name_;
     /// The object that was found last, or null. Callers often read an object and then change it.
     mutable stored_object* recent_ = nullptr;
     std::uint64_t rebuilds_ = 0;
@@ -185,7 +188,7 @@ inline void prefetch_ahead(std::span<stored_object* const> all, std::size_t at) 
     constexpr std::size_t distance = 12;
     const stored_object* const later = all[std::min(at + distance, all.size() - 1)];
     crdt::detail::prefetch(later);
-    crdt::detail::prefetch(later + 1);
+    crdt::detail::prefetch(static_cast<const unpacked_object*>(later) + 1);
 }
 
 /// Loads objects into the CPU cache shortly before they are used, so that the cache misses overlap with other work.
@@ -198,8 +201,8 @@ inline void prefetch_ahead(std::span<stored_object* const> all, std::size_t at) 
 ///       execute(each);
 ///   }
 ///
-/// Reaching an object takes two cache misses: one in the index, and one for the object itself. announce() starts the
-/// first. advance() starts the second, a few objects ahead. Starting all loads at once would be slower, since a CPU has
+/// Reaching an object takes three cache misses: for its index, its address and the object itself. announce() starts the
+/// first. advance() starts the others, a few objects ahead. Starting all loads at once would be slower, since a CPU has
 /// room for only about twenty outstanding loads. Prefetching never changes any result, even if objects are created or
 /// erased meanwhile. Not thread-safe.
 class object_prefetcher {
@@ -220,14 +223,18 @@ public:
     /// Must be called before each use of an announced object.
     void advance() noexcept {
         used_ += used_ < end_ ? 1 : 0;
+        for (; located_ < end_ && located_ < used_ + 2 * lead; ++located_) {
+            announced& next = announced_[located_ % capacity];
+            next.index = table_.prefetch_address(next.hash);
+        }
         for (; fetched_ < end_ && fetched_ < used_ + lead; ++fetched_) {
             const announced& next = announced_[fetched_ % capacity];
-            table_.prefetch_object(next.hash, next.bytes);
+            table_.prefetch_object(next.index, next.bytes);
         }
     }
 
     /// Drops the announced objects that were not used.
-    void clear() noexcept { used_ = fetched_ = end_; }
+    void clear() noexcept { used_ = fetched_ = located_ = end_; }
 
 private:
     /// The number of objects that are being loaded while one is used.
@@ -236,13 +243,15 @@ private:
     struct announced {
         std::uint64_t hash = 0;
         std::size_t bytes = 0;
+        std::size_t index = no_index;
     };
 
     const object_table& table_;
     std::array<announced, capacity> announced_{};
-    /// The numbers of objects used, fetched and announced so far. Invariant: `used_ <= fetched_ <= end_`.
+    /// The numbers of objects that have passed each step. Invariant: `used_ <= fetched_ <= located_ <= end_`.
     std::size_t used_ = 0;
     std::size_t fetched_ = 0;
+    std::size_t located_ = 0;
     std::size_t end_ = 0;
 };
 

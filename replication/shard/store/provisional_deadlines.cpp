@@ -112,7 +112,7 @@ bool provisional_deadlines::try_correct(name_view name, entry& recorded) {
         recorded.access.write(objects_, name.second, corrected);
         recorded.is_contested = is_contested;
         // The type may have rounded the deadline.
-        corrected = recorded.access.read(*object);
+        corrected = recorded.access.read(objects_.at(object->index()));
     }
     recorded.deadline = corrected;
     recorded.steps = steps_;

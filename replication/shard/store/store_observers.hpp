@@ -36,13 +36,16 @@ public:
     virtual void settling(const stored_object& object) noexcept = 0;
 };
 
-/// An observer that holds store indices of objects, or pointers to them. It must not change the store.
+/// An observer that holds store indices of objects. It must not change the store.
 class erasure_observer {
 public:
     virtual ~erasure_observer() = default;
 
     /// Called before an object is erased. Another object may get its index afterwards.
     virtual void erasing(const stored_object& /*object*/) noexcept {}
+
+    /// Called after an object was replaced by its packed form.
+    virtual void packed(const stored_object& /*object*/) noexcept {}
 
     /// Returns the lowest change number that the observer still needs. An object is neither erased nor relocated while
     /// the number of its last change is at least this high.

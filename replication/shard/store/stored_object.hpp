@@ -1,11 +1,15 @@
 // A replicated object in the store: its state, and its pending changes (local changes that are not yet in a batch).
 //
 // This interface does not depend on the C++ type of the state. The derived class typed_object holds the state.
-// Only object_store::relocate() moves an object in memory. Use objects only on the store's thread.
+// A small object that is not in use is replaced by a packed_object, which holds only the state's encoding. So keep an
+// object's index, not its address, beyond a turn of the loop. A reference to a packed object stays valid for the rest of
+// the turn, but does not show later changes. Use objects only on the store's thread.
 #pragma once
 
 #include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/heap_meter.hpp>
 #include <phoenix/crdt/short_string.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -31,7 +35,8 @@ enum class fold_step : std::uint8_t { prepare, complete };
 
 class stored_object {
 public:
-    stored_object(const object_type& type, std::string_view key) : type_(type), key_(key) {}
+    /// Objects whose encoded state is larger, in bytes, are never packed.
+    static constexpr std::size_t packed_bytes_max = 1024;
 
     stored_object(const stored_object&) = delete;
     stored_object& operator=(const stored_object&) = delete;
@@ -39,7 +44,13 @@ public:
 
     [[nodiscard]] const object_type& type() const noexcept { return type_; }
 
-    [[nodiscard]] std::string_view key() const noexcept { return key_; }
+    [[nodiscard]] std::string_view key() const noexcept;
+
+    /// False if the object is a typed_object. See object_store::use() and state_view.
+    [[nodiscard]] bool is_packed() const noexcept { return is_packed_; }
+
+    /// The size of the object's own block of memory. That is all the memory of a packed object.
+    [[nodiscard]] virtual std::size_t block_bytes() const noexcept = 0;
 
     /// Joins a delta, and adds the change to `effect` if that is not null. Throws crdt::decode_error before any change.
     virtual void join(std::span<const std::byte> delta, object_delta* effect) = 0;
@@ -62,6 +73,12 @@ public:
 
     /// Writes the whole state, including its causal context.
     virtual void write_state(crdt::byte_writer& out) const = 0;
+
+    /// True if the state is to be handled in slices (crdt::sliceable).
+    [[nodiscard]] virtual bool is_large(crdt::slice_purpose /*purpose*/) const { return false; }
+
+    /// Returns a new object whose state is the next slice. An object without slices returns all of its state.
+    [[nodiscard]] virtual std::unique_ptr<stored_object> slice(crdt::slice_cursor& cursor) const;
 
     /// Writes a digest of the state (crdt::decomposable), from which another node can tell what this node lacks. `seed`
     /// determines the digest's hashes. Returns false and writes nothing if the type has no digests.
@@ -107,7 +124,7 @@ public:
     [[nodiscard]] virtual std::unique_ptr<stored_object>
     part_of(std::span<const crdt::replica_id> writers) const = 0;
 
-    /// Returns a new object with the same type, key and state. Returns null if this object has pending changes.
+    /// Returns a typed_object with the same type, key and state. Returns null if this object has pending changes.
     [[nodiscard]] virtual std::unique_ptr<stored_object> clone() const = 0;
 
     /// Replaces the state with bottom, without a delta.
@@ -119,6 +136,9 @@ public:
     /// True if deadline() has passed at this cluster time, in microseconds. A type that implements expiry by itself can
     /// have a function of the same name, so that its expired objects count as pinned (shard/gc/memory_census.hpp).
     [[nodiscard]] virtual bool is_expired(std::uint64_t cluster_time) const = 0;
+
+    /// Estimates the memory that the state owns outside this object, in bytes.
+    [[nodiscard]] virtual std::size_t heap_bytes(crdt::heap_meter /*meter*/) const { return 0; }
 
     // --- The entry in the store.
 
@@ -136,14 +156,59 @@ public:
 private:
     friend class object_store;
     friend class object_table;
+    friend class packed_object;
+    friend class unpacked_object;
+    friend class working_set;
+
+    explicit stored_object(const object_type& type) noexcept : type_(type) {}
 
     const object_type& type_;
-    const crdt::short_string key_;
     std::uint64_t changed_ = 0;
     std::uint32_t index_ = 0;
-    bool is_pending_ = false;
-    bool is_watched_ = false;
-    bool is_removed_ = false;
+    std::uint16_t packed_key_bytes_ = 0;
+    bool is_packed_ = false;
+    bool is_pending_ : 1 = false;
+    bool is_watched_ : 1 = false;
+    bool is_removed_ : 1 = false;
+    /// True if the object was used since the working set's last visit. It is then unpacked, and a member of that set.
+    bool is_used_ : 1 = false;
 };
+
+/// The part of typed_object that does not depend on the type.
+class unpacked_object : public stored_object {
+public:
+    unpacked_object(const object_type& type, std::string_view key) : stored_object(type), key_(key) {}
+
+    /// True if write_state() and write_start() describe the object completely.
+    [[nodiscard]] virtual bool is_packable() const noexcept = 0;
+
+    /// See crdt::write_start().
+    virtual void write_start(crdt::byte_writer& out) const = 0;
+
+    /// Fills a new object with the output of write_state() and write_start(). `start` may be empty.
+    virtual void read_packed(std::span<const std::byte> state, std::span<const std::byte> start) = 0;
+
+private:
+    friend class stored_object;
+    friend class working_set;
+
+    const crdt::short_string key_;
+    /// The neighbours in the working set; null unless the object is a member.
+    unpacked_object* next_ = nullptr;
+    unpacked_object* previous_ = nullptr;
+    /// The form that this object has replaced, or null. It is put back if the object was only read.
+    std::unique_ptr<stored_object> packed_;
+    /// The value of changed() when the object was last found too large for packing, or 0; and its memory in bytes when
+    /// it was last encoded in vain or found huge.
+    std::uint64_t rejected_change_ = 0;
+    std::uint32_t rejected_bytes_ = 0;
+    /// True if the state may have changed without a change number since the object entered the working set.
+    bool is_cleaned_ = false;
+};
+
+inline std::string_view stored_object::key() const noexcept {
+    return is_packed_ ? std::string_view(reinterpret_cast<const char*>(this + 1), packed_key_bytes_)
+                      : std::string_view(static_cast<const unpacked_object*>(this)->key_);
+}
 
 } // namespace phoenix::replication

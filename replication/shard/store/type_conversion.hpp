@@ -63,8 +63,8 @@ private:
     }
 
     bool fits_previous(const stored_object& object) const override {
-        const T& state = static_cast<const typed_object<T>&>(object).state();
-        return !Withholds || state.leq(up_(down_(state)));
+        const state_view<T> state(object);
+        return !Withholds || state->leq(up_(down_(*state)));
     }
 
     std::unique_ptr<object_delta> begin_change(stored_object& object) const override {

@@ -117,4 +117,13 @@ std::string describe_invalid(const type_registry& types, std::uint64_t type, std
                        known != nullptr ? quote_key(known->name()) : type_to_string(type), why.what());
 }
 
+std::unique_ptr<stored_object> stored_object::slice(crdt::slice_cursor& cursor) const {
+    crdt::byte_writer state;
+    write_state(state);
+    std::unique_ptr<stored_object> whole = type().create(key());
+    whole->join(state.bytes(), nullptr);
+    cursor.is_done = true;
+    return whole;
+}
+
 } // namespace phoenix::replication

@@ -54,6 +54,7 @@ public:
         bool has_fields;
         bool is_foldable;
         bool is_expirable;
+        bool keeps_tombstones;
     };
 
     object_type(std::string name, std::uint32_t version, durability kept, const traits& of, std::string shape,
@@ -75,6 +76,8 @@ public:
     [[nodiscard]] bool is_foldable() const noexcept { return traits_.is_foldable; }
 
     [[nodiscard]] bool is_expirable() const noexcept { return traits_.is_expirable; }
+
+    [[nodiscard]] bool keeps_tombstones() const noexcept { return traits_.keeps_tombstones; }
 
     /// The type's number on the wire (core/type_id.hpp).
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
@@ -266,9 +269,12 @@ private:
                 std::unique_ptr<const type_conversion> conversion) {
         using state = stored_type<T>;
         using content = typename described<T>::type;
-        const object_type::traits traits{&tag<state>, sizeof(typed_object<state>),
-                                         crdt::has_extensible_fields<content>, crdt::foldable<state>,
-                                         expirable<state>};
+        const object_type::traits traits{&tag<state>,
+                                         sizeof(typed_object<state>),
+                                         crdt::has_extensible_fields<content>,
+                                         crdt::foldable<state>,
+                                         expirable<state>,
+                                         crdt::keeps_tombstones<state>};
         insert(std::unique_ptr<const object_type>(new type_of<state>(
             std::move(name), version, kept, traits, detail::shape_of<content>(), std::move(conversion))));
     }

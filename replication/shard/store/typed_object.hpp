@@ -1,6 +1,7 @@
 // The implementation of stored_object for one C++ type.
 #pragma once
 
+#include <phoenix/crdt/core/assign_in_place.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
@@ -60,9 +61,32 @@ template <class T>
 using stored_type = typename stored_type_of<T>::type;
 
 template <crdt::delta_crdt T>
-class typed_object final : public stored_object {
+class typed_object final : public unpacked_object {
 public:
-    using stored_object::stored_object;
+    using unpacked_object::unpacked_object;
+
+    /// Precondition: the object's state is a T.
+    [[nodiscard]] static const typed_object& from(const stored_object& object) noexcept {
+        PHOENIX_ASSERT(!object.is_packed(), "an object is unpacked before its state is read");
+        return static_cast<const typed_object&>(object);
+    }
+
+    [[nodiscard]] std::size_t block_bytes() const noexcept override { return sizeof(*this); }
+
+    [[nodiscard]] bool is_packable() const noexcept override {
+        // Without start(), the numbers that collect() leaves in a state cannot be saved.
+        return pending_ == nullptr && (crdt::removable<T> || !crdt::collectable<T>);
+    }
+
+    void write_start(crdt::byte_writer& out) const override { crdt::write_start(out, state_); }
+
+    void read_packed(std::span<const std::byte> state, std::span<const std::byte> start) override {
+        crdt::detail::assign_in_place(state_, [&] { return crdt::decode<T>(state); });
+        if (!start.empty()) {
+            crdt::byte_reader in(start);
+            crdt::read_start(in, state_);
+        }
+    }
 
     [[nodiscard]] const T& state() const noexcept { return state_; }
 
@@ -147,6 +171,22 @@ public:
 
     void write_state(crdt::byte_writer& out) const override { crdt::encode(out, state_); }
 
+    [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const override {
+        if constexpr (crdt::sliceable<T>) {
+            return state_.is_large(purpose);
+        }
+        return false;
+    }
+
+    [[nodiscard, gnu::cold]] std::unique_ptr<stored_object> slice(crdt::slice_cursor& cursor) const override {
+        if constexpr (crdt::sliceable<T>) {
+            std::unique_ptr<stored_object> made(new typed_object(type(), key()));
+            static_cast<typed_object&>(*made).state_ = state_.slice(cursor);
+            return made;
+        }
+        return stored_object::slice(cursor);
+    }
+
     bool write_digest(std::uint64_t seed, crdt::byte_writer& out) const override {
         if constexpr (has_digests<T>) {
             crdt::encode_digest(out, state_, seed);
@@ -171,9 +211,7 @@ public:
 
     void clear_pending() noexcept override { pending_.reset(); }
 
-    [[gnu::cold]] void publish(const stored_object& part) override {
-        pending().join(static_cast<const typed_object&>(part).state_);
-    }
+    [[gnu::cold]] void publish(const stored_object& part) override { pending().join(from(part).state_); }
 
     [[nodiscard]] bool shows_nothing() const noexcept override {
         if constexpr (crdt::removable<T>) {
@@ -264,6 +302,10 @@ public:
         return std::numeric_limits<std::uint64_t>::max();
     }
 
+    [[nodiscard, gnu::cold]] std::size_t heap_bytes(crdt::heap_meter meter) const override {
+        return meter(state_);
+    }
+
     [[nodiscard]] bool is_expired(std::uint64_t cluster_time) const override {
         if constexpr (requires { state_.is_expired(cluster_time); }) {
             return state_.is_expired(cluster_time);
@@ -344,6 +386,25 @@ private:
     /// Null if nothing is pending. Declared first to be near the base class's members, which every change also reads.
     std::unique_ptr<pending_state> pending_;
     T state_;
+};
+
+/// The state of an object in either form, for work that visits many objects and should leave them packed. Valid until
+/// the object changes or the turn of the loop ends.
+template <crdt::delta_crdt T>
+class state_view {
+public:
+    /// Precondition: the object's state is a T.
+    explicit state_view(const stored_object& object)
+        : decoded_(object.is_packed() ? object.clone() : nullptr),
+          state_(&typed_object<T>::from(decoded_ != nullptr ? *decoded_ : object).state()) {}
+
+    [[nodiscard]] const T& operator*() const noexcept { return *state_; }
+
+    [[nodiscard]] const T* operator->() const noexcept { return state_; }
+
+private:
+    std::unique_ptr<const stored_object> decoded_;
+    const T* state_;
 };
 
 } // namespace phoenix::replication

@@ -170,6 +170,15 @@ BOOST_AUTO_TEST_CASE(a_full_disk_rejects_only_the_updates_that_need_it) {
     apply(1, on(1).name.set("ann"));
 }
 
+BOOST_AUTO_TEST_CASE(fields_can_only_shrink_while_the_memory_is_full) {
+    apply(1, on(1).tags.update([](auto all) { all.add("red"); }));
+    node(1).objects().set_exceeded_share(1);
+    BOOST_TEST(says(text_of(1, on(1).name.set("ann")), {"rejected", "memory_max"}));
+    apply(1, on(1).name.shrink([](std::string& name) { name.clear(); }));
+    apply(1, on(1).tags.shrink([](auto all) { all.remove("red"); }));
+    BOOST_TEST(value_of(1, on(1).tags.read()).empty());
+}
+
 BOOST_AUTO_TEST_CASE(an_update_that_may_still_be_committed_is_unknown) {
     apply(1, on(1).sequence.set(1));
     world.clog(machine(2), machine(1));

@@ -65,7 +65,7 @@ private:
     [[nodiscard]] const member_list& members() const noexcept override { return listed; }
 
     // Causal delivery uses none of the following.
-    [[nodiscard]] const crdt::version_vector& joined() const noexcept override { return no_batches_; }
+    [[nodiscard]] const batch_vector& joined() const noexcept override { return no_batches_; }
 
     [[nodiscard]] std::size_t known_nodes() const noexcept override { return 0; }
 
@@ -77,13 +77,11 @@ private:
 
     [[nodiscard]] std::uint64_t incarnation_of(node_id) const noexcept override { return 0; }
 
-    [[nodiscard]] bool has_joined(node_id, const crdt::version_vector&) const noexcept override {
-        return false;
-    }
+    [[nodiscard]] bool has_joined(node_id, const batch_vector&) const noexcept override { return false; }
 
     [[nodiscard]] bool are_linked(const crdt::replica_id&, node_id) const noexcept override { return false; }
 
-    const crdt::version_vector no_batches_;
+    const batch_vector no_batches_;
     std::vector<std::string> words_;
     crdt::version_vector stable_;
     /// True if a node would call tick() at the end of this turn.

@@ -67,7 +67,7 @@ BOOST_AUTO_TEST_CASE(changes_kept_together_become_visible_in_one_step) {
     lab bench(2, small_frames());
     bench.connect(0, 1);
     const std::size_t frames = hold_group(bench);
-    const crdt::version_vector before = bench.machine(1).joined();
+    const batch_vector before = bench.machine(1).joined();
     for (std::size_t i = 1; i < frames; ++i) {
         BOOST_TEST_REQUIRE(bench.let_through(0, 1, 1) == 1U);
         BOOST_TEST(shown(bench, 1, "tea") == 0);

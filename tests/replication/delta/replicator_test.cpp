@@ -37,6 +37,26 @@ BOOST_AUTO_TEST_CASE(changes_reach_the_peer_and_are_acknowledged) {
     BOOST_TEST(bench.holders(0, number) == 1U);
 }
 
+BOOST_AUTO_TEST_CASE(every_node_frees_a_removed_large_set_over_several_ticks) {
+    lab bench(2);
+    bench.connect(0, 1);
+    bench.set(0, "basket", [](auto&& set) {
+        for (int i = 0; i < 6000; ++i) {
+            set.add(std::to_string(i));
+        }
+    });
+    bench.settle();
+    bench.objects(0).remove(0);
+    bench.tick(0);
+    BOOST_TEST(!bench.objects(0).reclaimer().empty());
+    bench.settle();
+    for (const std::size_t node : {0U, 1U}) {
+        BOOST_TEST(bench.set(node, "basket").empty());
+        BOOST_TEST(bench.objects(node).reclaimer().empty());
+        BOOST_TEST(bench.objects(node).reclaimer().steps() > 5U);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(no_node_of_a_full_mesh_receives_a_batch_twice) {
     lab bench(5);
     bench.connect_all();

@@ -136,6 +136,41 @@ BOOST_AUTO_TEST_CASE(objects_that_the_peer_does_not_accept_are_left_out_and_logg
     BOOST_TEST(node.out.records.size() == 2U);
 }
 
+BOOST_AUTO_TEST_CASE(a_large_set_travels_in_slices_and_is_repeated_after_an_interruption) {
+    part_lab node;
+    node.add("before", "tea");
+    for (int i = 0; i < 5000; ++i) {
+        node.add("large", std::to_string(i));
+    }
+    node.add("after", "tea");
+    transfer_source interrupted(1, node.objects, 0);
+    for (std::uint64_t frames = 1; frames <= 4; ++frames) {
+        (void)interrupted.next(node.objects, {}, node.out);
+        interrupted.acked(frames);
+    }
+    transfer_source source(2, node.objects, 0, interrupted.reached());
+    object_store copy(lab_types(), {2, 20});
+    transfer_target target(2, link_id{}, {});
+    target.begin({});
+    std::vector<std::size_t> changed;
+    for (int turn = 0; !source.is_over(); ++turn) {
+        node.add("large", std::to_string(4999 - turn));
+        const codec::frame next = source.next(node.objects, {}, node.out);
+        BOOST_TEST(next.bytes().size() < 8000U);
+        if (next.kind() == frame_kind::transfer_part) {
+            target.take(codec::decode<codec::transfer_part>(next.payload(), {}), copy, 8000, changed);
+        } else if (next.kind() == frame_kind::transfer_objects) {
+            target.take(codec::transfer_objects_view::read(next.payload(), {}), copy, changed);
+        } else {
+            (void)target.finish(codec::decode<codec::transfer_end>(next.payload(), {}));
+        }
+    }
+    BOOST_TEST(copy.read<text_set>("large").size() == 5000U);
+    BOOST_TEST(changed.size() == 2U);
+    BOOST_TEST(source.objects() == 2U);
+    BOOST_TEST(target.status({}).objects == 2U);
+}
+
 BOOST_AUTO_TEST_CASE(a_transfer_is_requested_from_one_peer_at_a_time) {
     transfer_lab nodes;
     peer_link& other = nodes.target.link(3);

@@ -2,6 +2,7 @@
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include "../node/sim_lab.hpp"
@@ -26,6 +27,7 @@ using names = crdt::or_set<std::string>;
 using tally = crdt::folding_counter;
 using timed_tally = crdt::expiring<tally>;
 using price_list = crdt::lww_map<std::string, int>;
+using item_list = crdt::sequence<char>;
 
 void add(const sim_peer& peer, const std::string& key, const std::string& name = "tea") {
     peer->open<names>(key).update([&](auto set) { set.add(name); });
@@ -55,6 +57,7 @@ struct trio : sim_lab {
                 types.add<tally>("tally");
                 types.add<timed_tally>("timed tally");
                 types.add<price_list>("price list");
+                types.add<item_list>("item list");
             };
         }
         all.run_for(1s);
@@ -578,6 +581,55 @@ BOOST_AUTO_TEST_CASE(a_map_whose_last_key_was_removed_is_forgotten) {
     });
     here.all.run_for(70s);
     BOOST_TEST(here.all_have(0));
+}
+
+BOOST_AUTO_TEST_CASE(short_list_grows_for_ever) {
+    trio here;
+    auto newest = here[1]->open<item_list>("newest");
+    for (int item = 0; item < 5000; ++item) {
+        newest.update([&](auto all) {
+            all.insert(0, static_cast<char>('a' + item % 26));
+            if (item >= 100) {
+                all.erase(100);
+            }
+        });
+    }
+    const std::string expected = newest->text();
+    here.all.run_for(70s);
+    for (const node_id id : {1, 2, 3}) {
+        BOOST_TEST(here[id]->open<item_list>("newest")->text() == expected);
+        BOOST_TEST(here[id]->open<item_list>("newest")->passage_count() == 101U);
+    }
+    BOOST_TEST(newest.remove());
+    here.all.run_for(5s);
+    BOOST_TEST(here.all_have(0));
+}
+
+BOOST_AUTO_TEST_CASE(a_busy_queue_is_collected_although_it_is_always_empty) {
+    trio here([](node_options& options) { options.gc.search_interval = 20ms; });
+    auto queue = here[1]->open<item_list>("queue");
+    for (int item = 0; item < 2000; ++item) {
+        queue.update([](auto all) {
+            all.insert(0, 'x');
+            all.erase(0);
+        });
+        here.all.run_for(100us);
+    }
+    BOOST_TEST(queue->passage_count() < 1000U);
+}
+
+BOOST_AUTO_TEST_CASE(an_insertion_of_a_former_member_survives_the_collection_of_its_neighbour) {
+    trio here([](node_options& options) { options.gc.search_interval = 2s; });
+    here[1]->open<item_list>("list").update([](auto all) { all.insert(0, "ab"); });
+    here.send_away();
+    here[3]->open<item_list>("list").update([](auto all) { all.insert(2, "cd"); });
+    here[1]->open<item_list>("list").update([](auto all) { all.erase(1); });
+    here.all.run_for(5s);
+    BOOST_TEST(here[2]->open<item_list>("list")->context().count() == 1U);
+    here.let_return();
+    for (const node_id id : {1, 2, 3}) {
+        BOOST_TEST(here[id]->open<item_list>("list")->text() == "acd");
+    }
 }
 
 BOOST_AUTO_TEST_CASE(forgetting_metadata_inside_an_object_increments_the_rebuild_counter) {

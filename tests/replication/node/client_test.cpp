@@ -256,6 +256,22 @@ BOOST_AUTO_TEST_CASE(a_client_follows_its_types_and_reads_its_writes) {
     BOOST_TEST((counted.linked == 1 && counted.applied_writes == 2));
 }
 
+BOOST_AUTO_TEST_CASE(the_first_copy_of_a_large_set_arrives_in_slices) {
+    stream_lab lab(1'000'000);
+    for (int index = 0; index < 5000; ++index) {
+        lab.objects.edit<words>("large", [&](auto set) { set.add(std::to_string(index)); });
+    }
+    lab.deliver(10);
+    BOOST_TEST(lab.deltas > 0);
+    BOOST_TEST(!lab.copy.is_complete());
+    lab.objects.edit<words>("large", [](auto set) {
+        set.remove("0");
+        set.add("4999");
+    });
+    lab.deliver();
+    BOOST_TEST((lab.copy.objects().read<words>("large") == lab.objects.read<words>("large")));
+}
+
 BOOST_AUTO_TEST_CASE(small_changes_of_a_large_object_travel_as_deltas) {
     client_lab lab([](node_options& options) { options.session.compression = link_compression::none; });
     lab.fill("large", 2000);
@@ -587,6 +603,24 @@ BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behi
         BOOST_TEST((status.objects == 1 && status.clients.linked == 0));
         BOOST_TEST((*each)->acknowledged({}, consistency_level::all).value.nodes.size() == 3U);
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_member_whose_memory_is_full_accepts_only_removals) {
+    const client_lab here;
+    here.put(1, "basket");
+    node& member = here.member(1);
+    member.objects().set_exceeded_share(1);
+    const auto send = [&](const words::operation& operation) {
+        codec::client_write write;
+        write.type = member.objects().types().at<words>().id();
+        write.key = "basket";
+        write.action = codec::client_action::apply;
+        write.operation = crdt::encode(operation);
+        apply_client_write<words>(member, write);
+    };
+    BOOST_CHECK_THROW(send(add_word{"milk"}), std::system_error);
+    send(words::operations::remove{"tea"});
+    BOOST_TEST(member.open<words>("basket")->empty());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

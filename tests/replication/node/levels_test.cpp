@@ -464,8 +464,8 @@ BOOST_AUTO_TEST_CASE(a_damaged_token_is_refused) {
 
 BOOST_AUTO_TEST_CASE(a_forged_token_cannot_make_a_node_check_more_hashes_than_it_has_entries) {
     // Both tokens have an entry for incarnation 30 of node 2. Their hashes end at the incarnations 30 and 29.
-    const std::string issued = "AQcAAAAAAAAAAQIeBAECHgkAAAAAAAAALcCyqw";
-    const std::string forged = "AQcAAAAAAAAAAQIeBAECHQkAAAAAAAAABMwdsg";
+    const std::string issued = "AgcAAAAAAAAAAQIeBAECHgkAAAAAAAAATvGOYA";
+    const std::string forged = "AgcAAAAAAAAAAQIeBAECHQkAAAAAAAAAZ_0heQ";
     BOOST_TEST(causal_token::parse(issued).to_string() == issued);
     BOOST_CHECK_EXCEPTION(static_cast<void>(causal_token::parse(forged)), std::system_error,
                           is_invalid_token);

@@ -94,8 +94,8 @@ snapshot_head write_counters(const std::string& directory, std::size_t count,
                                            [](auto& counter, auto& self) { return counter.increment(self); });
     }
     const snapshot_head head{.id = 1, .next_record = 1, .owner = {0, 1, 7}};
-    const snapshot_gate gate = []() -> net::task<crdt::version_vector> {
-        co_return crdt::version_vector();
+    const snapshot_gate gate = []() -> net::task<batch_vector> {
+        co_return batch_vector();
     };
     net::loop loop;
     return loop.run(write_snapshot(snapshot_path(directory, 1), head, {}, objects, {}, algorithm, gate));

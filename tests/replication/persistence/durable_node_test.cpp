@@ -304,6 +304,29 @@ BOOST_AUTO_TEST_CASE(a_node_warns_once_about_the_directory_of_another_id) {
     BOOST_TEST(counted(one) == 3U);
 }
 
+BOOST_AUTO_TEST_CASE(a_fresh_node_needs_4_megabytes_and_reserves_more_as_it_grows) {
+    sim_lab here;
+    node_options options = durable(1);
+    options.durability = {};
+    const sim_peer& one = here.add(options);
+    here.all.change_disk(one.machine(), {.capacity_bytes = 4'000'000});
+    const auto lacks_reserve = [&] {
+        return std::ranges::any_of(one.said, [](const std::string& line) {
+            return line.find("space in reserve") != std::string::npos;
+        });
+    };
+    here.all.run_for(5s);
+    BOOST_TEST(one->status().durability->accepts_changes);
+    BOOST_TEST(!lacks_reserve());
+    here.all.change_disk(one.machine(), {.capacity_bytes = 5'000'000});
+    for (int round = 0; round < 6; ++round) {
+        one->objects().edit<crdt::or_set<std::string>>(
+            "basket", [&](auto set) { set.add(incompressible(one, 100'000)); });
+        here.all.run_for(2s);
+    }
+    BOOST_TEST(lacks_reserve());
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::testing

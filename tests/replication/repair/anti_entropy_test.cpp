@@ -360,6 +360,32 @@ BOOST_AUTO_TEST_CASE(a_corrupt_copy_is_replaced_and_does_not_spread) {
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_corrupt_large_set_is_replaced_and_does_not_spread) {
+    for (const bool is_found_by_transfer : {false, true}) {
+        repair_lab here(2, {.scrub_interval = 0s}, 1);
+        here[0]->objects().edit<text_set>("basket", [](auto set) {
+            for (std::size_t i = 0; i < crdt::unsliced_entries_max; ++i) {
+                set.add(std::to_string(i));
+            }
+        });
+        here.pass(1s);
+        repair_lab::add(here[0], "basket", "tea");
+        BOOST_TEST(here.converges(31s));
+        repair_lab::flip_bit(here[0], "basket");
+        if (is_found_by_transfer) {
+            here.add_node();
+        } else {
+            here[0]->repair_now();
+        }
+        here.pass(65s);
+        BOOST_TEST(here[0].has_said("the memory of an object has changed by itself: 'basket'"));
+        for (std::size_t each = 0; each < (is_found_by_transfer ? 3U : 2U); ++each) {
+            BOOST_TEST(repair_lab::contains(here[each], "basket", "tea"));
+            BOOST_TEST(!repair_lab::contains(here[each], "basket", "tee"));
+        }
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_new_node_does_not_get_a_corrupt_copy) {
     repair_lab here(2, {}, 1);
     for (const char* const key : {"basket", "shelf"}) {

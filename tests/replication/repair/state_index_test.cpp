@@ -5,6 +5,8 @@
 #include <phoenix/crdt/rw_set.hpp>
 #include <phoenix/replication/shard/repair/state_index.hpp>
 
+#include "../../net/heap_in_use.hpp"
+
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
@@ -233,6 +235,26 @@ BOOST_AUTO_TEST_CASE(a_large_object_is_hashed_only_when_it_has_stopped_changing)
     BOOST_TEST((all.summary() == totals_of(objects)));
 }
 
+BOOST_AUTO_TEST_CASE(a_large_set_is_hashed_in_slices_and_again_after_a_change_between_them) {
+    object_store mine(types(), {1, 10});
+    for (int i = 0; i < 5000; ++i) {
+        add(mine, "large", std::to_string(i));
+    }
+    state_index all(mine, key);
+    BOOST_TEST(!all.update(4096));
+    add(mine, "large", "0");
+    std::size_t turns = 0;
+    while (!all.update(4096)) {
+        ++turns;
+    }
+    BOOST_TEST(turns > 10U);
+    object_store theirs(types(), {2, 20});
+    copy(mine, theirs);
+    BOOST_TEST((all.summary() == totals_of(theirs)));
+    theirs.edit<text_set>("large", [](auto set) { set.remove("4999"); });
+    BOOST_TEST((all.summary() != totals_of(theirs)));
+}
+
 BOOST_AUTO_TEST_CASE(trap_digest_changes_when_a_merge_changes_the_state) {
     object_store objects(types(), {1, 10});
     state_index all(objects, key);
@@ -256,6 +278,48 @@ BOOST_AUTO_TEST_CASE(trap_digest_changes_when_a_merge_changes_the_state) {
     objects.restore(type, "shelf", state_of("rum"));
     BOOST_TEST(changed());
     BOOST_TEST(!changed());
+}
+
+BOOST_AUTO_TEST_CASE(an_index_is_small_and_stays_exact_while_its_objects_disappear) {
+    constexpr std::size_t count = 4000;
+    object_store objects(types(), {1, 10});
+    for (std::size_t index = 0; index < count; ++index) {
+        add(objects, std::to_string(index), "tea");
+    }
+    state_index all(objects, key);
+    static_cast<void>(totals_of(objects));
+    const std::size_t before = net::testing::heap_in_use_bytes();
+    BOOST_TEST(all.update());
+    BOOST_TEST(net::testing::heap_in_use_bytes() < before + 32 * count);
+    const auto check = [&] {
+        BOOST_TEST(all.update());
+        BOOST_TEST((all.summary() == totals_of(objects)));
+        for (unsigned bits = 0; bits < 7; ++bits) {
+            key_sketch expected;
+            for (const auto& [key_hash, value_hash] : all.list({bits, 0})) {
+                expected.add(key_hash, value_hash);
+            }
+            BOOST_TEST((all.sketch({bits, 0}) == expected));
+        }
+    };
+    check();
+    for (std::size_t index = 100; index < count; ++index) {
+        objects.remove(index);
+    }
+    check();
+    const state_index::totals with_removed = all.summary();
+    const field_element removed = all.key_hash(100);
+    BOOST_TEST((all.find(removed) == std::size_t{100}));
+    for (stored_object* const each : objects.sorted_pending()) {
+        objects.settle(*each);
+    }
+    objects.sweep_pending();
+    for (std::size_t index = 100; index < count; ++index) {
+        BOOST_REQUIRE(objects.collect(index));
+    }
+    check();
+    BOOST_TEST((all.summary() == with_removed));
+    BOOST_TEST(!all.find(removed));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

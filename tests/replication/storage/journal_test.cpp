@@ -175,6 +175,14 @@ net::task<> append_after_restart(journal& log, std::uint64_t* interruptions) {
     *interruptions = log.interruptions();
 }
 
+net::task<> append_slowly(journal& log, int count) {
+    for (int index = 0; index < count; ++index) {
+        append(log, std::string(1000, 'x'));
+        co_await log.until_durable(log.last());
+        co_await net::sleep_for(5ms);
+    }
+}
+
 net::task<> drop_large_record_on_full_disk(journal& log, journal_lab* here) {
     net::sim::disk_plan full;
     full.capacity_bytes = 1;
@@ -394,6 +402,44 @@ BOOST_AUTO_TEST_CASE(the_steps_for_large_payloads_grow_with_the_backlog) {
     // whole piece.
     BOOST_TEST(most.front() == 1'100'000U);
     BOOST_TEST(most.back() == 600'000U);
+}
+
+BOOST_AUTO_TEST_CASE(segments_grow_as_they_fill_but_not_with_restarts) {
+    journal_lab here;
+    here.options.first_segment_bytes = 4096;
+    here.options.segment_bytes = 30'000;
+    for (int restart = 0; restart < 8; ++restart) {
+        here.append_durably({"small"});
+        here.lose_power();
+    }
+    here.start([](journal& log) { return append_slowly(log, 100); });
+    here.all.run_for(5s);
+    here.lose_power();
+    BOOST_TEST(here.read().size() == 108U);
+    BOOST_TEST(here.content.used.front().bytes == 4096U);
+    BOOST_TEST(here.content.used.back().bytes == 30'000U);
+    std::uint64_t bytes = 0;
+    for (const journal_file& each : here.content.used) {
+        bytes += each.bytes;
+    }
+    // The records, the unused ends of the full segments, and the rest of the last one.
+    BOOST_TEST(bytes < 105'000U + 10'000U + 30'000U);
+}
+
+BOOST_AUTO_TEST_CASE(a_growing_journal_survives_restarts_on_a_full_disk) {
+    for (int count = 1; count < 40; count += 2) {
+        journal_lab here;
+        here.options.first_segment_bytes = 4096;
+        here.options.segment_bytes = 65'536;
+        here.start([count](journal& log) { return append_slowly(log, count); });
+        here.all.change_disk(here.machine(), {.capacity_bytes = 1});
+        for (int restart = 0; restart < 5; ++restart) {
+            here.lose_power();
+            here.append_durably({"small"});
+        }
+        here.lose_power();
+        BOOST_TEST(std::ssize(here.read()) == count + 5);
+    }
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -49,16 +49,6 @@ public:
         }
     }
 
-    /// Calls visit(value) for each element in use, and for some that are not.
-    template <class Visit>
-    void for_each(Visit visit) {
-        for (const std::unique_ptr<page>& each : pages_) {
-            if (each != nullptr) {
-                std::ranges::for_each(each->values, visit);
-            }
-        }
-    }
-
 private:
     static constexpr std::size_t page_size = 256;
 

@@ -1,0 +1,35 @@
+#include <phoenix/crdt/slice.hpp>
+
+#include <algorithm>
+
+namespace phoenix::crdt {
+
+void slice_cursor::adapt(std::size_t bytes) noexcept {
+    constexpr std::size_t bytes_min = 16UL * 1024;
+    constexpr std::size_t bytes_max = 64UL * 1024;
+    constexpr std::size_t count_max = 512;
+    if (bytes < bytes_min) {
+        count = std::min(2 * count, count_max);
+    } else if (bytes > bytes_max) {
+        count = std::max<std::size_t>(count / 2, 1);
+    }
+}
+
+void slice_cursor::next_part() {
+    ++part;
+    is_done = false;
+    key.clear();
+    entries_left = 0;
+    dots = detail::dot_walk();
+}
+
+detail::dot_walk::step slice_cursor::next_dots(const causal_context& context,
+                                               const detail::dot_walk::finder& find) {
+    detail::dot_walk::step next = purpose == slice_purpose::transfer ? dots.next(context, count, find)
+                                  : purpose == slice_purpose::hash   ? dots.next_live(context, count, find)
+                                                                   : detail::dot_walk::outline(context, find);
+    is_done = next.is_last;
+    return next;
+}
+
+} // namespace phoenix::crdt

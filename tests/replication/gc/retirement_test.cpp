@@ -1,0 +1,236 @@
+// The vector entries of former incarnations are retired, and no batch of theirs counts as joined unless it is.
+#include <phoenix/replication/core/batch_vector.hpp>
+#include <phoenix/replication/core/error.hpp>
+
+#include "../node/sim_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <chrono>
+#include <cstdint>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(retirement_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+using guest_list = crdt::or_set<std::string>;
+
+/// Three nodes without disks, which keep the entries of two former incarnations.
+struct retiring_trio : sim_lab {
+    retiring_trio() {
+        for (const node_id id : {1, 2, 3}) {
+            node_options settings = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
+            settings.gc.incarnations_kept = 2;
+            // Repair would hide a lost batch.
+            settings.repair.interval = settings.repair.scrub_interval = {};
+            settings.durability.journal.segment_bytes = 16'384;
+            settings.durability.snapshot_after_bytes = 65'536;
+            peers.push_back(&add(settings));
+        }
+        all.run_for(1s);
+    }
+
+    [[nodiscard]] sim_peer& at(node_id id) const { return *peers[id - 1]; }
+
+    void begin_restart(node_id id) {
+        all.kill(at(id).machine());
+        all.start(at(id).machine());
+        BOOST_TEST_REQUIRE(all.run_until([&] { return at(id).is_running(); }, 1s));
+    }
+
+    void restart(node_id id) {
+        begin_restart(id);
+        all.run_for(5s);
+    }
+
+    /// Restarts a node with its disk, or without it if `directory` is empty.
+    void restart_in(node_id id, std::string directory) {
+        at(id).options.directory = std::move(directory);
+        restart(id);
+    }
+
+    void invite(node_id id, const std::string& name) const {
+        at(id)->open<guest_list>("guests").update([&](auto list) { list.add(name); });
+    }
+
+    [[nodiscard]] std::size_t guests(node_id id) const { return at(id)->open<guest_list>("guests")->size(); }
+
+    [[nodiscard]] std::size_t entries(node_id id) const { return at(id)->status().has.size(); }
+
+    /// Node 1 adds one guest before each restart.
+    void live(int lives) {
+        for (; lives > 0; --lives) {
+            invite(1, std::to_string(++invited));
+            all.run_for(2s);
+            restart(1);
+        }
+    }
+
+    [[nodiscard]] static net::task<> await_token(node* peer, causal_token token, std::error_code* error) {
+        const result<> reached = co_await peer->reach(std::move(token), 1s);
+        *error = reached.error;
+    }
+
+    [[nodiscard]] std::error_code reach(node_id id, const causal_token& token) {
+        std::error_code error = errc::busy;
+        at(id).machine().here().spawn(await_token(&*at(id), causal_token::parse(token.to_string()), &error));
+        all.run_for(2s);
+        return error;
+    }
+
+    std::vector<sim_peer*> peers;
+    std::size_t invited = 0;
+};
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_summary_equals_exactly_the_entries_that_it_replaces) {
+    batch_vector full;
+    for (const node_id id : {1, 2, 3}) {
+        for (const std::uint64_t incarnation : {10U, 20U, 30U, 40U}) {
+            full.advance({id, incarnation}, 7);
+        }
+    }
+    batch_vector brief = full;
+    brief.advance({2, 20}, brief.summarize({2, 20}));
+    const batch_vector::entry summary{{2, 30}, brief.summarize({2, 30})};
+    brief.shorten(summary);
+    BOOST_TEST(brief.size() == 10U);
+    BOOST_TEST((brief.is_retired({2, 15}) && !brief.is_retired({2, 31}) && !brief.is_retired({1, 50})));
+    BOOST_TEST((brief.leq(full) && full.leq(brief) && !full.contradicts(summary)));
+    brief.merge(full);
+    BOOST_TEST(brief.size() == 10U);
+
+    for (const std::uint64_t incarnation : {10U, 15U, 30U}) {
+        batch_vector further = full;
+        further.advance({2, incarnation}, 8);
+        BOOST_TEST(further.contradicts(summary));
+    }
+    BOOST_TEST((!brief.leq({}) && !batch_vector().contradicts(summary)));
+}
+
+BOOST_FIXTURE_TEST_CASE(all_nodes_retire_without_a_transfer_and_an_empty_node_loads_everything,
+                        retiring_trio) {
+    live(11);
+    BOOST_TEST(at(2)->status().delta.transfers_joined == 0U);
+    restart(3);
+    for (const node_id id : {1, 2, 3}) {
+        BOOST_TEST(entries(id) == 3U);
+        BOOST_TEST(guests(id) == invited);
+        BOOST_TEST(at(id)->status().peers.front().batches_behind == 0U);
+    }
+}
+
+BOOST_FIXTURE_TEST_CASE(retirement_waits_for_an_absent_node_that_has_a_further_batch, retiring_trio) {
+    all.cut(at(1).machine(), at(2).machine());
+    all.cut(at(3).machine(), at(2).machine());
+    invite(1, "late");
+    all.run_for(1s);
+    all.isolate(at(3).machine());
+    begin_restart(1);
+    all.heal(at(1).machine(), at(2).machine());
+    all.run_for(10s);
+    live(5);
+    BOOST_TEST(entries(2) == 5U);
+    BOOST_TEST(at(2)->remove_member(3));
+    live(1);
+    BOOST_TEST(entries(2) == 6U);
+
+    all.rejoin(at(3).machine());
+    all.heal(at(3).machine(), at(2).machine());
+    all.run_for(20s);
+    BOOST_TEST(guests(2) == invited + 1);
+    BOOST_TEST(entries(2) == 3U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_disk_from_before_a_retirement_returns_if_it_has_the_retired_batches,
+                        retiring_trio) {
+    restart_in(3, "/");
+    live(3);
+    restart_in(3, "");
+    live(2);
+    BOOST_TEST(at(2)->open<guest_list>("guests").remove());
+    all.run_for(5s);
+    restart_in(3, "/");
+    BOOST_TEST(at(3)->status().gc.reloads == 1U);
+    BOOST_TEST(entries(3) == 4U);
+    BOOST_TEST(guests(3) + guests(2) == 0U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_disk_with_an_unknown_batch_of_a_retired_incarnation_is_refused_and_kept,
+                        retiring_trio) {
+    restart_in(1, "/");
+    invite(1, "known");
+    all.run_for(1s);
+    all.isolate(at(1).machine());
+    invite(1, "only on the disk");
+    const causal_token unknown = at(1)->token();
+    all.run_for(10s);
+    restart_in(1, "");
+    all.rejoin(at(1).machine());
+    all.run_for(10s);
+    live(4);
+    BOOST_TEST(reach(2, unknown) == errc::invalid_token);
+
+    for (int attempt = 0; attempt < 2; ++attempt) {
+        restart_in(1, "/");
+        all.run_for(20s);
+        BOOST_TEST(at(1).has_event("data_outdated"));
+        BOOST_TEST(at(1)->is_loading());
+        BOOST_TEST(guests(1) == 2U);
+        BOOST_TEST(guests(2) == invited + 1);
+    }
+    restart_in(1, "");
+    BOOST_TEST(guests(1) == invited + 1);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_token_outlives_the_retirement_of_earlier_incarnations, retiring_trio) {
+    live(2);
+    const causal_token outdated = at(2)->token();
+    std::vector<causal_token> tokens;
+    for (int life = 0; life < 3; ++life) {
+        live(1);
+        tokens.push_back(at(2)->token());
+    }
+    BOOST_TEST_REQUIRE(entries(3) == 3U);
+    for (const causal_token& each : tokens) {
+        BOOST_TEST(!reach(3, each));
+    }
+    BOOST_TEST(reach(3, outdated) == errc::invalid_token);
+}
+
+BOOST_AUTO_TEST_CASE(early_writes_survive_a_clock_that_was_set_back_into_the_retired_incarnations) {
+    for (const char* const directory : {"", "/"}) {
+        for (const bool has_watermark : {false, true}) {
+            retiring_trio here;
+            here.restart_in(1, directory);
+            here.live(5);
+            if (has_watermark) {
+                BOOST_TEST(here.at(2)->open<guest_list>("guests").remove());
+                here.invited = 0;
+                here.all.run_for(5s);
+            }
+            here.at(1).options.incarnation = 1000;
+            here.begin_restart(1);
+            BOOST_TEST_REQUIRE(here.at(1)->status().self.incarnation == 1000U);
+            here.invite(1, "early");
+            BOOST_TEST(here.all.run_until([&] { return here.guests(2) == here.invited + 1; }, 3s));
+            here.all.run_for(5s);
+            BOOST_TEST(here.guests(1) == here.invited + 1);
+            here.restart(1);
+            BOOST_TEST(here.guests(1) == here.invited + 1);
+            BOOST_TEST(!here.at(1)->is_loading());
+        }
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing

@@ -1,0 +1,91 @@
+// Clients cannot tell whether a key is packed.
+#include "command_bench.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <random>
+#include <string_view>
+#include <vector>
+
+namespace resp {
+
+BOOST_AUTO_TEST_SUITE(packed_keys_test)
+
+namespace {
+
+const replication::store_options all_packed{
+    .clock = {}, .unpacked_objects_min = 0, .unpacked_objects_max = 0};
+
+/// Settles and packs all keys. Returns their deltas and states.
+std::vector<std::byte> end_turn(bench& peer) {
+    crdt::byte_writer out;
+    for (replication::stored_object* const each : peer.objects.sorted_pending()) {
+        each->write_pending(out);
+        peer.objects.settle(*each);
+    }
+    peer.objects.sweep_pending();
+    peer.objects.pack({});
+    for (std::size_t index = 0; index < peer.objects.indices(); ++index) {
+        peer.objects.at(index).write_state(out);
+        crdt::write_value(out, peer.objects.at(index).is_expired(peer.clock.time * 1000));
+    }
+    return out.take();
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(compact_and_full_forms_give_equal_bytes_and_replies_on_random_histories) {
+    std::mt19937 random(1);
+    bench compact({1, 10}, {}, all_packed);
+    bench full;
+    bench other({2, 20});
+    for (int step = 0; step < 2000; ++step) {
+        const std::string_view key = std::string_view("abc").substr(random() % 3, 1);
+        const std::string_view word = std::string_view("123").substr(random() % 3);
+        const std::vector<std::vector<std::string_view>> requests{{"SET", key, word},
+                                                                  {"SET", key, word, "PX", word},
+                                                                  {"INCR", key},
+                                                                  {"APPEND", key, word},
+                                                                  {"SADD", key, word},
+                                                                  {"SREM", key, word},
+                                                                  {"HSET", key, word, word},
+                                                                  {"HINCRBY", key, word, word},
+                                                                  {"HDEL", key, word},
+                                                                  {"DEL", key},
+                                                                  {"PEXPIRE", key, word},
+                                                                  {"PERSIST", key},
+                                                                  {"GET", key},
+                                                                  {"SMEMBERS", key},
+                                                                  {"HGETALL", key},
+                                                                  {"PTTL", key},
+                                                                  {"KEYS", "*"},
+                                                                  {"SCAN", "0", "TYPE", "set"},
+                                                                  {"DBSIZE"},
+                                                                  {"FLUSHALL"}};
+        const std::vector<std::string_view>& request = requests[random() % requests.size()];
+        if (random() % 4 == 0) {
+            other(request);
+            compact.join(other);
+            full.join(other);
+            other.join(full);
+        } else {
+            BOOST_TEST_REQUIRE(compact(request) == full(request), "step " << step);
+        }
+        compact.clock.time = full.clock.time = ++other.clock.time;
+        BOOST_TEST_REQUIRE((end_turn(compact) == end_turn(full)), "step " << step);
+    }
+    BOOST_TEST((compact.objects.at(0).is_packed() && !full.objects.at(0).is_packed()));
+}
+
+BOOST_AUTO_TEST_CASE(scans_leave_keys_packed) {
+    bench peer({1, 10}, {}, all_packed);
+    peer({"SET", "a", "tea", "EX", "10"});
+    end_turn(peer);
+    BOOST_TEST(peer({"KEYS", "*"}) == "*1\r\n$1\r\na\r\n");
+    BOOST_TEST(peer({"SCAN", "0", "TYPE", "string"}).ends_with("$1\r\na\r\n"));
+    BOOST_TEST(peer.objects.at(0).is_packed());
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace resp
