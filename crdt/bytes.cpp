@@ -2,6 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <bit>
+#include <cstring>
+#include <utility>
+
 #include <xxhash.h>
 
 namespace phoenix::crdt {
@@ -9,6 +13,27 @@ namespace phoenix::crdt {
 namespace {
 
 constexpr std::size_t varint_bytes_max = 10;
+
+// Most long varints are times and incarnations, which take eight bytes. They are converted as one word.
+constexpr bool has_word_varints = std::endian::native == std::endian::little;
+constexpr std::uint64_t word_varint_min = std::uint64_t{1} << 49;
+constexpr std::uint64_t word_varint_max = (std::uint64_t{1} << 56) - 1;
+constexpr std::uint64_t high_bits = 0x8080'8080'8080'8080;
+constexpr std::uint64_t continuation_bits = high_bits >> 8;
+
+/// Puts seven bits of `value` into each byte.
+[[nodiscard]] constexpr std::uint64_t spread_septets(std::uint64_t value) noexcept {
+    value = (value & 0x0fff'ffff) | value >> 28 << 32;
+    value += 3 * (value & 0x0fff'c000'0fff'c000);
+    return value + (value & 0x3f80'3f80'3f80'3f80);
+}
+
+/// Reverses spread_septets().
+[[nodiscard]] constexpr std::uint64_t gather_septets(std::uint64_t word) noexcept {
+    word -= (word & 0x7f00'7f00'7f00'7f00) >> 1;
+    word -= 3 * ((word & 0x3fff'0000'3fff'0000) >> 2);
+    return (word & 0x0fff'ffff) | word >> 32 << 28;
+}
 
 template <class Number>
 void write_fixed(byte_writer& out, Number value) {
@@ -122,6 +147,11 @@ byte_writer& byte_writer::operator=(byte_writer&& other) noexcept {
 }
 
 void byte_writer::write_long_varint(std::uint64_t value) {
+    if (has_word_varints && value >= word_varint_min && value <= word_varint_max && room() >= sizeof value) {
+        const std::uint64_t word = spread_septets(value) | continuation_bits;
+        std::memcpy(buffer_.data() + std::exchange(size_, size_ + sizeof word), &word, sizeof word);
+        return;
+    }
     std::array<std::byte, varint_bytes_max> spare;
     const bool has_room = room() >= varint_bytes_max;
     std::byte* const begin = has_room ? buffer_.data() + size_ : spare.data();
@@ -154,6 +184,13 @@ std::uint32_t byte_reader::read_fixed32() {
 }
 
 std::uint64_t byte_reader::read_long_varint() {
+    if (std::uint64_t word = 0; has_word_varints && remaining() >= sizeof word) {
+        std::memcpy(&word, data_.data() + position_, sizeof word);
+        if ((word & high_bits) == continuation_bits && word >> 56 != 0) {
+            position_ += sizeof word;
+            return gather_septets(word - continuation_bits);
+        }
+    }
     const std::span<const std::byte> bytes =
         data_.subspan(position_, std::min(remaining(), varint_bytes_max));
     std::uint64_t value = 0;

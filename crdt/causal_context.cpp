@@ -142,7 +142,7 @@ void causal_context::refuse_more_dots() {
                 "expected at most 2^47 - 1 writes of one incarnation to one object: restart the node");
 }
 
-detail::slot_array causal_context::sorted_slots() const {
+detail::slot_array causal_context::sort_slots() const {
     const auto has_dots = [](const entry& each) {
         return !each.known.empty();
     };

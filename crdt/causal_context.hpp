@@ -197,7 +197,10 @@ public:
     }
 
     /// The slots of all replicas that have dots, sorted by replica.
-    [[nodiscard]] detail::slot_array sorted_slots() const;
+    [[nodiscard]] detail::slot_array sorted_slots() const {
+        const bool has_one_writer = entries_.size() == 1 && !entries_[0].known.empty();
+        return has_one_writer ? detail::slot_array::only(0) : sort_slots();
+    }
 
 private:
     struct entry {
@@ -215,6 +218,7 @@ private:
     [[nodiscard]] detail::replica_slot find_slot_sorted(const replica_id& replica) const noexcept;
     detail::replica_slot add_slot(const replica_id& replica);
     detail::replica_slot find_or_add_slot(const replica_id& replica);
+    [[nodiscard]] detail::slot_array sort_slots() const;
 
     detail::one_or_many<entry> entries_;
     /// All slots sorted by replica. Used only if there are more than `most_scanned` slots.

@@ -53,7 +53,11 @@ public:
         return *this;
     }
 
-    ~short_vector() { release(); }
+    ~short_vector() {
+        if (!empty() || data_ != few_) {
+            release();
+        }
+    }
 
     [[nodiscard]] bool empty() const noexcept { return size_ == 0; }
 

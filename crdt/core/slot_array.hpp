@@ -18,6 +18,12 @@ public:
         }
     }
 
+    [[nodiscard]] static slot_array only(replica_slot slot) {
+        slot_array made(1);
+        made[0] = slot;
+        return made;
+    }
+
     [[nodiscard]] std::size_t size() const noexcept { return size_; }
 
     [[nodiscard]] replica_slot& operator[](std::size_t index) noexcept { return begin()[index]; }

@@ -53,6 +53,21 @@ BOOST_AUTO_TEST_CASE(containers_survive_a_round_trip) {
     BOOST_TEST(comes_back(std::set<double>{-1.5, 0.0, std::numeric_limits<double>::infinity()}));
 }
 
+BOOST_AUTO_TEST_CASE(numbers_of_every_length_are_leb128) {
+    for (int shift = 0; shift < 64; ++shift) {
+        for (const std::uint64_t bits :
+             {0xffff'ffff'ffff'ffff, 0x8000'0000'0000'0000, 0x9e37'79b9'7f4a'7c15}) {
+            std::vector<std::byte> expected = bytes_of({1});
+            for (std::uint64_t rest = bits >> shift; rest > 0; rest /= 128) {
+                expected.push_back(static_cast<std::byte>(rest % 128 + (rest >= 128 ? 128 : 0)));
+            }
+            BOOST_TEST((encode(bits >> shift) == expected));
+            BOOST_TEST(decode<std::uint64_t>(expected) == bits >> shift);
+        }
+    }
+    BOOST_TEST(says(refusal_of<std::uint64_t>({1, 129, 128, 128, 128, 128, 128, 128, 0}), "shortest"));
+}
+
 BOOST_AUTO_TEST_CASE(containers_have_canonical_bytes) {
     BOOST_TEST((encode(numbers{3, 1, 2}) == bytes_of({1, 3, 1, 2, 3})));
     BOOST_TEST((encode(prices{{"b", 2}, {"a", 1}}) == bytes_of({1, 2, 1, 'a', 1, 1, 'b', 2})));

@@ -55,6 +55,8 @@ BOOST_AUTO_TEST_CASE(compact_and_full_forms_give_equal_bytes_and_replies_on_rand
                                                                   {"PEXPIRE", key, word},
                                                                   {"PERSIST", key},
                                                                   {"GET", key},
+                                                                  {"MGET", "a", "b", "c"},
+                                                                  {"SET", key, "tea", "PX", word},
                                                                   {"SMEMBERS", key},
                                                                   {"HGETALL", key},
                                                                   {"PTTL", key},
@@ -84,6 +86,19 @@ BOOST_AUTO_TEST_CASE(scans_leave_keys_packed) {
     BOOST_TEST(peer({"KEYS", "*"}) == "*1\r\n$1\r\na\r\n");
     BOOST_TEST(peer({"SCAN", "0", "TYPE", "string"}).ends_with("$1\r\na\r\n"));
     BOOST_TEST(peer.objects.at(0).is_packed());
+}
+
+BOOST_AUTO_TEST_CASE(get_leaves_a_string_packed_and_obeys_its_deadline) {
+    bench peer({1, 10}, {}, all_packed);
+    peer({"SET", "a", "tea", "PX", "10"});
+    peer({"SET", "b", "7"});
+    end_turn(peer);
+    peer.clock.time += 9;
+    BOOST_TEST(peer({"GET", "a"}) == "$3\r\ntea\r\n");
+    BOOST_TEST(peer({"MGET", "b"}) == "*1\r\n$1\r\n7\r\n");
+    BOOST_TEST((peer.objects.at(0).is_packed() && peer.objects.at(1).is_packed()));
+    ++peer.clock.time;
+    BOOST_TEST(peer({"GET", "a"}) == "$-1\r\n");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -14,6 +14,20 @@ void reply_scalar(const basic_call& c, const auto& value) {
     value.exists() ? write_scalar(c.reply, value) : c.reply.null();
 }
 
+/// Replies with a key's string. `as_string` gets the key's value or null, and decides about other types.
+template <class Call>
+void reply_string_of(const Call& c, std::string_view key, auto as_string) {
+    if constexpr (Call::is_ordinary) {
+        const auto found = c.keys().find_or_peek(key);
+        if (const auto* const text = std::get_if<std::string_view>(&found)) {
+            return c.reply.bulk(*text);
+        }
+        reply_string(c, as_string(std::get<const redis_value*>(found)));
+    } else {
+        reply_string(c, as_string(c.keys().find(key)));
+    }
+}
+
 void reply_string(const basic_call& c, const auto* value) {
     value != nullptr ? write_scalar(c.reply, value->string()) : c.reply.null();
 }
@@ -150,7 +164,7 @@ void set_string(Call& c, std::string_view text, std::uint64_t deadline) {
 }
 
 void run_get(auto& c) {
-    reply_string(c, c.find(c[1], redis_value::type::string));
+    reply_string_of(c, c[1], [](const auto* found) { return expect_type(found, redis_value::type::string); });
 }
 
 template <class Call>
@@ -242,8 +256,9 @@ void run_mget(auto& c) {
     const auto get_some = [](auto& on, std::size_t from, std::size_t to) {
         for (; from < to; ++from) {
             // A key of another type counts as missing here.
-            const auto* const found = on.keys().find(on[from]);
-            reply_string(on, type_of(found) == redis_value::type::string ? found : nullptr);
+            reply_string_of(on, on[from], [](const auto* found) {
+                return type_of(found) == redis_value::type::string ? found : nullptr;
+            });
         }
     };
     handle_elements(c, 1, 1, get_some, [](auto&) {});

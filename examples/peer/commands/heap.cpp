@@ -152,6 +152,8 @@ net::task<net::nanoseconds> defragment(net::loop* here, replication::object_stor
             }
             const net::nanoseconds began = thread_time();
             index = relocate_some(*objects, index);
+            // The loop's freelists would hand the old blocks to the next keys.
+            here->release_memory();
             const net::nanoseconds took = thread_time() - began;
             spent += took;
             co_await net::sleep_for(9 * took);

@@ -116,6 +116,11 @@ void keyspace::note_object(const replication::stored_object& object) {
     }
 }
 
+bool keyspace::is_surely_visible(std::size_t index) const {
+    const noted_key noted = index < noted_.size() ? noted_[index] : noted_key();
+    return noted.types > 0 && (!noted.is_indexed || waiting_.time_of(index) > clock_.now());
+}
+
 keyspace::item keyspace::at(std::size_t index) const {
     // Callers visit the indices in order, but after many deletions, successive keys can lie anywhere in memory. So
     // prefetch a later key, and avoid reading the current value if possible.
@@ -125,8 +130,7 @@ keyspace::item keyspace::at(std::size_t index) const {
         __builtin_prefetch(later + 1);
     }
     const replication::stored_object& object = objects_.at(index);
-    const bool is_lasting = index < noted_.size() && noted_[index].types > 0 && !noted_[index].is_indexed;
-    if (is_lasting || &object.type() != &type_) {
+    if (is_surely_visible(index) || &object.type() != &type_) {
         return {object.key(), &object.type() == &type_};
     }
     const value_view value(object);

@@ -22,6 +22,7 @@
 #include <span>
 #include <string_view>
 #include <utility>
+#include <variant>
 
 namespace resp {
 
@@ -36,8 +37,19 @@ public:
     /// Returns null if the key was never written or has expired. For a deleted key, returns a value of type none.
     /// Valid until the key changes or this turn of the loop ends: small values may be packed or moved (heap.hpp).
     [[nodiscard]] const redis_value* find(std::string_view key) const {
-        const redis_value* const found = objects_.find<redis_value>(key);
-        return found != nullptr && !has_expired(*found) ? found : nullptr;
+        return value_of(objects_.find_object(type_, key));
+    }
+
+    /// Returns the text of most packed strings, and leaves them packed. For other keys, returns the result of find().
+    [[nodiscard]] std::variant<const redis_value*, std::string_view>
+    find_or_peek(std::string_view key) const {
+        const phoenix::replication::stored_object* const object = objects_.find_object(type_, key);
+        if (object != nullptr && object->is_packed() && is_surely_visible(object->index())) {
+            if (const auto text = redis_value::peek_string(object->encoded_state())) {
+                return *text;
+            }
+        }
+        return value_of(object);
     }
 
     /// Prefetches the keys of requests that arrived together. Otherwise, short commands would spend most of their time
@@ -185,6 +197,18 @@ private:
     }
 
     [[nodiscard]] bool has_expired(const redis_value& value) const { return has_passed(value.deadline()); }
+
+    [[nodiscard]] const redis_value* value_of(const phoenix::replication::stored_object* object) const {
+        if (object == nullptr) {
+            return nullptr;
+        }
+        const redis_value& value =
+            phoenix::replication::typed_object<redis_value>::from(objects_.use(*object)).state();
+        return has_expired(value) ? nullptr : &value;
+    }
+
+    /// True if the counts show that the key exists and has not expired. Otherwise, only its value can tell.
+    [[nodiscard]] bool is_surely_visible(std::size_t index) const;
 
     void check_hidden(std::string_view key);
     void record_deadline(std::string_view key);

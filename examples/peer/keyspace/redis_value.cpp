@@ -399,6 +399,34 @@ void redis_value::write_content(crdt::byte_writer& out) const {
     }
 }
 
+std::optional<std::string_view> redis_value::peek_string(std::span<const std::byte> encoded) {
+    crdt::byte_reader in(encoded);
+    const auto skip_numbers = [&](std::uint64_t count) {
+        for (; count > 0; --count) {
+            while (in.read_byte() >= 0x80) {
+            }
+        }
+    };
+    // The format is described in docs/reference/wire.md.
+    skip_numbers(1); // the version of the encoding
+    const std::uint8_t parts = in.read_byte();
+    if ((parts & (content_part | field_counters_part)) != content_part) {
+        return std::nullopt;
+    }
+    for (std::uint64_t writers = in.read_varint(); writers > 0; --writers) {
+        skip_numbers(2);                    // the replica
+        skip_numbers(2 * in.read_varint()); // its intervals of dots
+    }
+    constexpr std::uint8_t only_string_slot = 1;
+    constexpr std::uint8_t one_sibling = 1;
+    if (in.read_byte() != only_string_slot || in.read_byte() != one_sibling) {
+        return std::nullopt;
+    }
+    skip_numbers(4); // the dot and the timestamp
+    const std::string_view text = in.read_string();
+    return (parts & counter_part) != 0 && parse_integer(text) ? std::nullopt : std::optional(text);
+}
+
 redis_value redis_value::read(crdt::byte_reader& in) {
     const std::size_t at = in.position();
     const std::uint64_t parts = in.read_varint();

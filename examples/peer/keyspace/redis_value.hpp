@@ -209,6 +209,9 @@ public:
     void write_content(crdt::byte_writer& out) const;
     void write(crdt::byte_writer& out) const;
     [[nodiscard]] static redis_value read(crdt::byte_reader& in);
+    /// Returns the text of an encoded string without decoding the value, and ignores its deadline. Returns nothing for
+    /// other types, after concurrent writes, and for an integer that a counter may change.
+    [[nodiscard]] static std::optional<std::string_view> peek_string(std::span<const std::byte> encoded);
     void explain(crdt::explanation& facts) const;
 
     [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const {

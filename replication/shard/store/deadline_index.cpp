@@ -104,6 +104,11 @@ std::optional<std::size_t> deadline_index::pop(std::uint64_t now) {
     return index;
 }
 
+std::uint64_t deadline_index::time_of(std::size_t index) const noexcept {
+    const std::size_t position = heap_->positions[index];
+    return position != 0 ? heap_->entries[position - 1].time() : 0;
+}
+
 std::uint64_t deadline_index::earliest() const noexcept {
     return heap_->entries[0].time();
 }

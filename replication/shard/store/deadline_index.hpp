@@ -29,6 +29,9 @@ public:
     /// Removes the object with the earliest time and returns it, if that time has come. Ties go by index.
     [[nodiscard]] std::optional<std::size_t> pop(std::uint64_t now);
 
+    /// The time of the object's check; 0 if none is scheduled.
+    [[nodiscard]] std::uint64_t time_of(std::size_t index) const noexcept;
+
     /// Precondition: the index is not empty.
     [[nodiscard]] std::uint64_t earliest() const noexcept;
 

@@ -188,11 +188,14 @@ std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view
     const latest_version latest(*type, id, delta, versions_);
     note_version(*type, id);
     std::uint64_t before = 0;
-    const stored_object* const changed = change_from_bytes(*type, key, [&](stored_object& object) {
+    stored_object* const changed = change_from_bytes(*type, key, [&](stored_object& object) {
         before = object.changed();
         object.join(latest.bytes.base, delta_of(object));
         return true;
     });
+    if (before == 0) {
+        working_set_->keep_encoding(static_cast<unpacked_object&>(*changed), latest.bytes.base);
+    }
     if (id != type->id()) [[unlikely]] {
         undo_.add(*changed, before, latest.bytes.base);
     }

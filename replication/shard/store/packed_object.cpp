@@ -13,8 +13,6 @@ static_assert(sizeof(packed_object) == sizeof(stored_object),
               "key() expects the key right after the base class");
 
 std::unique_ptr<stored_object> packed_object::pack(const unpacked_object& object, crdt::byte_writer& buffer) {
-    buffer.clear();
-    object.write_state(buffer);
     if (buffer.size() > packed_bytes_max || !buffer.is_flat() || object.key().size() > UINT16_MAX) {
         return nullptr;
     }

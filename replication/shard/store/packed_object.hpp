@@ -1,5 +1,6 @@
 // The compact form of a small object: one block with the header, the key and the encoded state.
 //
+//   object.write_state(buffer);
 //   std::unique_ptr<stored_object> packed = packed_object::pack(object, buffer);
 //   packed->write_state(out);                                   // copies bytes
 //   std::unique_ptr<stored_object> again = packed->clone();     // a typed_object
@@ -19,7 +20,8 @@ namespace phoenix::replication {
 
 class packed_object final : public stored_object {
 public:
-    /// Returns null if the object is too large. Overwrites `buffer`. Precondition: `object.is_packable()`.
+    /// Returns null if the object is too large. `buffer` must hold the object's encoded state, and may be extended.
+    /// Precondition: `object.is_packable()`.
     [[nodiscard]] static std::unique_ptr<stored_object> pack(const unpacked_object& object,
                                                              crdt::byte_writer& buffer);
 
@@ -30,6 +32,7 @@ public:
     // NOLINTNEXTLINE(misc-new-delete-overloads,cert-dcl54-cpp)
     static void operator delete(void* block) noexcept { ::operator delete(block); }
 
+    [[nodiscard]] std::span<const std::byte> encoded_state() const noexcept override;
     [[nodiscard]] std::size_t block_bytes() const noexcept override;
     bool write_content(crdt::byte_writer& out) const override;
     void write_state(crdt::byte_writer& out) const override;
@@ -64,7 +67,6 @@ private:
 
     [[nodiscard]] const std::byte* after_key() const noexcept;
     [[nodiscard]] summary read_summary() const noexcept;
-    [[nodiscard]] std::span<const std::byte> encoded_state() const noexcept;
     /// Ends where the block ends, even if it is empty.
     [[nodiscard]] std::span<const std::byte> encoded_start() const noexcept;
 

@@ -49,6 +49,9 @@ public:
     /// False if the object is a typed_object. See object_store::use() and state_view.
     [[nodiscard]] bool is_packed() const noexcept { return is_packed_; }
 
+    /// The result of write_state() if the object is packed; otherwise empty. Valid until the turn of the loop ends.
+    [[nodiscard]] virtual std::span<const std::byte> encoded_state() const noexcept { return {}; }
+
     /// The size of the object's own block of memory. That is all the memory of a packed object.
     [[nodiscard]] virtual std::size_t block_bytes() const noexcept = 0;
 
@@ -196,7 +199,7 @@ private:
     /// The neighbours in the working set; null unless the object is a member.
     unpacked_object* next_ = nullptr;
     unpacked_object* previous_ = nullptr;
-    /// The form that this object has replaced, or null. It is put back if the object was only read.
+    /// The packed form of an earlier or the current state, or null. It saves the encoding if the object is only read.
     std::unique_ptr<stored_object> packed_;
     /// The value of changed() when the object was last found too large for packing, or 0; and its memory in bytes when
     /// it was last encoded in vain or found huge.

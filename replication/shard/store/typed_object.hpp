@@ -60,8 +60,9 @@ struct stored_type_of<T> : std::type_identity<crdt::expiring<T>> {};
 template <class T>
 using stored_type = typename stored_type_of<T>::type;
 
+/// Pooled, since a busy store frees one of these by packing for each one that it creates.
 template <crdt::delta_crdt T>
-class typed_object final : public unpacked_object {
+class typed_object final : public unpacked_object, public net::detail::pooled {
 public:
     using unpacked_object::unpacked_object;
 
@@ -116,7 +117,14 @@ public:
     }
 
     void join(std::span<const std::byte> delta, object_delta* effect) override {
-        join_state(crdt::decode<T>(delta), effect);
+        if (effect == nullptr && changed() == 0) {
+            // The object is new, so the delta is its state.
+            const crdt::used_numbers used = start();
+            read_packed(delta, {});
+            start_above(used);
+        } else {
+            join_state(crdt::decode<T>(delta), effect);
+        }
     }
 
     bool join_if_new(const crdt::byte_source& state, object_delta* effect) override {

@@ -115,7 +115,27 @@ std::unique_ptr<stored_object> working_set::pack_if_small(unpacked_object& objec
         return nullptr;
     }
     object.rejected_bytes_ = static_cast<std::uint32_t>(owned);
-    return owned <= packable_heap_bytes_max ? packed_object::pack(object, buffer_) : nullptr;
+    if (owned > packable_heap_bytes_max) {
+        return nullptr;
+    }
+    object.write_state(buffer_);
+    return packed_object::pack(object, buffer_);
+}
+
+void working_set::keep_encoding(unpacked_object& object, std::span<const std::byte> state) noexcept {
+    if (size_ <= capacity_ || state.size() > stored_object::packed_bytes_max || !object.is_packable()) {
+        return;
+    }
+    try {
+        buffer_.write_raw(state);
+        object.packed_ = packed_object::pack(object, buffer_);
+        if (object.packed_ != nullptr) {
+            object.packed_->changed_ = object.changed();
+        }
+    } catch (const std::exception&) { // NOLINT(bugprone-empty-catch)
+        // The object is encoded when it is evicted.
+    }
+    buffer_.clear();
 }
 
 std::size_t working_set::evict(unpacked_object& object) noexcept {

@@ -18,6 +18,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -45,6 +46,9 @@ public:
 
     /// Like admit(), but a packed object loses its state instead of being decoded.
     unpacked_object& admit_for_overwrite(stored_object& object);
+
+    /// Offers the bytes from which a new member was decoded. If the set is full, they are kept for packing the member.
+    void keep_encoding(unpacked_object& object, std::span<const std::byte> state) noexcept;
 
     /// Must be called before an object leaves the table.
     void erase(stored_object& object) noexcept;
@@ -78,6 +82,7 @@ private:
     /// net::no_deadline while the capacity is at its minimum.
     net::monotonic_time decay_due_ = net::no_deadline;
     std::function<void()> alert_;
+    /// Empty between calls.
     crdt::byte_writer buffer_{crdt::large_strings::shared};
 };
 
