@@ -10,6 +10,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/pacing.hpp>
+#include <phoenix/replication/transport/turn_share.hpp>
 
 #include <fmt/format.h>
 
@@ -23,11 +24,11 @@ namespace phoenix::replication {
 
 namespace {
 
-/// After a compressed block of at least this size, the session lets other tasks run.
+/// After compressing a block of at least this size, the session lets other tasks run.
 constexpr std::size_t long_block_bytes = 32 * 1024;
 
 /// Limit on the bytes of large objects that a session transfers per turn of the loop, in each direction. Other frames
-/// are not limited: a node can produce megabytes of such frames in one turn, and its links must keep up.
+/// have no fixed limit: a node can produce megabytes of such frames in one turn, and its links must keep up.
 constexpr std::size_t part_bytes_a_turn = 512 * 1024;
 
 [[nodiscard]] bool is_object_part(codec::frame_kind kind) noexcept {
@@ -176,6 +177,7 @@ net::task<> session::serve(net::scope& children, session* self, session_receiver
 
 net::task<> session::read(session_receiver& receiver) {
     net::turn_budget budget(loop_, part_bytes_a_turn);
+    turn_share share(loop_, receiver.backlog_time_);
     for (;;) {
         std::optional<codec::received_frame> received = frames_.next();
         if (!received) {
@@ -189,7 +191,8 @@ net::task<> session::read(session_receiver& receiver) {
             if (!received) {
                 continue;
             }
-            handle(receiver, expand(*received));
+            received = expand(*received);
+            handle(receiver, *received);
         } catch (const session_closed&) {
             throw;
         } catch (const std::exception& e) {
@@ -199,10 +202,9 @@ net::task<> session::read(session_receiver& receiver) {
         if (received->kind() == codec::frame_kind::transfer_part ||
             (is_object_part(received->kind()) && budget.spend(received->header().length))) [[unlikely]] {
             co_await net::next_turn();
-        } else if (frames_.decompressed_bytes() - yielded_at_ >= long_block_bytes) {
-            // A few compressed bytes can expand into many frames, so yield to other tasks after each large block.
-            yielded_at_ = frames_.decompressed_bytes();
-            co_await net::yield();
+        } else if (share.spend(received->payload().size())) [[unlikely]] {
+            co_await net::next_turn();
+            share.resume();
         }
     }
 }

@@ -63,6 +63,12 @@ public:
 
     /// Returns the time for which a peer may be silent at present, given the usual time.
     [[nodiscard]] virtual net::nanoseconds stretch(net::nanoseconds usual) const noexcept { return usual; }
+
+private:
+    friend class session;
+
+    /// The time that all sessions of this receiver have spent on backlogs (turn_share.hpp).
+    net::nanoseconds backlog_time_{0};
 };
 
 class session {
@@ -229,8 +235,6 @@ private:
     std::uint64_t heard_bytes_ = 0;
     /// True if a pong was sent since the last ping was due.
     bool has_answered_ = false;
-    /// The total of unpacked bytes when read() last yielded to other tasks.
-    std::uint64_t yielded_at_ = 0;
     /// The number of pings that were due, without probes.
     std::uint64_t pings_ = 0;
     /// The time of the last ping that was not a probe.

@@ -206,8 +206,9 @@ net::monotonic_time tombstone_collector::unpin_if_due(net::monotonic_time now) {
 bool tombstone_collector::erase(net::monotonic_time now) {
     object_store& objects = context_.objects;
     const bool retires = context_.is_first_member();
+    const net::monotonic_time end = context_.clock() + context_.turn_max;
     for (std::size_t bytes = 0; !copies_.empty(); copies_.pop_back()) {
-        if (bytes >= copied_bytes_per_turn) {
+        if (bytes >= copied_bytes_per_turn || context_.clock() >= end) {
             return false;
         }
         const auto& [index, state] = copies_.back();
@@ -224,7 +225,7 @@ bool tombstone_collector::erase(net::monotonic_time now) {
     copied_bytes_ = 0;
     // Subscribers may not have been notified of some removals yet. Leave those objects to the next collection.
     changes_ = std::min(changes_, objects.first_change_in_use() - 1);
-    for (std::size_t left = objects_per_turn; left > 0; --left, ++erased_until_) {
+    for (std::size_t left = objects_per_turn; left > 0 && context_.clock() < end; --left, ++erased_until_) {
         erased_until_ = objects.table().find_removed(erased_until_);
         if (erased_until_ == no_index) {
             end_erasing(now);

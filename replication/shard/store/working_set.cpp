@@ -1,5 +1,6 @@
 #include <phoenix/replication/shard/store/working_set.hpp>
 
+#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/shard/store/packed_object.hpp>
 
 #include <algorithm>
@@ -25,10 +26,9 @@ constexpr std::size_t huge_heap_bytes = 256 * stored_object::packed_bytes_max;
 
 constexpr std::size_t admissions_per_alert = 256;
 
-/// The work of one pack(), in encoded bytes. It grows with the number of new members, so that packing keeps pace.
+/// The work of one pack(), in encoded bytes. It exceeds the minimum only to keep pace with new members.
 constexpr std::size_t packing_work_min = 32UL * 1024;
 constexpr std::size_t packing_work_max = 1024UL * 1024;
-constexpr std::size_t packing_work_per_admission = 2 * stored_object::packed_bytes_max;
 constexpr std::size_t packing_work_per_visit = 32;
 
 } // namespace
@@ -192,13 +192,13 @@ net::monotonic_time working_set::pack(net::monotonic_time now) noexcept {
         recent = recent->previous_;
         recent->is_used_ = false;
     }
-    const std::size_t work_max = std::min(
-        packing_work_min + packing_work_per_admission * std::exchange(admitted_, 0), packing_work_max);
+    admitted_ = 0;
+    const scope_exit at_end([this] { size_after_packing_ = size_; });
     std::size_t work = 0;
     bool has_advanced = false;
     // Two rounds reach every member that is not pending.
     for (std::size_t visits = 2 * size_; visits > 0 && size_ > capacity_; --visits) {
-        if (work >= work_max) {
+        if (work >= (size_ > size_after_packing_ ? packing_work_max : packing_work_min)) {
             return has_advanced ? now : decay_due_;
         }
         work += packing_work_per_visit;

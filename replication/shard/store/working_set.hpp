@@ -75,6 +75,7 @@ private:
     /// The member that is visited next; null if there are none.
     unpacked_object* hand_ = nullptr;
     std::size_t size_ = 0;
+    std::size_t size_after_packing_ = 0;
     /// The number of new members since the last pack().
     std::size_t admitted_ = 0;
     /// The indices of objects that use() has brought back since the last pack().

@@ -18,6 +18,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <exception>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -102,12 +103,15 @@ public:
     std::vector<std::string> received_texts;
     /// If not empty, received() throws an exception with this text.
     std::string complaint;
+    std::function<void()> on_frame = [] {
+    };
 
 private:
     void received(session& /*from*/, const codec::received_frame& frame) override {
         if (!complaint.empty()) {
             throw std::runtime_error(complaint);
         }
+        on_frame();
         received_texts.push_back(text_of(frame.share()));
     }
 

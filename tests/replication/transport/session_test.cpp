@@ -19,6 +19,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <exception>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -77,6 +78,26 @@ net::task<> receive(net::loop& here) {
     co_await one.peer().write(bulk("b"));
     co_await net::sleep_for(1ms);
     BOOST_TEST((one.received_texts == std::vector<std::string>{"a", "b"}));
+    co_await one.stop();
+}
+
+/// Each frame takes 0.1 ms, and each turn has `other_work`.
+net::task<> receive_backlog(net::sim::node& machine, net::nanoseconds other_work,
+                            std::size_t* most_in_a_turn) {
+    constexpr std::size_t frames = 1000;
+    lone_session one(machine.here(), {}, 4 << 20);
+    std::map<std::uint64_t, std::size_t> by_turn;
+    one.on_frame = [&] {
+        machine.block_for(100us);
+        *most_in_a_turn = std::max(*most_in_a_turn, ++by_turn[machine.here().statistics().turns]);
+    };
+    for (std::size_t each = 0; each < frames; ++each) {
+        BOOST_TEST_REQUIRE(one.peer().try_write(bulk(std::string(2000, 'x'))));
+    }
+    while (one.received_texts.size() < frames) {
+        machine.block_for(other_work);
+        co_await net::next_turn();
+    }
     co_await one.stop();
 }
 
@@ -308,6 +329,19 @@ BOOST_AUTO_TEST_CASE(control_frames_overtake_queued_bulk_frames) {
 
 BOOST_AUTO_TEST_CASE(control_frames_and_bulk_frames_reach_the_receiver) {
     run_simulated(&receive);
+}
+
+BOOST_AUTO_TEST_CASE(a_backlog_takes_a_millisecond_of_each_turn_or_as_long_as_the_other_work) {
+    const auto most_in_a_turn = [](net::nanoseconds other_work) {
+        std::size_t most = 0;
+        net::sim::world all(1);
+        all.add_node([&](net::sim::node& machine) { return receive_backlog(machine, other_work, &most); });
+        all.run_for(10s);
+        return most;
+    };
+    BOOST_TEST(most_in_a_turn(10us) <= 20U);
+    BOOST_TEST(most_in_a_turn(10ms) >= 100U);
+    BOOST_TEST(most_in_a_turn(10ms) <= 110U);
 }
 
 BOOST_AUTO_TEST_CASE(pings_are_answered_and_measure_the_round_trip) {
