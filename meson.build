@@ -8,6 +8,10 @@ python = import('python').find_installation('python3')
 cxx = meson.get_compiler('cpp')
 add_project_arguments(cxx.get_supported_arguments(
   '-Wshadow=local', '-Wnon-virtual-dtor', '-Wconversion', '-Wno-sign-conversion'), language: 'cpp')
+if cxx.get_id() == 'gcc'
+  # Without this, g++ inlines only inline functions and local ones in position-independent code.
+  add_project_arguments('-fno-semantic-interposition', language: 'cpp')
+endif
 if get_option('unity') != 'off'
   # A unity build includes each source in a larger one, and g++ warns about anonymous namespaces in included files.
   add_project_arguments(cxx.get_supported_arguments('-Wno-subobject-linkage'), language: 'cpp')

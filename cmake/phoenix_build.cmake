@@ -6,6 +6,8 @@ endif()
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
+# Without this, g++ inlines only inline functions and local ones in position-independent code.
+add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:-fno-semantic-interposition>)
 if(BUILD_SHARED_LIBS)
   # The libraries mark no exports, so they must not inherit a parent's hidden visibility.
   set(CMAKE_CXX_VISIBILITY_PRESET default)

@@ -13,6 +13,7 @@
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/detail/node_metrics.hpp>
+#include <phoenix/replication/shard/store/working_set.hpp>
 #include <phoenix/replication/transport/mac.hpp>
 #include <phoenix/replication/transport/rpc_service.hpp>
 
@@ -792,9 +793,9 @@ node_options with_memory_shares(node_options options) {
         // Presence entries count as objects.
         lower(options.presence.others_bytes_max, 8);
         lower(options.presence.own_bytes_max, 32);
-        // At about 512 bytes each, unpacked objects take an eighth.
-        lower(options.store.unpacked_objects_min, 8 * 512);
-        lower(options.store.unpacked_objects_max, 8 * 512);
+        // Unpacked objects take an eighth.
+        lower(options.store.unpacked_objects_min, 8 * working_set::place_bytes);
+        lower(options.store.unpacked_objects_max, 8 * working_set::place_bytes);
     }
     if (!options.directory.empty()) {
         options.delta.buffer_bytes_kept = options.delta.buffer_bytes_max;

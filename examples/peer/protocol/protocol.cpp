@@ -95,6 +95,12 @@ bool read_single_quoted(std::string_view line, std::size_t& at, std::string& wor
     return false;
 }
 
+[[nodiscard]] char* end_line(char* out) noexcept {
+    *out++ = '\r';
+    *out++ = '\n';
+    return out;
+}
+
 } // namespace
 
 std::optional<std::int64_t> parse_integer(std::string_view text) noexcept {
@@ -377,10 +383,9 @@ void request_parser::fail(std::string text) {
 void reply_writer::head(char kind, std::int64_t value) {
     std::array<char, 24> line;
     line[0] = kind;
-    char* end = std::to_chars(line.data() + 1, line.data() + line.size(), value).ptr;
-    *end++ = '\r';
-    *end++ = '\n';
-    bytes_.append(line.data(), end);
+    const char* const end =
+        end_line(std::to_chars(line.data() + 1, line.data() + line.size() - 2, value).ptr);
+    bytes_.append(line.data(), static_cast<std::size_t>(end - line.data()));
 }
 
 void reply_writer::simple(std::string_view text) {
@@ -405,6 +410,19 @@ void reply_writer::refuse_bytes() const {
 
 void reply_writer::bulk(std::string_view bytes) {
     expect_room(bytes.size());
+    if (std::array<char, 128> whole; bytes.size() < 100) {
+        // For a short string, a second copy costs less than appending three pieces.
+        char* end = whole.data();
+        *end++ = '$';
+        if (bytes.size() >= 10) {
+            *end++ = static_cast<char>('0' + bytes.size() / 10);
+        }
+        *end++ = static_cast<char>('0' + bytes.size() % 10);
+        end = end_line(end);
+        end = end_line(end + bytes.copy(end, bytes.size()));
+        bytes_.append(whole.data(), static_cast<std::size_t>(end - whole.data()));
+        return;
+    }
     head('$', static_cast<std::int64_t>(bytes.size()));
     bytes_ += bytes;
     bytes_ += "\r\n";

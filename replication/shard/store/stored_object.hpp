@@ -205,6 +205,8 @@ private:
     /// it was last encoded in vain or found huge.
     std::uint64_t rejected_change_ = 0;
     std::uint32_t rejected_bytes_ = 0;
+    /// The number of places that the object takes in the working set.
+    std::uint16_t places_ = 1;
     /// True if the state may have changed without a change number since the object entered the working set.
     bool is_cleaned_ = false;
 };

@@ -24,7 +24,7 @@ constexpr std::size_t packable_heap_bytes_max = 32 * stored_object::packed_bytes
 /// An object that has had this much is measured again only after its removal: some types are measured by encoding them.
 constexpr std::size_t huge_heap_bytes = 256 * stored_object::packed_bytes_max;
 
-constexpr std::size_t admissions_per_alert = 256;
+constexpr std::size_t places_per_alert = 256;
 
 /// The work of one pack(), in encoded bytes. It exceeds the minimum only to keep pace with new members.
 constexpr std::size_t packing_work_min = 32UL * 1024;
@@ -34,7 +34,16 @@ constexpr std::size_t packing_work_per_visit = 32;
 } // namespace
 
 unpacked_object& working_set::admit(stored_object& object) {
-    return object.is_packed() ? replace(object, object.clone()) : link(static_cast<unpacked_object&>(object));
+    if (!object.is_packed()) {
+        return link(static_cast<unpacked_object&>(object));
+    }
+    std::unique_ptr<stored_object> unpacked = object.clone();
+    if (const std::size_t packed_bytes = object.block_bytes(); packed_bytes > place_bytes / 4) {
+        const std::size_t bytes = packed_bytes + unpacked->heap_bytes({.samples = 16});
+        static_cast<unpacked_object&>(*unpacked).places_ =
+            static_cast<std::uint16_t>(1 + std::min(bytes, packable_heap_bytes_max) / place_bytes);
+    }
+    return replace(object, std::move(unpacked));
 }
 
 unpacked_object& working_set::use(stored_object& object) {
@@ -76,8 +85,9 @@ unpacked_object& working_set::link(unpacked_object& object) noexcept {
     object.next_ = hand_;
     object.previous_ = std::exchange(hand_->previous_, &object);
     object.previous_->next_ = &object;
-    ++size_;
-    if (++admitted_ % admissions_per_alert == 0 && size_ > capacity_min_ && alert_) {
+    size_ += object.places_;
+    admitted_ += object.places_;
+    if (admitted_ % places_per_alert < object.places_ && size_ > capacity_min_ && alert_) {
         alert_();
     }
     return object;
@@ -92,13 +102,13 @@ void working_set::erase(stored_object& object) noexcept {
         return;
     }
     if (hand_ == &member) {
-        hand_ = size_ > 1 ? member.next_ : nullptr;
+        hand_ = member.next_ != &member ? member.next_ : nullptr;
     }
     member.previous_->next_ = member.next_;
     member.next_->previous_ = member.previous_;
     member.next_ = member.previous_ = nullptr;
     member.is_used_ = false;
-    --size_;
+    size_ -= std::exchange(member.places_, 1);
 }
 
 std::unique_ptr<stored_object> working_set::pack_if_small(unpacked_object& object) {
@@ -188,7 +198,7 @@ net::monotonic_time working_set::pack(net::monotonic_time now) noexcept {
     // The first use earns no second round, or new members could push out those in constant use.
     unpacked_object* recent = hand_;
     for (std::size_t left = std::min({admitted_, size_, packing_work_max / packing_work_per_visit}); left > 0;
-         --left) {
+         left -= std::min<std::size_t>(left, recent->places_)) {
         recent = recent->previous_;
         recent->is_used_ = false;
     }

@@ -26,7 +26,11 @@ namespace phoenix::replication {
 
 class working_set {
 public:
-    /// `table` and `observers` must outlive the set. The capacities are numbers of objects.
+    /// A member takes one place. If it was packed, it takes a further place for each this many bytes of its contents,
+    /// which bounds the memory that reads can add.
+    static constexpr std::size_t place_bytes = 512;
+
+    /// `table` and `observers` must outlive the set. The capacities are numbers of places.
     working_set(object_table& table, const std::vector<erasure_observer*>& observers,
                 std::size_t capacity_min, std::size_t capacity_max) noexcept
         : table_(table), observers_(observers), capacity_min_(capacity_min), capacity_max_(capacity_max),
@@ -74,9 +78,10 @@ private:
     std::size_t capacity_;
     /// The member that is visited next; null if there are none.
     unpacked_object* hand_ = nullptr;
+    /// The places of all members.
     std::size_t size_ = 0;
     std::size_t size_after_packing_ = 0;
-    /// The number of new members since the last pack().
+    /// The places of the members that are new since the last pack().
     std::size_t admitted_ = 0;
     /// The indices of objects that use() has brought back since the last pack().
     std::vector<std::uint32_t> missed_;

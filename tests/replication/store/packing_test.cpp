@@ -246,6 +246,23 @@ BOOST_AUTO_TEST_CASE(an_object_is_not_packed_while_it_is_large_or_has_unsent_cha
     BOOST_TEST(objects.at(0).is_packed());
 }
 
+BOOST_AUTO_TEST_CASE(reads_keep_fewer_objects_unpacked_if_these_are_larger) {
+    packing_store objects(40, 40);
+    for (std::size_t each = 0; each < 4000; ++each) {
+        objects.add("set " + std::to_string(each / 100), std::to_string(each % 100));
+    }
+    for (std::size_t key = 0; key < 100; ++key) {
+        objects.count(key);
+    }
+    objects.rest();
+    BOOST_TEST(count_unpacked(objects) == 40U);
+    for (std::size_t key = 0; key < 40; ++key) {
+        BOOST_TEST(objects.read<timed_set>("set " + std::to_string(key)).value().size() == 100U);
+    }
+    objects.rest();
+    BOOST_TEST(count_unpacked(objects) <= 10U);
+}
+
 BOOST_AUTO_TEST_CASE(relocating_and_dropping_leave_objects_packed) {
     packing_store objects(0, 0);
     objects.add("basket", "tea");
