@@ -87,10 +87,18 @@ scalar redis_value::field(std::string_view name) const {
 
 std::size_t redis_value::field_count() const {
     const auto hash = content_.at(&slots::hash);
-    std::size_t count = hash.size();
-    if (fields_counted_.present() > 0) {
+    std::size_t count = hash.size() + fields_counted_.present();
+    if (fields_counted_.present() == 0) {
+        return count;
+    }
+    // Fields with a register and a counter were counted twice. The smaller table is searched for them.
+    if (hash.size() < fields_counted_.all().size()) {
+        for (const auto& [name, text] : hash) {
+            count -= scalar(nullptr, fields_counted_.find(name)).exists() ? 1U : 0U;
+        }
+    } else {
         for (const auto& [name, counter] : fields_counted_.all()) {
-            count += counter.is_present() && !hash.contains(name) ? 1U : 0U;
+            count -= counter.is_present() && hash.contains(name) ? 1U : 0U;
         }
     }
     return count;
