@@ -198,9 +198,7 @@ net::task<> session::read(session_receiver& receiver) {
         } catch (const std::exception& e) {
             end(session_closed(close_reason::protocol_violation, e.what()));
         }
-        // A part of a transfer may be a slice of a collection, which takes far longer to join than its size suggests.
-        if (received->kind() == codec::frame_kind::transfer_part ||
-            (is_object_part(received->kind()) && budget.spend(received->header().length))) [[unlikely]] {
+        if (is_object_part(received->kind()) && budget.spend(received->header().length)) [[unlikely]] {
             co_await net::next_turn();
         } else if (share.spend(received->payload().size())) [[unlikely]] {
             co_await net::next_turn();

@@ -294,7 +294,7 @@ BOOST_AUTO_TEST_CASE(unknown_versions_are_refused) {
     const handshake_options options = options_of(2);
     codec::hello future;
     future.wire_min = codec::wire_version_max + 1;
-    future.wire_max = 7;
+    future.wire_max = codec::wire_version_max + 2;
     future.cluster = options.cluster;
     future.self = {1, 1};
     handshake first(handshake::side::acceptor, options, moment_of(2), nothing_known);
