@@ -6,9 +6,15 @@ number of each alternative, and an encoder for each argument. An instance is a d
 """
 
 import io
+from collections import namedtuple
+from itertools import groupby
 
 ENCODING_VERSION = b"\1"
 NEVER = 2**64 - 1
+UNSLICED_KEYS_MAX = 4096
+
+# One dot of a store. `slot` numbers the fields of a composite, `key` is None in a register, and `value` is encoded.
+Entry = namedtuple("Entry", "dot slot key value")
 
 
 def varint(number):
@@ -67,33 +73,48 @@ class Causal:
             self.replicas.append(reader.pair())
             for _ in reader.each():
                 reader.pair()  # Only a join needs the intervals.
-        self.live = {}  # by replica: the counters of its dots in the store
-        self.pieces = []  # for each dot: the bytes of the store before its rank, and its replica
-        self.piece_start = reader.tell()
+        self.entries = []
 
     def dot(self):
-        piece = self._piece()
-        replica = self.replicas[self.reader.varint()]
-        self.pieces.append((piece, replica))
-        self.piece_start = self.reader.tell()
-        counter = self.reader.varint()
-        self.live.setdefault(replica, []).append(counter)
-        return replica, counter
+        return self.replicas[self.reader.varint()], self.reader.varint()
 
-    def or_set(self):
+    def or_set(self, slot=0):
         dots = {self.reader.string(): [self.dot() for _ in self.reader.each()] for _ in self.reader.each()}
+        self.entries += [Entry(dot, slot, member, b"") for member in dots for dot in dots[member]]
         return set(dots)
 
-    def content(self):
-        """Returns the state that was read, with only the store's dots in its context, and with ranks to match."""
-        replicas = sorted(self.live)
-        context = [varint(node) + varint(incarnation) + intervals(self.live[node, incarnation])
-                   for node, incarnation in replicas]
-        store = [piece + varint(replicas.index(replica)) for piece, replica in self.pieces]
-        return counted(context) + b"".join(store) + self._piece()
 
-    def _piece(self):
-        return self.reader.getvalue()[self.piece_start:self.reader.tell()]
+def causal_content(entries, is_composite=False):
+    """Encodes a state with these entries, and with only their dots in its context."""
+    live = {}
+    for replica, counter in sorted(entry.dot for entry in entries):
+        live.setdefault(replica, []).append(counter)
+    ranks = {replica: varint(rank) for rank, replica in enumerate(live)}
+    content = counted([b"".join(map(varint, replica)) + intervals(live[replica]) for replica in live])
+    if is_composite:
+        content += varint(sum({1 << entry.slot for entry in entries}))
+    ordered = sorted(entries, key=lambda entry: (entry.slot, entry.key, entry.dot))
+    for _, in_slot in groupby(ordered, lambda entry: entry.slot):
+        by_key = {key: counted([ranks[replica] + varint(counter) + value for (replica, counter), _, _, value in group])
+                  for key, group in groupby(in_slot, lambda entry: entry.key)}
+        content += by_key.get(None) or counted([string(key) + dots for key, dots in by_key.items()])
+    return content
+
+
+def sliced_content(entries, content_of, leading=()):
+    """Returns the content of a large state. `content_of` gets the entries and the `leading` items of each slice.
+
+    The entries begin in the first slice that the `leading` items do not fill.
+    """
+    entries, pieces, count = sorted(entries), [], 16
+    while True:
+        taken = count if len(leading) < count else 0
+        pieces.append(content_of(entries[:taken], leading[:count]))
+        if len(entries) < taken:
+            return b"".join(pieces)
+        entries, leading = entries[taken:], leading[count:]
+        size = len(pieces[-1])
+        count = min(2 * count, 512) if size < 16 * 1024 else max(count // 2, 1) if size > 64 * 1024 else count
 
 
 class Counter:
@@ -119,4 +140,8 @@ class Names:
     def __init__(self, reader):
         causal = Causal(reader)
         self.value = causal.or_set()
-        self.content = causal.content() if self.value else None
+        self.content = None
+        if len(self.value) > UNSLICED_KEYS_MAX:
+            self.content = sliced_content(causal.entries, lambda entries, _: causal_content(entries) if entries else b"")
+        elif self.value:
+            self.content = causal_content(causal.entries)

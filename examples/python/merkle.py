@@ -10,7 +10,7 @@ from link import sha256
 
 NAME_BITS = 61
 LEAF_ENTRIES_MAX = 128
-HASHED_ENCODING_VERSION = 4
+HASHED_ENCODING_VERSION = 5
 
 
 class Hash128(ctypes.Structure):

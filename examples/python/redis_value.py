@@ -2,7 +2,7 @@
 
 import re
 
-from crdts import NEVER, Causal, counted, signed, string, varint
+from crdts import NEVER, UNSLICED_KEYS_MAX, Causal, Entry, causal_content, counted, signed, sliced_content, string, varint
 
 
 class Shares:
@@ -29,9 +29,10 @@ class Shares:
             self.deadline_writes.append((replica, totals[2]))
 
 
-def read_register(causal):
+def read_register(causal, slot, key=None):
     """Returns (timestamp, dot, text) for each concurrent write."""
     writes = [(causal.dot(), causal.reader.pair(), causal.reader.string()) for _ in causal.reader.each()]
+    causal.entries += [Entry(dot, slot, key, b"".join(map(varint, time)) + string(text)) for dot, time, text in writes]
     return [(timestamp, dot, text) for dot, timestamp, text in writes]
 
 
@@ -45,13 +46,17 @@ def scalar(register, counter):
     return text
 
 
-def read_deadline(reader, register, counter):
+def read_deadlines(reader):
     times, covered = {}, {}
     for _ in reader.each():
         replica, number = reader.pair(), reader.varint()
         times[replica, number] = reader.varint()
         covered[replica] = reader.varint()
-    if any(number > covered.get(replica, 0) for _, (replica, number), _ in register):
+    return times, covered
+
+
+def deadline_of(entries, counter, times, covered):
+    if any(slot == 0 and number > covered.get(replica, 0) for (replica, number), slot, _, _ in entries):
         return NEVER
     return max((times.get(write, NEVER) for write in counter.deadline_writes), default=NEVER)
 
@@ -65,22 +70,33 @@ class RedisValue:
 
     def __init__(self, reader):
         parts = reader.varint()
-        register, members, registers, slots_content = [], set(), {}, b"\0\0"
+        register, members, registers, entries = [], set(), {}, []
         if parts & 1:
             causal = Causal(reader)
             slots = reader.varint()
-            register = read_register(causal) if slots & 1 else []
-            members = causal.or_set() if slots & 2 else set()
-            registers = {reader.string(): read_register(causal) for _ in reader.each()} if slots & 4 else {}
-            slots_content = causal.content()
+            register = read_register(causal, 0) if slots & 1 else []
+            members = causal.or_set(1) if slots & 2 else set()
+            for _ in reader.each() if slots & 4 else ():
+                field = reader.string()
+                registers[field] = read_register(causal, 2, field)
+            entries = causal.entries
         counter = Shares(reader) if parts & 2 else Shares()
-        self.deadline_ms = read_deadline(reader, register, counter) if parts & 4 else NEVER
+        deadlines = read_deadlines(reader) if parts & 4 else ({}, {})
+        self.deadline_ms = deadline_of(entries, counter, *deadlines)
         counters = {reader.string(): Shares(reader) for _ in reader.each()} if parts & 8 else {}
         counters = {field: shares for field, shares in counters.items() if shares.contents}
 
         fields = {field: scalar(registers.get(field), counters.get(field, Shares())) for field in registers | counters}
         self.value = fields or members or scalar(register, counter)
-        self.content = None
-        if self.value is not None:
-            by_field = [string(field) + counted(shares.contents) for field, shares in counters.items()]
-            self.content = slots_content + counted(counter.contents) + varint(self.deadline_ms) + counted(by_field)
+
+        def content_of(some, names):
+            if not (some or names or counter.contents):
+                return b""
+            by_field = [string(name) + counted(counters[name].contents) for name in sorted(names)]
+            return (causal_content(some, is_composite=True) + counted(counter.contents) +
+                    varint(deadline_of(some, counter, *deadlines)) + counted(by_field))
+
+        if max(len(members) + len(registers), len(counters)) > UNSLICED_KEYS_MAX:
+            self.content = sliced_content(entries, content_of, sorted(counters, reverse=True))
+        else:
+            self.content = content_of(entries, counters) or None

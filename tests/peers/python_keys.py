@@ -128,6 +128,15 @@ def write_concurrently(peers, random):
             expect(redis("WAIT", 1, 20_000) == 1, "expected the peers to link again")
 
 
+def large_collections_have_equal_hashes(cluster, peer, redis):
+    redis.pipeline([command for each in range(4200) for command in
+                    (("SADD", "members", each), ("HSET", "fields", each, "x" * (each // 20)), ("HINCRBY", "counts", each, 1))])
+    redis.pipeline([("SREM", "members", 7), ("EXPIRE", "members", 900), ("HINCRBY", "fields", "hits", 1), ("HSET", "counts", 9, 9)])
+    with connect(cluster, peer) as client:
+        expect_same_keys(client, redis)
+    redis("DEL", "members", "fields", "counts")
+
+
 def run(given, random):
     with Cluster(given.program) as cluster:
         peers = cluster.mesh(["auto"] * 2)
@@ -136,6 +145,7 @@ def run(given, random):
                 the_documented_example_is_right(client, redis)
                 operations_act_like_commands(client, redis)
                 a_large_key_arrives_and_is_repaired_in_parts(client, redis, random)
+            large_collections_have_equal_hashes(cluster, peers[0], redis)
             for _ in range(given.rounds):
                 write_concurrently(peers, random)
                 with connect(cluster, peers[0]) as client:
