@@ -2,11 +2,13 @@
 //
 // `PHOENIX_TEST_RESTARTS=1000` runs the long version, and `--log_level=message` prints the sizes.
 #include <phoenix/crdt/append_log.hpp>
+#include <phoenix/crdt/composite.hpp>
 #include <phoenix/crdt/flag.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/crdt/mv_register.hpp>
 #include <phoenix/crdt/or_map.hpp>
+#include <phoenix/crdt/record.hpp>
 #include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/crdt/rw_set.hpp>
 #include <phoenix/crdt/sequence.hpp>
@@ -34,6 +36,13 @@ BOOST_AUTO_TEST_SUITE(growth_test)
 namespace {
 
 using namespace std::chrono_literals;
+
+template <class Tags>
+struct tagged {
+    Tags tags;
+
+    static constexpr auto fields() { return std::tuple(crdt::field("tags", &tagged::tags)); }
+};
 
 /// Calls visit(type, name, edit) for each removable type. The edit replaces the content `before` by `next`.
 template <class Visit>
@@ -79,6 +88,18 @@ void for_each_removable(const std::string& before, const std::string& next, crdt
         edited.append(next);
         edited.trim(1);
     });
+    using stores = tagged<crdt::or_set_store<string>>;
+    visit(type_identity<crdt::composite<stores>>(), "composite",
+          [&](auto edited) { replace_element(edited.at(&stores::tags)); });
+    using sets = tagged<crdt::or_set<string>>;
+    visit(type_identity<crdt::record<sets>>(), "record",
+          [&](crdt::record<sets>& all, const crdt::replica_id& self) {
+              return all.update(&sets::tags, [&](crdt::or_set<string>& tags) {
+                  auto delta = tags.remove(self, before);
+                  delta.join(tags.add(self, next));
+                  return delta;
+              });
+          });
     visit(type_identity<crdt::sequence<string>>(), "sequence",
           [&](crdt::sequence<string>& list, const crdt::replica_id& self) {
               auto delta = list.insert(self, list.size(), next);
