@@ -213,6 +213,12 @@ public:
 
     [[nodiscard]] iterator end() const { return {view().end(), view().end()}; }
 
+    /// Calls visit(pair) for about `count` keys, with the cursors and guarantees of crdt::or_set::scan().
+    template <class Visitor>
+    [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        return view().scan(cursor, count, [&](const auto& item) { visit(projection::show(item)); });
+    }
+
 private:
     [[nodiscard]] typename content::view view() const noexcept { return {this->store(), this->context()}; }
 };

@@ -135,7 +135,8 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
 node_impl::~node_impl() {
     PHOENIX_ASSERT(
         !is_running_,
-        "a node was destroyed before its run() ended: stop the loop, and wait until loop::run() returns");
+        "a node was destroyed before its run() ended: await run(), for example in net::when_any(), "
+        "or stop the loop and wait until loop::run() returns");
     shard_.tracing().stop();
 }
 

@@ -6,6 +6,7 @@
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/admin/frame_printer.hpp>
@@ -406,6 +407,21 @@ void record_a_write(const std::string& path) {
     loop.run(net::when_any(receiver.run(), writer.run(), write_to_peer(writer)));
 }
 
+net::task<> use_large_map(node& node) {
+    auto menu = node.open<map<std::string, std::string>>("menu " + std::to_string(node.self().node.value()));
+    for (int each = 0; each < 1000; ++each) {
+        menu.update([&](auto entries) { entries.put("tea " + std::to_string(each), "hot"); });
+    }
+    menu.shrink([](auto entries) { entries.remove("tea 7"); });
+    std::set<std::string> names;
+    std::uint64_t cursor = 0;
+    do {
+        cursor = menu.read().scan(cursor, 100, [&](const auto& entry) { names.insert(entry.first); });
+        co_await net::next_turn(); // in <phoenix/net/turn_budget.hpp>
+    } while (cursor != 0);
+    BOOST_TEST(names.size() == 999U);
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_node_runs_until_the_work_beside_it_has_ended) {
@@ -479,6 +495,10 @@ BOOST_AUTO_TEST_CASE(a_program_adds_its_own_metrics) {
     const std::string page = telemetry::to_string(metrics.collect()); // the node's metrics and yours
     BOOST_TEST(page.find("tea_orders_total{sort=\"green\"} 1") != std::string::npos);
     BOOST_TEST(page.find("tea_pots 2") != std::string::npos);
+}
+
+BOOST_AUTO_TEST_CASE(a_map_is_read_over_several_turns) {
+    on_three_nodes(use_large_map);
 }
 
 BOOST_AUTO_TEST_CASE(an_upgrade_is_declared_and_finalized) {

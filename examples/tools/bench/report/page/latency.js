@@ -28,7 +28,8 @@ class percentile_chart {
         const low = Math.max(latency.value("min"), latency.value("p50") / 10);
         const axis = axis_of(low, high, 5);
         this.set_scales(axis, low, width, height);
-        const corners = [...latency.corners.filter(([share]) => share < latency.end), [latency.end, high]];
+        const is_shown = ([share, value]) => share < latency.end && (!axis.is_log || value >= low);
+        const corners = [...latency.corners.filter(is_shown), [latency.end, high]];
         return [drawing_of(width, height,
             ...draw_ticks(axis, this.y_of, in_time, this.left, this.right),
             line_between(this.left, this.bottom, this.right, this.bottom, "base"),

@@ -125,7 +125,7 @@ function method_of({program, workload, loop, options, clock, unit}, latency) {
             `${until}, so it includes any time in queues.`);
     } else if (receivers) {
         sentences.push(`Closed loop: each writer waited until its value was visible at ${receivers} before it ` +
-            "wrote again. Latency is this wait.");
+            "wrote again. Latency ends when the value is visible there.");
     } else if (options.pipeline > 1) {
         sentences.push(`Closed loop: each connection sent ${in_count(options.pipeline)} ${unit} at once, and waited ` +
             "for all replies before it sent again. Latency counts from the start of the sending.");
