@@ -76,7 +76,7 @@ client_objects client_objects::read(std::span<const std::byte> payload, const li
         read_lists("client_objects.state_ends", types.size(), flat.state_ends(), bytes(flat.states()));
     client_objects message{flat.time_us(), flat.is_complete(), {}, flat.remaining()};
     for (std::size_t row = 0; row < types.size(); ++row) {
-        message.entries.push_back({read_enum("client_objects.actions", actions[row], copy_action::erase),
+        message.entries.push_back({read_enum("client_objects.actions", actions[row], copy_action::commit),
                                    types[row], std::string(text(keys[row])), owned(states[row])});
     }
     check_client_objects(message, bounds);

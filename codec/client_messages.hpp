@@ -25,7 +25,8 @@ struct client_subscribe {
     friend bool operator==(const client_subscribe&, const client_subscribe&) = default;
 };
 
-enum class copy_action : std::uint8_t { replace, join, erase };
+/// `stage` joins a slice into a hidden copy of the object. `commit` does so too, and then replaces the object by it.
+enum class copy_action : std::uint8_t { replace, join, erase, stage, commit };
 
 struct copy_entry {
     /// The bytes that an entry takes in a frame, besides its key and state.

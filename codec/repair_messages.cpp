@@ -256,7 +256,7 @@ frame encode(const object_copies& message, const limits& bounds) {
     const auto type_ids = out.column(types);
     return out.finish(wire::CreateObjectCopies(out.flat(), message.request, type_ids, key_ends, key_bytes,
                                                state_ends, state_bytes, flat_hashes, message.offset,
-                                               message.total));
+                                               message.total, message.is_sliced));
 }
 
 object_copies object_copies::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -267,8 +267,11 @@ object_copies object_copies::read(std::span<const std::byte> payload, const limi
         read_lists("object_copies.state_ends", types.size(), flat.state_ends(), bytes(flat.states()));
     const auto hashes = column("object_copies.hashes", flat.hashes());
     require_rows("object_copies.hashes", types.size(), hashes.size());
-    object_copies message{
-        .request = flat.request(), .copies = {}, .offset = flat.offset(), .total = flat.total()};
+    object_copies message{.request = flat.request(),
+                          .copies = {},
+                          .offset = flat.offset(),
+                          .total = flat.total(),
+                          .is_sliced = flat.is_sliced()};
     for (std::size_t row = 0; row < types.size(); ++row) {
         message.copies.push_back({types[row], keys[row], states[row], hashes[row]});
     }
@@ -281,13 +284,13 @@ frame encode(const object_offer& message, const limits& bounds) {
     message_builder out(object_offer::kind, bounds, 8 * (message.names.size() + message.correct.size()));
     const auto names = out.column(message.names);
     const auto correct = out.column(message.correct);
-    return out.finish(wire::CreateObjectOffer(out.flat(), names, correct));
+    return out.finish(wire::CreateObjectOffer(out.flat(), names, correct, message.is_busy));
 }
 
 object_offer object_offer::read(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::ObjectOffer>(kind, payload, bounds);
     object_offer message{owned(column("object_offer.names", flat.names())),
-                         owned(column("object_offer.correct", flat.correct()))};
+                         owned(column("object_offer.correct", flat.correct())), flat.is_busy()};
     check_offer(message);
     return message;
 }

@@ -128,7 +128,7 @@ struct object_copy {
     std::span<const std::byte> key = {};
     /// The object, or the part of it that the receiver lacks.
     std::span<const std::byte> state = {};
-    /// The hash of the sender's object; 0 if it has no content.
+    /// The hash of the sender's object; 0 if it has no content, or if it comes in slices and its hash is not known.
     std::uint64_t hash = 0;
 };
 
@@ -144,6 +144,8 @@ struct object_copies {
     /// `offset` is the position of the part, and `total` is the size of the whole object. Otherwise, both are 0.
     std::uint64_t offset = 0;
     std::uint64_t total = 0;
+    /// True if the parts form a series of slices (crdt/slice.hpp), each after its size as 8 bytes. Ignored without parts.
+    bool is_sliced = false;
 
     [[nodiscard]] static object_copies read(std::span<const std::byte> payload, const limits& bounds);
 };
@@ -157,6 +159,8 @@ struct object_offer {
     /// If the receiver's copies are damaged and must be replaced: for each name, the hash of the copy that most nodes
     /// have. Empty if the receiver's copies are merely incomplete.
     std::vector<std::uint64_t> correct = {};
+    /// True if the objects change too often to be compared. The receiver then requests them without digests.
+    bool is_busy = false;
 
     [[nodiscard]] static object_offer read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const object_offer&, const object_offer&) = default;

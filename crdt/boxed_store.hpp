@@ -60,6 +60,8 @@ public:
 
     [[nodiscard]] bool is_present() const noexcept { return box_ != nullptr && detail::is_present(*box_); }
 
+    [[nodiscard]] bool may_compact() const noexcept { return box_ != nullptr && detail::may_compact(*box_); }
+
     [[nodiscard]] std::size_t nested_keys() const noexcept {
         return box_ != nullptr ? detail::nested_keys(*box_) : 0;
     }

@@ -133,20 +133,34 @@ public:
 
     // --- The requirements of `sliceable` (slice.hpp), for stores that have keys.
 
-    [[nodiscard]] bool is_large(slice_purpose purpose) const noexcept {
-        // The dots of a compactable store differ between replicas that have the same content.
-        return detail::nested_keys(store_) > unsliced_entries_max &&
-               (purpose != slice_purpose::hash || !detail::compactable_store<Store>);
+    [[nodiscard]] bool is_large(slice_purpose purpose) const {
+        if (purpose == slice_purpose::hash && detail::compactable_store<Store>) {
+            if constexpr (is_hashed_by_entry) {
+                return store_.entries().present() > unsliced_entries_max;
+            }
+            return false;
+        }
+        return detail::nested_keys(store_) > unsliced_entries_max ||
+               (context_.count() > unsliced_entries_max && detail::dot_walk::has_large_table(dot_finder()));
     }
 
     [[nodiscard, gnu::cold]] Derived slice(slice_cursor& cursor) const
         requires requires(const Store& keyed) { keyed.nested_keys(); }
     {
-        detail::dot_walk::step dots =
-            cursor.next_dots(context_, [this](detail::dot_search& search) { store_.for_each_dot(search); });
-        Derived part;
-        part.store_ = store_.restricted(detail::slot_map(context_, dots.live), dots.live);
-        part.context_ = std::move(dots.live);
+        if constexpr (is_hashed_by_entry) {
+            if (cursor.purpose == slice_purpose::hash) {
+                cursor.scan(store_.entries(), [&](const auto& each) {
+                    if (detail::is_present(each.store)) {
+                        byte_writer out;
+                        part_with(dots_of(each.store)).write_content(out);
+                        cursor.entries.push_back(out.take());
+                    }
+                });
+                return Derived();
+            }
+        }
+        detail::dot_walk::step dots = cursor.next_dots(context_, dot_finder());
+        Derived part = part_with(std::move(dots.live));
         part.context_.join(dots.removed);
         return part;
     }
@@ -217,6 +231,32 @@ protected:
 private:
     template <class...>
     friend class detail::converter;
+
+    /// The dots of a compactable store differ between replicas that have the same content, so they give no common order.
+    static constexpr bool is_hashed_by_entry =
+        detail::compactable_store<Store> && requires(const Store& keyed) { keyed.entries().present(); };
+
+    [[nodiscard]] detail::dot_walk::finder dot_finder() const {
+        return [this](detail::dot_search& search) {
+            store_.for_each_dot(search);
+        };
+    }
+
+    /// Returns the dots of the store, or of a store nested in it.
+    template <class Part>
+    [[nodiscard]] causal_context dots_of(const Part& part) const {
+        detail::dot_collector all{context_};
+        part.for_each_dot(all);
+        all.found.insert(std::move(all.single), context_);
+        return std::move(all.found);
+    }
+
+    [[nodiscard]] Derived part_with(causal_context dots) const {
+        Derived part;
+        part.store_ = store_.restricted(detail::slot_map(context_, dots), dots);
+        part.context_ = std::move(dots);
+        return part;
+    }
 
     void write_live(byte_writer& out) const {
         const causal_context standing = live();
@@ -397,11 +437,17 @@ Derived causal<Derived, Store>::remove_all(const replica_id& here) {
 template <class Derived, detail::dot_store Store>
 bool causal<Derived, Store>::has_garbage() const {
     if constexpr (detail::compactable_store<Store>) {
-        Store copy = store_;
-        detail::dot_changes changes;
-        copy.compact(detail::stable_dots(context_, context_), changes);
-        if (changes.removed.size() > 0 || changes.detached != nullptr) {
-            return true;
+        if (detail::may_compact(store_)) {
+            // A needless collection costs less than a copy of a large store.
+            if (is_large(slice_purpose::collect)) {
+                return true;
+            }
+            Store copy = store_;
+            detail::dot_changes changes;
+            copy.compact(detail::stable_dots(context_, context_), changes);
+            if (changes.removed.size() > 0 || changes.detached != nullptr) {
+                return true;
+            }
         }
     }
     if (context_.slot_count() <= 1) {
@@ -428,6 +474,8 @@ void causal<Derived, Store>::collect(const Derived& stable, const replica_id& he
     constexpr std::size_t rebuilt_max = 1024;
     if (context_.drop_unused(stable.context_, stable.count_live(), here) && live <= rebuilt_max) {
         restrict_to(context_.without({}));
+    } else {
+        context_.release_empty_slots();
     }
 }
 
@@ -450,10 +498,7 @@ void causal<Derived, Store>::explain(explanation& facts) const {
 
 template <class Derived, detail::dot_store Store>
 causal_context causal<Derived, Store>::live() const {
-    detail::dot_collector all{context_};
-    store_.for_each_dot(all);
-    all.found.insert(std::move(all.single), context_);
-    return std::move(all.found);
+    return dots_of(store_);
 }
 
 template <class Derived, detail::dot_store Store>

@@ -191,16 +191,43 @@ replica_slot causal_context::add_slot(const replica_id& replica) {
         std::iota(by_replica_.begin(), by_replica_.end(), replica_slot(0));
         std::ranges::sort(by_replica_, {}, [this](replica_slot slot) { return entries_[slot].replica; });
     } else if (entries_.size() > most_scanned) {
-        const auto index = std::ranges::lower_bound(
-            by_replica_, replica, {}, [this](replica_slot slot) { return entries_[slot].replica; });
-        by_replica_.insert(index, added);
+        index_slot(added);
     }
     return added;
 }
 
+void causal_context::index_slot(replica_slot slot) {
+    const auto replica_of = [this](replica_slot each) {
+        return entries_[each].replica;
+    };
+    by_replica_.insert(std::ranges::lower_bound(by_replica_, replica_of(slot), {}, replica_of), slot);
+}
+
+void causal_context::release_empty_slots() noexcept {
+    std::erase_if(by_replica_, [this](replica_slot slot) { return entries_[slot].known.empty(); });
+}
+
+replica_slot causal_context::reuse_slot(const replica_id& replica) {
+    // A released slot keeps its name. Its former owner gets it back, so that no two slots have the same name.
+    replica_slot chosen = no_slot;
+    for (std::size_t slot = 0; slot < entries_.size(); ++slot) {
+        const entry& each = entries_[slot];
+        if (each.replica == replica ||
+            (chosen == no_slot && each.known.empty() && find_slot_sorted(each.replica) == no_slot)) {
+            chosen = static_cast<replica_slot>(slot);
+        }
+    }
+    entries_[chosen].replica = replica;
+    index_slot(chosen);
+    return chosen;
+}
+
 replica_slot causal_context::find_or_add_slot(const replica_id& replica) {
-    const replica_slot found = find_slot(replica);
-    return found != no_slot ? found : add_slot(replica);
+    if (const replica_slot found = find_slot(replica); found != no_slot) {
+        return found;
+    }
+    const bool has_released = entries_.size() > most_scanned && by_replica_.size() < entries_.size();
+    return has_released ? reuse_slot(replica) : add_slot(replica);
 }
 
 void causal_context::write(byte_writer& out) const {

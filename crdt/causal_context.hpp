@@ -171,6 +171,9 @@ public:
     bool drop_unused(const causal_context& stable, std::span<const std::size_t> live,
                      const replica_id& here) noexcept;
 
+    /// Lets new replicas take over the slots that have no dots. Precondition: nothing refers to these slots.
+    void release_empty_slots() noexcept;
+
     /// Removes `d` if it is the highest dot of its replica.
     void remove_max(detail::compact_dot d) noexcept { entries_[d.slot()].known.remove_max(d.counter()); }
 
@@ -214,10 +217,12 @@ private:
     [[noreturn]] static void refuse_more_replicas();
     [[nodiscard]] detail::replica_slot find_slot_sorted(const replica_id& replica) const noexcept;
     detail::replica_slot add_slot(const replica_id& replica);
+    detail::replica_slot reuse_slot(const replica_id& replica);
+    void index_slot(detail::replica_slot slot);
     detail::replica_slot find_or_add_slot(const replica_id& replica);
 
     detail::one_or_many<entry> entries_;
-    /// All slots sorted by replica. Used only if there are more than `most_scanned` slots.
+    /// All slots except released ones, sorted by replica. Used only if there are more than `most_scanned` slots.
     std::vector<detail::replica_slot> by_replica_;
     std::uint64_t start_ = 0;
 };

@@ -97,6 +97,10 @@ public:
         });
     }
 
+    [[nodiscard]] bool may_compact() const noexcept {
+        return over([&](const auto&... each) { return (... || detail::may_compact(fields_.*each.member)); });
+    }
+
     [[nodiscard]] std::size_t nested_keys() const noexcept {
         return over([&](const auto&... each) {
             return (std::size_t{0} + ... + detail::nested_keys(fields_.*each.member));

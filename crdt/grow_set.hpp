@@ -20,6 +20,7 @@
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -126,6 +127,23 @@ public:
             parts.emplace_back().elements_.insert(*each);
         }
         return parts;
+    }
+
+    /// See slice.hpp.
+    [[nodiscard]] bool is_large(slice_purpose purpose) const noexcept {
+        return purpose != slice_purpose::collect && size() > unsliced_entries_max;
+    }
+
+    [[nodiscard, gnu::cold]] grow_set slice(slice_cursor& cursor) const {
+        grow_set part;
+        cursor.scan(elements_, [&](const Element& each) {
+            if (cursor.purpose == slice_purpose::hash) {
+                cursor.add_entry(each);
+            } else {
+                part.elements_.insert(each);
+            }
+        });
+        return part;
     }
 
     grow_set apply(const replica_id& here, const operation& what) {

@@ -32,6 +32,7 @@
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/lww_register.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -241,6 +242,34 @@ public:
 
     /// The same as compact(): see gc.hpp.
     void collect(const lww_map& stable, const replica_id& /*here*/) { compact(stable); }
+
+    // --- The requirements of `sliceable` (slice.hpp).
+
+    [[nodiscard]] bool is_large(slice_purpose purpose) const noexcept {
+        return (purpose == slice_purpose::transfer ? entries_.size() : live_) > unsliced_entries_max;
+    }
+
+    [[nodiscard, gnu::cold]] lww_map slice(slice_cursor& cursor) const {
+        lww_map part;
+        if (cursor.purpose == slice_purpose::collect) {
+            for (const entry& each : entries_) {
+                // One value shows that the map is not removed.
+                if (!each.value || part.empty()) {
+                    part.take(each);
+                }
+            }
+            cursor.is_done = true;
+            return part;
+        }
+        cursor.scan(entries_, [&](const entry& each) {
+            if (cursor.purpose == slice_purpose::transfer) {
+                part.take(each);
+            } else if (each.value) {
+                cursor.add_entry(each.key, each.stamp, each.value);
+            }
+        });
+        return part;
+    }
 
     // --- Other functions.
 

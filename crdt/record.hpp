@@ -356,28 +356,36 @@ public:
         bool found = false;
         over_each([&]<std::size_t Index>(auto field) {
             if constexpr (sliceable<typename decltype(field)::member_type>) {
-                found = found || (fields_.*field.member).is_large(slice_purpose::collect);
+                found = found || (fields_.*field.member).is_large(purpose);
             }
         });
-        return found && purpose == slice_purpose::collect;
+        return found;
     }
 
-    [[nodiscard]] record slice(slice_cursor& cursor) const
-        requires types::are_removable
-    {
-        cursor.is_done = true;
+    /// Passes over one field after the other. The slice for collection has all fields.
+    [[nodiscard, gnu::cold]] record slice(slice_cursor& cursor) const {
+        // `cursor.part` combines the position of the field with the part within that field.
+        constexpr std::size_t radix = types::size + 1;
+        const std::size_t current = cursor.part % radix;
+        const bool has_all = cursor.purpose == slice_purpose::collect;
+        cursor.part /= radix;
         record part;
         over_each([&]<std::size_t Index>(auto field) {
-            if constexpr (sliceable<typename decltype(field)::member_type>) {
-                if (slice_cursor whole(slice_purpose::collect);
-                    cursor.purpose == whole.purpose && (fields_.*field.member).is_large(whole.purpose)) {
-                    part.fields_.*field.member = (fields_.*field.member).slice(whole);
-                    return;
-                }
+            if (has_all) {
+                cursor = slice_cursor(slice_purpose::collect);
             }
-            part.fields_.*field.member = fields_.*field.member;
+            if (has_all || Index == current) {
+                part.fields_.*field.member = slice_field(fields_.*field.member, cursor);
+            }
         });
-        part.unknown_ = unknown_;
+        if (!cursor.is_done) {
+            cursor.part = cursor.part * radix + current;
+        } else if (!has_all && current + 1 < types::size) {
+            cursor.next_part();
+            cursor.part = current + 1;
+        } else {
+            part.unknown_ = unknown_;
+        }
         return part;
     }
 
@@ -421,6 +429,17 @@ private:
             const auto all = Struct::fields();
             (..., visit.template operator()<Index>(std::get<Index>(all)));
         }(std::make_index_sequence<types::size>());
+    }
+
+    template <class Member>
+    [[nodiscard]] static Member slice_field(const Member& field, slice_cursor& cursor) {
+        if constexpr (sliceable<Member>) {
+            if (field.is_large(cursor.purpose)) {
+                return field.slice(cursor);
+            }
+        }
+        cursor.is_done = true;
+        return field;
     }
 
     template <class Member>

@@ -72,6 +72,8 @@ public:
     /// True if there are changes that no reset has seen.
     [[nodiscard]] bool is_present() const noexcept;
 
+    [[nodiscard]] bool may_compact() const noexcept { return !floors_.empty(); }
+
     /// Drops completely reset shares. Then drops each reset whose floors no longer apply to any share.
     void compact(const detail::stable_dots& stable, detail::dot_changes& changes);
 

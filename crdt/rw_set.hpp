@@ -53,6 +53,8 @@ public:
 
     [[nodiscard]] bool is_present() const noexcept { return !adds.empty() && removes.empty(); }
 
+    [[nodiscard]] bool may_compact() const noexcept { return !removes.empty(); }
+
     /// Drops the element if it is hidden by a removal and all of its dots are stable (seen by every replica).
     void compact(const stable_dots& stable, dot_changes& changes) {
         if (!removes.empty() && stable.contain_all(*this)) {

@@ -21,6 +21,15 @@ void slice_cursor::next_part() {
     key.clear();
     entries_left = 0;
     dots = detail::dot_walk();
+    scan_position = 0;
+}
+
+std::size_t slice_cursor::scan_count(std::size_t size) noexcept {
+    if (scan_position == 0) {
+        scanned_size_ = std::max<std::size_t>(size, 1);
+    }
+    // Slices grow with the table, so that writes cannot outrun the scan.
+    return std::max(count, count * size / scanned_size_);
 }
 
 detail::dot_walk::step slice_cursor::next_dots(const causal_context& context,

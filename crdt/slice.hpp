@@ -12,6 +12,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <vector>
 
 namespace phoenix::crdt {
 
@@ -24,6 +25,8 @@ enum class slice_purpose : std::uint8_t {
     transfer,
     /// The slices together show all content (write_content() in lattice.hpp), which does not change meanwhile. States
     /// with equal content must agree on is_large(), on the number of slices, and on the content of each.
+    /// A hash table has no fixed order, so it passes its entries to slice_cursor::add_entry() instead. Of the slices
+    /// of such a scan, only the last is hashed.
     hash,
     /// A single slice, which has the same effect as the whole state when passed as `stable` to collect() and retire()
     /// (gc.hpp). It is never joined.
@@ -32,6 +35,8 @@ enum class slice_purpose : std::uint8_t {
 
 /// The position of one pass over a state. It holds no references into the state.
 struct slice_cursor {
+    static constexpr std::size_t first_count = 16;
+
     explicit slice_cursor(slice_purpose wanted) noexcept : purpose(wanted) {}
 
     /// Adjusts `count`, given the encoded size of the last slice. Hashes depend on this rule.
@@ -44,9 +49,24 @@ struct slice_cursor {
     [[nodiscard]] detail::dot_walk::step next_dots(const causal_context& context,
                                                    const detail::dot_walk::finder& find);
 
+    /// Advances over a table that has size() and scan(), as or_set does, and calls visit(entry) for the next slice.
+    template <class Table, class Visitor>
+    void scan(const Table& table, Visitor&& visit) {
+        scan_position = table.scan(scan_position, scan_count(table.size()), visit);
+        is_done = scan_position == 0;
+    }
+
+    /// Adds an entry with these members to the hash. The order of the entries of one scan does not matter.
+    template <class... Member>
+    void add_entry(const Member&... members) {
+        byte_writer out;
+        (..., write_value(out, members));
+        entries.push_back(out.take());
+    }
+
     slice_purpose purpose;
     /// The number of entries that the next slice should have.
-    std::size_t count = 16;
+    std::size_t count = first_count;
     /// Set by the call of slice() that returns the last slice.
     bool is_done = false;
     std::size_t part = 0;
@@ -56,9 +76,19 @@ struct slice_cursor {
     std::size_t entries_left = 0;
     /// The position in a causal type.
     detail::dot_walk dots;
+    /// The position in a hash table; 0 unless a scan is under way.
+    std::uint64_t scan_position = 0;
+    /// The encoded entries that the caller of slice() has yet to hash and remove.
+    std::vector<std::vector<std::byte>> entries;
+
+private:
+    [[nodiscard]] std::size_t scan_count(std::size_t size) noexcept;
+
+    /// The size of the table when the scan began, or 1 if it was empty.
+    std::size_t scanned_size_ = 1;
 };
 
-/// `is_large(purpose)` takes constant time, and is true if the state is to be handled in slices. It is false for purposes
+/// `is_large(purpose)` is quick, and is true if the state is to be handled in slices. It is false for purposes
 /// that the type does not support. `slice(cursor)` returns the next slice, and advances the cursor. It must go on
 /// working if the state is no longer large.
 template <class T>

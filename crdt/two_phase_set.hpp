@@ -22,6 +22,7 @@
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -157,6 +158,28 @@ public:
             parts.emplace_back().removed_.insert(*each);
         }
         return parts;
+    }
+
+    /// See slice.hpp.
+    [[nodiscard]] bool is_large(slice_purpose purpose) const noexcept {
+        return purpose != slice_purpose::collect && size() + tombstones() > unsliced_entries_max;
+    }
+
+    /// Tombstones come last, so an element that is removed meanwhile cannot slip between the two scans.
+    [[nodiscard, gnu::cold]] two_phase_set slice(slice_cursor& cursor) const {
+        two_phase_set part;
+        const bool is_live = cursor.part == 0;
+        cursor.scan(is_live ? live_ : removed_, [&](const Element& each) {
+            if (cursor.purpose == slice_purpose::hash) {
+                cursor.add_entry(each, is_live);
+            } else {
+                (is_live ? part.live_ : part.removed_).insert(each);
+            }
+        });
+        if (is_live && cursor.is_done) {
+            cursor.next_part();
+        }
+        return part;
     }
 
     two_phase_set apply(const replica_id& here, const operation& what) {

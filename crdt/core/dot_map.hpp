@@ -33,10 +33,12 @@ public:
 
     dot_map() = default;
 
-    dot_map(const dot_map& other) : entries_(other.entries_), present_(other.present_) {}
+    dot_map(const dot_map& other)
+        : entries_(other.entries_), present_(other.present_), compactable_(other.compactable_) {}
 
     dot_map(dot_map&& other) noexcept
-        : entries_(std::move(other.entries_)), present_(std::exchange(other.present_, 0)) {}
+        : entries_(std::move(other.entries_)), present_(std::exchange(other.present_, 0)),
+          compactable_(std::exchange(other.compactable_, 0)) {}
 
     dot_map& operator=(const dot_map& other) {
         if (this != &other) {
@@ -48,6 +50,7 @@ public:
     dot_map& operator=(dot_map&& other) noexcept {
         entries_ = std::move(other.entries_);
         present_ = std::exchange(other.present_, 0);
+        compactable_ = std::exchange(other.compactable_, 0);
         return *this;
     }
 
@@ -193,14 +196,16 @@ public:
         *this = dot_map();
     }
 
+    [[nodiscard]] bool may_compact() const noexcept { return compactable_ > 0; }
+
     void compact(const stable_dots& stable, dot_changes& changes)
         requires compactable_store<Store>
     {
         expect_idle();
         // Backwards, because in a small map the last entry takes the place of a removed one.
-        for (auto index = static_cast<std::uint32_t>(entries_.indices()); index-- > 0;) {
+        for (auto index = static_cast<std::uint32_t>(entries_.indices()); may_compact() && index-- > 0;) {
             Store& mine = entries_.at(index).store;
-            if (!mine.empty()) {
+            if (detail::may_compact(mine)) {
                 update_at(mine, index, changes, [&](Store& store) { store.compact(stable, changes); });
             }
         }
@@ -299,8 +304,11 @@ public:
             return kept;
         }
         for (const entry& each : entries_) {
-            bool any = false;
-            each.store.for_each_dot([&](compact_dot d) { any = any || is_wanted(d, slots, wanted); });
+            // A nested set or map may find the dots faster in its own index.
+            bool any = detail::nested_keys(each.store) > 0;
+            if (!any) {
+                each.store.for_each_dot([&](compact_dot d) { any = any || is_wanted(d, slots, wanted); });
+            }
             if (any) {
                 keep(each);
             }
@@ -382,9 +390,17 @@ private:
             "after the other");
     }
 
+    [[nodiscard]] static std::uint32_t count_compactable(const Store& store) noexcept {
+        if constexpr (compactable_store<Store>) {
+            return detail::may_compact(store) ? 1 : 0;
+        }
+        return 0;
+    }
+
     const entry& add(Key key, Store&& store) {
         const entry& made = entries_.add(std::move(key), std::move(store));
         present_ += is_present(made.store);
+        compactable_ += count_compactable(made.store);
         return made;
     }
 
@@ -392,6 +408,7 @@ private:
     void update_at(Store& store, std::uint32_t index, dot_changes& changes, Change&& change) {
         const auto mark = changes.now();
         const bool was_present = is_present(store);
+        compactable_ -= count_compactable(store);
         try {
             change(store);
         } catch (...) {
@@ -406,6 +423,7 @@ private:
                                        dot_changes::mark mark, bool was_present) {
         present_ += is_present(store);
         present_ -= was_present;
+        compactable_ += count_compactable(store);
         if (entries_.has_dot_index()) {
             index_changes(index, changes, mark);
         }
@@ -431,8 +449,10 @@ private:
     [[gnu::cold]] void detach(const index_list& kept, dot_changes& changes) {
         entries_.detach(kept, changes);
         present_ = 0;
+        compactable_ = 0;
         for (const entry& each : entries_) {
             present_ += is_present(each.store);
+            compactable_ += count_compactable(each.store);
         }
     }
 
@@ -510,6 +530,8 @@ private:
 
     table entries_;
     std::size_t present_ = 0;
+    /// The number of entries for which may_compact() is true. replace() and insert() serve only plain sets of dots.
+    std::uint32_t compactable_ = 0;
     bool busy_ = false;
 };
 

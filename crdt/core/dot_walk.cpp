@@ -18,6 +18,25 @@ void dot_collector::add_all(const dot_index& dots) {
 
 void dot_search::add_all(const dot_index& dots) {
     dots.find_lowest(first, last, count, found);
+    ++large_tables;
+    narrow();
+}
+
+void dot_search::narrow() {
+    if (found.size() / 2 > count) {
+        const auto highest = found.begin() + static_cast<std::ptrdiff_t>(count);
+        std::ranges::nth_element(found, highest);
+        last = *highest;
+        found.erase(highest + 1, found.end());
+    }
+}
+
+bool dot_walk::has_large_table(const finder& find) {
+    constexpr std::size_t other_dots_max = 32'768;
+    const compact_dot any(0, 1);
+    dot_search search{any, any, 1};
+    find(search);
+    return search.large_tables > 0 && search.other_dots <= other_dots_max;
 }
 
 dot_walk::step dot_walk::next(const causal_context& context, std::size_t count, const finder& find) {

@@ -46,14 +46,22 @@ struct dot_search {
     compact_dot last;
     std::size_t count;
     std::vector<compact_dot> found = {};
+    /// The number of large tables that the search has met, and of the dots outside them.
+    std::size_t large_tables = 0;
+    std::size_t other_dots = 0;
 
     void operator()(compact_dot each) {
+        ++other_dots;
         if (first <= each && each <= last) {
             found.push_back(each);
+            narrow();
         }
     }
 
     void add_all(const dot_index& dots);
+
+    /// Lowers `last` if far more than `count` dots were found.
+    void narrow();
 };
 
 class dot_walk {
@@ -76,6 +84,9 @@ public:
 
     /// Returns the whole context, and at least one live dot of each replica that has any.
     [[nodiscard]] static step outline(const causal_context& context, const finder& find);
+
+    /// True if the store contains a large table, and so few dots outside such tables that each step can visit them.
+    [[nodiscard]] static bool has_large_table(const finder& find);
 
 private:
     struct range {

@@ -28,6 +28,16 @@ template <dot_store Store>
     }
 }
 
+/// False if compact() cannot drop anything, whichever dots are stable. Takes constant time.
+template <dot_store Store>
+[[nodiscard]] bool may_compact(const Store& store) noexcept {
+    if constexpr (requires { store.may_compact(); }) {
+        return store.may_compact();
+    } else {
+        return compactable_store<Store> && !store.empty();
+    }
+}
+
 /// Removes from a store all data that the writer has seen. Called, for example, when a map removes the store's key.
 template <class Editor>
 void reset(Editor&& editor) {

@@ -3,6 +3,7 @@
 
 #include <phoenix/crdt/core/assign_in_place.hpp>
 #include <phoenix/crdt/core/dot_store.hpp>
+#include <phoenix/crdt/core/store_members.hpp>
 
 #include <utility>
 
@@ -27,6 +28,19 @@ public:
         requires requires(const Inner& inner) { inner.present(); }
     {
         return inner_.size();
+    }
+
+    /// The dot_map of a set or map.
+    [[nodiscard]] const Inner& entries() const noexcept
+        requires requires(const Inner& inner) { inner.present(); }
+    {
+        return inner_;
+    }
+
+    [[nodiscard]] bool may_compact() const noexcept
+        requires compactable_store<Inner>
+    {
+        return detail::may_compact(inner_);
     }
 
     void clear(dot_changes& changes) { inner_.clear(changes); }

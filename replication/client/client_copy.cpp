@@ -22,6 +22,7 @@ std::unique_ptr<object_store> client_copy::make_store() const {
 void client_copy::begin() {
     next_ = make_store();
     partial_.reset();
+    staged_.reset();
 }
 
 void client_copy::assemble(codec::client_objects& message) {
@@ -46,12 +47,42 @@ void client_copy::assemble(codec::client_objects& message) {
     }
 }
 
-void client_copy::store(const codec::copy_entry& entry) {
+const object_type& client_copy::type_of(const codec::copy_entry& entry) const {
     const object_type* const type = types_.find(entry.type);
     if (type == nullptr) {
         throw_error(errc::protocol_violation,
                     "expected a type of this client, found " + type_to_string(entry.type));
     }
+    return *type;
+}
+
+void client_copy::take(const codec::copy_entry& entry) {
+    object_store& target = is_complete() ? *current_ : *next_;
+    const crdt::reclaimer::scope deferring(target.reclaimer());
+    const bool is_staged =
+        staged_ != nullptr && &staged_->type() == &type_of(entry) && staged_->key() == entry.key;
+    if (entry.action == codec::copy_action::stage) {
+        if (!is_staged) {
+            staged_ = type_of(entry).create(entry.key);
+        }
+        target.stage(*staged_, entry.type, entry.state);
+    } else if (entry.action == codec::copy_action::commit) {
+        if (!is_staged) {
+            throw_error(errc::protocol_violation,
+                        "expected the slices of " + quote_key(entry.key) + ", found only their end");
+        }
+        target.stage(*staged_, entry.type, entry.state);
+        target.restore(std::move(staged_));
+    } else {
+        if (is_staged) {
+            staged_.reset();
+        }
+        store(entry);
+    }
+}
+
+void client_copy::store(const codec::copy_entry& entry) {
+    const object_type* const type = &type_of(entry);
     object_store& target = is_complete() ? *current_ : *next_;
     const bool exists = target.find_object(*type, entry.key) != nullptr;
     if (entry.action == codec::copy_action::replace) {
@@ -72,7 +103,7 @@ void client_copy::store(const codec::copy_entry& entry) {
 void client_copy::apply(codec::client_objects message) {
     assemble(message);
     for (const codec::copy_entry& entry : message.entries) {
-        store(entry);
+        take(entry);
     }
     if (message.is_complete && !is_complete()) {
         if (on_complete_) {

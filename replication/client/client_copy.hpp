@@ -50,6 +50,9 @@ private:
     [[nodiscard]] std::unique_ptr<object_store> make_store() const;
     /// Joins the parts of large states, and leaves only whole entries in the message.
     void assemble(codec::client_objects& message);
+    [[nodiscard]] const object_type& type_of(const codec::copy_entry& entry) const;
+    /// Applies an entry of the member's stream, which may continue or end `staged_`.
+    void take(const codec::copy_entry& entry);
 
     const type_registry& types_;
     const std::uint64_t object_bytes_max_;
@@ -57,6 +60,8 @@ private:
     std::unique_ptr<object_store> current_;
     std::unique_ptr<object_store> next_;
     std::optional<codec::copy_entry> partial_;
+    /// The slices that are to replace an object; null if there are none.
+    std::unique_ptr<stored_object> staged_;
 };
 
 } // namespace phoenix::replication

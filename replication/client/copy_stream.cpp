@@ -71,9 +71,12 @@ void copy_stream::step(const admission& admit) {
             --pass_->position;
             is_paused_ = true;
             sliced_.reset();
+            sliced_after_.erase(index);
             unsliced_ = index;
         } else if (sliced_) {
             --pass_->position;
+        } else {
+            unsliced_ = no_index;
         }
     }
 }
@@ -94,8 +97,14 @@ void copy_stream::visit(const stored_object& object) {
     if (version == 0) {
         return;
     }
-    if (sliced_ || (!is_complete_ && !whole_states_ && object.index() != unsliced_ &&
-                    object.is_large(crdt::slice_purpose::transfer))) {
+    const auto needs_slices = [&] {
+        return !whole_states_ && object.index() != unsliced_ &&
+               object.is_large(crdt::slice_purpose::transfer);
+    };
+    if (sliced_ && sliced_->cursor.is_done) {
+        return commit_slices(object, version);
+    }
+    if (sliced_ || (!is_complete_ && needs_slices())) {
         return visit_slice(object, version);
     }
     const auto sliced = sliced_after_.extract(object.index());
@@ -107,21 +116,36 @@ void copy_stream::visit(const stored_object& object) {
         }
     } else if (auto delta = whole_states_ ? nullptr : source_->delta_since(object, known, version)) {
         entry_ = unsent_entry{join, version, std::move(key), std::move(delta)};
+    } else if (needs_slices()) {
+        visit_slice(object, version);
     } else {
         entry_ = unsent_entry{replace, version, std::move(key), source_->state_of(object, version)};
     }
 }
 
 void copy_stream::visit_slice(const stored_object& object, std::uint64_t version) {
-    const codec::copy_action action = sliced_ ? codec::copy_action::join : codec::copy_action::replace;
+    using enum codec::copy_action;
+    const codec::copy_action action = is_complete_ ? stage : sliced_ ? join : replace;
     if (!sliced_) {
         sliced_ = sliced_object{&object.type(), std::string(object.key())};
         sliced_after_[object.index()] = object.changed();
     }
     entry_ = unsent_entry{action, version, sliced_->key,
                           source_->slice_of(object, version, sliced_->cursor, sliced_->bytes)};
-    if (sliced_->cursor.is_done) {
+    if (sliced_->cursor.is_done && !is_complete_) {
         sliced_.reset();
+    }
+}
+
+void copy_stream::commit_slices(const stored_object& object, std::uint64_t version) {
+    using enum codec::copy_action;
+    std::string key = std::exchange(sliced_, std::nullopt)->key;
+    // With the changes since the first slice, the client gets a state that the object has really had.
+    const std::uint64_t known = std::exchange(sliced_after_[object.index()], object.changed());
+    if (auto delta = source_->delta_since(object, known, version)) {
+        entry_ = unsent_entry{commit, version, std::move(key), std::move(delta)};
+    } else {
+        entry_ = unsent_entry{replace, version, std::move(key), source_->state_of(object, version)};
     }
 }
 

@@ -86,7 +86,8 @@ private:
         std::size_t offset = 0;
     };
 
-    /// A large collection of the first pass. The client shows nothing before that pass ends, so it can take slices.
+    /// A large collection. The client shows nothing before the first pass ends, so it joins the slices of that pass at
+    /// once. It stages later ones.
     struct sliced_object {
         const object_type* type;
         std::string key;
@@ -106,6 +107,7 @@ private:
     [[nodiscard]] std::size_t next_index(pass& current) const noexcept;
     void visit(const stored_object& object);
     void visit_slice(const stored_object& object, std::uint64_t version);
+    void commit_slices(const stored_object& object, std::uint64_t version);
     /// Moves `entry`, or a part with at most `state_bytes_max` bytes, into the message.
     static void append(unsent_entry& entry, std::size_t state_bytes_max, codec::client_objects& message);
     void check_limits(const unsent_entry& entry) const;
@@ -124,7 +126,7 @@ private:
     std::optional<pass> pass_;
     std::optional<unsent_entry> entry_;
     std::optional<sliced_object> sliced_;
-    /// The last change of each object before its first slice, by index.
+    /// The last change that the slices of each object are known to contain, by index.
     std::map<std::size_t, std::uint64_t> sliced_after_;
     /// An object that is sent whole, because a slice of it was not admitted and cannot be made again.
     std::size_t unsliced_ = no_index;

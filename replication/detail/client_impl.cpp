@@ -191,6 +191,7 @@ net::task<> client_impl::run_link(net::endpoint address) {
 net::task<> client_impl::serve(net::scope& children, client_impl* self) {
     children.spawn(self->expect_objects());
     children.spawn(self->repair_at_intervals());
+    children.spawn(self->free_dropped());
     co_await self->link_->run(*self);
 }
 
@@ -198,6 +199,16 @@ net::task<> client_impl::expect_objects() {
     co_await net::sleep_for(options_.session.handshake_deadline);
     if (received_frames_ == 0) {
         link_->end(session_closed(close_reason::too_slow, "the member sends no objects: it may be loading"));
+    }
+}
+
+net::task<> client_impl::free_dropped() {
+    while (true) {
+        co_await dropped_.wait();
+        dropped_.reset();
+        while (copy_.objects().reclaimer().free_some()) {
+            co_await net::next_turn();
+        }
     }
 }
 
@@ -240,6 +251,9 @@ void client_impl::received(session& /*from*/, const codec::received_frame& frame
     } else if (is_answer || !codec::is_optional(kind)) {
         throw_error(errc::protocol_violation, "expected objects or an answer from the member, found " +
                                                   std::string(codec::to_string(kind)));
+    }
+    if (!copy_.objects().reclaimer().empty()) {
+        dropped_.set();
     }
     subscribers_.notify(false);
 }

@@ -71,6 +71,8 @@ private:
     /// Ends the link if the member does not begin to send objects, so that another one is tried.
     [[nodiscard]] net::task<> expect_objects();
     [[nodiscard]] net::task<> repair_at_intervals();
+    /// Frees the large collections that the copy has dropped, a little in each turn.
+    [[nodiscard]] net::task<> free_dropped();
     [[nodiscard]] net::task<> compare();
     void end_link() noexcept;
     /// Rethrows a cancellation.
@@ -118,6 +120,7 @@ private:
     /// Notified when the copy becomes current, and when run() ends.
     change_signal progress_;
     net::event repair_due_;
+    net::event dropped_;
 
     // --- The present link.
     session* link_ = nullptr;

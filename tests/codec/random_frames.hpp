@@ -396,7 +396,7 @@ template <>
 inline client_objects some(random_frames& from) {
     client_objects made{from.number(), from.coin()};
     for (std::size_t left = from.below(4); left > 0; --left) {
-        made.entries.push_back({static_cast<copy_action>(from.below(3)), from.number(),
+        made.entries.push_back({static_cast<copy_action>(from.below(5)), from.number(),
                                 from.text(from.below(20)), from.bytes(from.below(40))});
         made.remaining = from.below(3);
     }
@@ -614,6 +614,7 @@ inline object_request some(random_frames& from) {
 template <>
 inline object_offer some(random_frames& from) {
     object_offer made{from.some_names(), {}};
+    made.is_busy = made.names.size() % 2 == 1;
     if (from.coin()) {
         std::ranges::generate_n(std::back_inserter(made.correct),
                                 static_cast<std::ptrdiff_t>(made.names.size()),
@@ -683,6 +684,7 @@ inline raft_snapshot_ack some(random_frames& from) {
         made.copies.push_back({1 + from.number() / 2, all.first(from.below(5)), all, from.some_hash()});
         made.offset = offset;
         made.total = offset + all.size() + from.below(1000);
+        made.is_sliced = offset % 2 == 1;
         return encode(made);
     }
     for (std::size_t left = 1 + from.below(4); left > 0; --left) {

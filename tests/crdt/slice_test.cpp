@@ -1,13 +1,20 @@
 // Large states in slices (crdt/slice.hpp).
 #include <phoenix/crdt/expiring.hpp>
+#include <phoenix/crdt/grow_set.hpp>
+#include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
+#include <phoenix/crdt/record.hpp>
+#include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/crdt/slice.hpp>
+#include <phoenix/crdt/two_phase_set.hpp>
 
 #include <boost/test/unit_test.hpp>
 
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <tuple>
 #include <vector>
 
 namespace phoenix::crdt {
@@ -43,6 +50,31 @@ std::vector<std::vector<std::byte>> contents_of(const words& set) {
     }
     return all;
 }
+
+/// Joins the slices of a large state. Calls `change` after each.
+template <class T, class Change>
+T transferred(const T& state, Change change) {
+    BOOST_TEST(state.is_large(slice_purpose::transfer));
+    T copy;
+    for (slice_cursor at(slice_purpose::transfer); !at.is_done; at.adapt(0), change()) {
+        const std::vector<std::byte> bytes = encode(state.slice(at));
+        BOOST_TEST_REQUIRE(bytes.size() < 10'000U);
+        copy.join(decode<T>(bytes));
+    }
+    return copy;
+}
+
+struct shop {
+    two_phase_set<std::string> tickets;
+    words few;
+    lww_map<std::string, int> prices;
+    grow_set<std::string> guests;
+
+    static constexpr auto fields() {
+        return std::tuple(field("tickets", &shop::tickets), field("few", &shop::few),
+                          field("prices", &shop::prices), field("guests", &shop::guests));
+    }
+};
 
 } // namespace
 
@@ -142,6 +174,84 @@ BOOST_AUTO_TEST_CASE(every_slice_has_the_deadline) {
     for (slice_cursor at(slice_purpose::transfer); !at.is_done; at.adapt(0)) {
         BOOST_TEST(mine.slice(at).deadline() == 7U);
     }
+}
+
+BOOST_AUTO_TEST_CASE(the_slices_of_a_record_contain_all_fields_although_they_change) {
+    record<shop> mine;
+    std::size_t next = 0;
+    const auto write = [&] {
+        const std::string key = std::to_string(next++);
+        const std::string earlier = std::to_string(next / 8);
+        mine.update(&shop::guests, [&](auto& set) { return set.add(first_writer, key); });
+        mine.update(&shop::tickets, [&](auto& set) { return set.add(first_writer, key); });
+        mine.update(&shop::tickets, [&](auto& set) { return set.remove(first_writer, earlier); });
+        mine.update(&shop::prices, [&](auto& map) { return map.put(first_writer, key, 1, {1, 0}); });
+        mine.update(&shop::prices, [&](auto& map) { return map.remove(first_writer, earlier, {2, 0}); });
+    };
+    mine.update(&shop::few, [](words& set) { return set.add(first_writer, "tea"); });
+    while (next < entries) {
+        write();
+    }
+    const record<shop> before = mine;
+    const record<shop> copy = transferred(mine, write);
+    BOOST_TEST((before.leq(copy) && copy.leq(mine)));
+
+    slice_cursor at(slice_purpose::collect);
+    lww_map<std::string, int> prices = mine->prices;
+    const record<shop> outline = mine.slice(at);
+    prices.collect(outline->prices, first_writer);
+    BOOST_TEST((at.is_done && outline->prices.size() == 1 && prices.tombstones() == 0));
+}
+
+BOOST_AUTO_TEST_CASE(a_scan_ends_although_the_table_grows_faster_than_it_advances) {
+    grow_set<std::string> mine;
+    slice_cursor at(slice_purpose::transfer);
+    for (int turn = 0; turn < 20 && !at.is_done; ++turn) {
+        for (int i = 0; i < 160; ++i) {
+            mine.add(first_writer, std::to_string(mine.size()));
+        }
+        (void)mine.slice(at);
+    }
+    BOOST_TEST(at.is_done);
+}
+
+BOOST_AUTO_TEST_CASE(a_large_set_in_a_map_of_few_keys_has_slices) {
+    or_map<std::string, or_set_store<std::string>> mine;
+    for (std::size_t i = 0; i < 2 * entries; ++i) {
+        mine.update(first_writer, i % 2 == 0 ? "large" : std::to_string(i % 20),
+                    [&](auto set) { set.add(std::to_string(i)); });
+    }
+    BOOST_TEST((transferred(mine, [] {}) == mine));
+}
+
+BOOST_AUTO_TEST_CASE(a_large_map_of_counters_keeps_track_of_its_garbage) {
+    or_map<std::string, resettable_counter_store> mine;
+    for (std::size_t i = 0; i < entries; ++i) {
+        mine.update(first_writer, std::to_string(i), [](auto counter) { counter.increment(); });
+    }
+    BOOST_TEST((mine.is_large(slice_purpose::hash) && !mine.has_garbage()));
+    mine.remove(first_writer, "7");
+    auto theirs = transferred(mine, [] {});
+    BOOST_TEST((mine.has_garbage() && theirs.has_garbage()));
+    slice_cursor at(slice_purpose::collect);
+    theirs.join(mine.retire(first_writer, mine.slice(at)));
+    BOOST_TEST((!mine.has_garbage() && !theirs.has_garbage() && mine == theirs));
+}
+
+BOOST_AUTO_TEST_CASE(a_large_set_reuses_the_slots_of_forgotten_writers) {
+    words mine = large_set();
+    for (std::uint64_t start = 1; start <= 100; ++start) {
+        // One delta brings a new writer, and a forgotten one that returns.
+        words delta = words().add({3, start + 1}, "tea");
+        delta.join(words().add({3, start}, "rum"));
+        mine.join(delta);
+        BOOST_TEST_REQUIRE((delta.leq(mine) && mine.size() == entries + 2));
+        mine.remove(first_writer, "tea");
+        mine.remove(first_writer, "rum");
+        mine.collect(mine, first_writer);
+    }
+    BOOST_TEST(mine.context().slot_count() <= 10U);
+    BOOST_TEST((mine == large_set() && encode(mine) == encode(large_set())));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

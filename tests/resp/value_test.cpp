@@ -445,6 +445,28 @@ BOOST_AUTO_TEST_CASE(the_slices_of_a_large_value_contain_all_of_its_parts) {
     }
 }
 
+BOOST_AUTO_TEST_CASE(many_counted_fields_are_collected_without_a_copy_and_freed_in_steps) {
+    redis_value mine;
+    for (int i = 0; i < 5000; ++i) {
+        (void)hincrby(mine, bob, std::to_string(i), 3);
+    }
+    BOOST_TEST(!mine.has_garbage());
+    (void)hset(mine, bob, "7", "tea");
+    BOOST_TEST(redis_value(mine).has_garbage());
+    crdt::slice_cursor cursor(crdt::slice_purpose::collect);
+    const redis_value outline = mine.slice(cursor);
+    BOOST_TEST(crdt::encode(outline).size() < 100U);
+    mine.collect(outline, bob);
+    BOOST_TEST((!mine.has_garbage() && mine.field_count() == 5000));
+
+    crdt::reclaimer garbage;
+    const crdt::reclaimer::scope deferring(garbage);
+    mine = redis_value();
+    while (garbage.free_some()) {
+    }
+    BOOST_TEST(garbage.steps() >= 8U);
+}
+
 BOOST_AUTO_TEST_CASE(states_that_look_the_same_to_clients_have_the_same_content) {
     const auto content = [](const redis_value& value) {
         crdt::byte_writer out;

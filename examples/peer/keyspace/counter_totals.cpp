@@ -4,6 +4,7 @@
 #include <phoenix/replication/core/scope_exit.hpp>
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 template class phoenix::crdt::detail::share_table<3>;
@@ -68,8 +69,9 @@ counter_totals counter_totals::read(crdt::byte_reader& in) {
 
 field_counters::field_counters(const field_counters& other) {
     if (other.counters_ != nullptr) {
-        counters_ = std::make_unique<counters>();
+        counters_ = crdt::make_reclaimed<counters>();
         counters_->present = other.present();
+        counters_->with_garbage = other.counters_->with_garbage;
         for (const auto& [field, counter] : other.all()) {
             counters_->add(field)->second = counter;
         }
@@ -114,6 +116,13 @@ field_counters::table::iterator field_counters::counters::add(std::string_view f
     return added;
 }
 
+bool field_counters::counters::free_some() noexcept {
+    if (is_large()) {
+        by_field.erase(by_field.begin(), std::next(by_field.begin(), freed_at_once));
+    }
+    return is_large();
+}
+
 std::uint64_t field_counters::scan(std::uint64_t cursor, std::size_t count,
                                    std::vector<std::string_view>& names) const {
     if (counters_ != nullptr && counters_->names != nullptr) {
@@ -130,17 +139,19 @@ std::uint64_t field_counters::scan(std::uint64_t cursor, std::size_t count,
 template <class Change>
 decltype(auto) field_counters::change(std::string_view field, Change&& change) {
     if (counters_ == nullptr) {
-        counters_ = std::make_unique<counters>();
+        counters_ = crdt::make_reclaimed<counters>();
     }
     auto index = counters_->by_field.find(field);
     if (index == counters_->by_field.end()) {
         index = counters_->add(field);
     }
 
-    // Updates the count `present` and removes an empty counter, even after an exception.
+    counters_->with_garbage -= index->second.has_garbage() ? 1U : 0U;
+    // Updates the counts and removes an empty counter, even after an exception.
     const phoenix::replication::scope_exit recount([&, was_present = index->second.is_present()] {
         counters_->present =
             counters_->present - (was_present ? 1 : 0) + (index->second.is_present() ? 1 : 0);
+        counters_->with_garbage += index->second.has_garbage() ? 1U : 0U;
         if (index->second.is_bottom()) {
             if (counters_->names != nullptr) {
                 counters_->names->erase(index->first);
@@ -191,7 +202,18 @@ void field_counters::change_each(Change&& change) {
 }
 
 bool field_counters::has_garbage() const noexcept {
-    return std::ranges::any_of(all(), [](const auto& each) { return each.second.has_garbage(); });
+    return counters_ != nullptr && counters_->with_garbage > 0;
+}
+
+field_counters field_counters::garbage() const {
+    field_counters part;
+    const std::size_t wanted = has_garbage() ? counters_->with_garbage : 0;
+    for (auto each = all().begin(); each != all().end() && part.all().size() < wanted; ++each) {
+        if (each->second.has_garbage()) {
+            part.change(each->first, [&](counter_totals& copy) { copy = each->second; });
+        }
+    }
+    return part;
 }
 
 bool field_counters::has_writes_of(const crdt::replica_id& writer) const noexcept {
@@ -201,11 +223,18 @@ bool field_counters::has_writes_of(const crdt::replica_id& writer) const noexcep
 std::uint64_t field_counters::collect(const field_counters& stable, const crdt::replica_id& here,
                                       std::uint64_t above) {
     std::uint64_t used = 0;
-    change_each([&](const std::string& field, counter_totals& mine) {
-        if (const counter_totals* const earlier = stable.find(field)) {
-            used = std::max(used, mine.collect(*earlier, here, above));
+    for (auto next = stable.all().begin(); next != stable.all().end();) {
+        // The change may erase the field, and `stable` may be this object.
+        const auto& earlier = *next++;
+        if (earlier.second.has_garbage()) {
+            change(earlier.first, [&](counter_totals& mine) {
+                used = std::max(used, mine.collect(earlier.second, here, above));
+            });
         }
-    });
+    }
+    if (is_bottom()) {
+        counters_.reset();
+    }
     return used;
 }
 
@@ -327,6 +356,10 @@ std::vector<field_counters> field_counters::decompose() const {
 }
 
 field_counters field_counters::slice(crdt::slice_cursor& cursor) const {
+    if (cursor.purpose == crdt::slice_purpose::collect) {
+        cursor.is_done = true;
+        return garbage();
+    }
     // New fields often ascend. Descending leaves them behind, and the limit ends a pass that they outrun anyway.
     field_counters part;
     auto next = cursor.key.empty() ? all().end() : all().lower_bound(cursor.key);

@@ -7,6 +7,7 @@
 #include <phoenix/crdt/core/key_table.hpp>
 #include <phoenix/crdt/core/share_table.hpp>
 #include <phoenix/crdt/entry_hashes.hpp>
+#include <phoenix/crdt/reclaimer.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/slice.hpp>
 
@@ -206,17 +207,28 @@ private:
         /// Adds an empty counter. If this throws, nothing is added.
         table::iterator add(std::string_view field);
 
+        // See crdt::reclaimed_ptr.
+        [[nodiscard]] bool is_large() const noexcept { return by_field.size() > freed_at_once; }
+
+        bool free_some() noexcept;
+
+        static constexpr std::size_t freed_at_once = 1024;
+
         table by_field;
         std::size_t present = 0;
+        std::size_t with_garbage = 0;
         /// Points to the keys of `by_field`, for scan(). Null until there are many.
         std::unique_ptr<name_table> names;
     };
 
-    /// Calls change(counter) with the counter of a field, which is created if needed. Updates the count `present`.
+    /// Returns the counters that have garbage, which are all that collect() needs.
+    [[nodiscard]] field_counters garbage() const;
+
+    /// Calls change(counter) with the counter of a field, which is created if needed. Updates the counts.
     template <class Change>
     decltype(auto) change(std::string_view field, Change&& change);
 
-    /// Calls change(field, counter) for each counter. Updates the count `present`.
+    /// Calls change(field, counter) for each counter. Updates the counts.
     template <class Change>
     void change_each(Change&& change);
 
@@ -224,7 +236,7 @@ private:
     template <class Write>
     void write_each(field_counters& delta, Write&& write);
 
-    std::unique_ptr<counters> counters_;
+    crdt::reclaimed_ptr<counters> counters_;
 };
 
 /// The digest of a hash's counters: the counters themselves if there are few, and otherwise their hashes.

@@ -340,8 +340,10 @@ std::vector<redis_value> redis_value::decompose() const {
     return parts;
 }
 
-bool redis_value::is_large(crdt::slice_purpose purpose) const noexcept {
-    return content_.is_large(purpose) || fields_counted_.present() > crdt::unsliced_entries_max;
+bool redis_value::is_large(crdt::slice_purpose purpose) const {
+    const std::size_t counters =
+        purpose == crdt::slice_purpose::transfer ? fields_counted_.all().size() : fields_counted_.present();
+    return content_.is_large(purpose) || counters > crdt::unsliced_entries_max;
 }
 
 redis_value redis_value::slice(crdt::slice_cursor& cursor) const {
@@ -349,7 +351,7 @@ redis_value redis_value::slice(crdt::slice_cursor& cursor) const {
     part.counted_ = counted_;
     part.deadlines_ = deadlines_;
     if (cursor.purpose == crdt::slice_purpose::collect) {
-        part.fields_counted_ = fields_counted_;
+        part.fields_counted_ = fields_counted_.slice(cursor);
     } else if (cursor.part == 0) {
         // Counters come first: the write that has reset one is then among the later slices.
         part.fields_counted_ = fields_counted_.slice(cursor);

@@ -191,7 +191,7 @@ public:
 
     // --- The requirements of crdt::sliceable.
 
-    [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const noexcept;
+    [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const;
     [[nodiscard]] redis_value slice(crdt::slice_cursor& cursor) const;
 
     // --- The requirements of crdt::delta_crdt and crdt::decomposable.

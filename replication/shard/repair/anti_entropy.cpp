@@ -1,6 +1,7 @@
 #include <phoenix/replication/shard/repair/anti_entropy.hpp>
 
 #include <phoenix/codec/messages.hpp>
+#include <phoenix/crdt/core/key_hash.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/shard/repair/field_element.hpp>
 
@@ -211,6 +212,9 @@ void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
             plan_ = plan;
             checked_ = 0;
         }
+        // The rounds that verify a repair are thorough too, but must not send the same collections again.
+        const bool begins_period = regular_due_ != net::no_deadline && period_of(round) != thorough_period_;
+        offers_busy_ = offers_busy_ || plan_.checks_memory || (plan_.is_thorough && begins_period);
         if (plan_.is_thorough && !plan_.partner) {
             thorough_period_ = period_of(round);
         }
@@ -249,6 +253,9 @@ bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
                 link.begin_round(*digest_, out);
             }
         }
+        if (std::exchange(offers_busy_, false)) {
+            offer_busy(out);
+        }
     }
     // Objects that were erased since the round began have changed the tree, too.
     if (!is_hashing_ && digest_) {
@@ -256,6 +263,22 @@ bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
         return index_.tree().is_up_to_date();
     }
     return !is_hashing_;
+}
+
+void anti_entropy::offer_busy(protocol_output& out) {
+    std::vector<repair_link*> ring;
+    for (auto& [id, link] : links_) {
+        if (!plan_.partner || plan_.partner == link.peer().node) {
+            ring.push_back(&link);
+        }
+    }
+    // All nodes go equally far around the ring of ids, so each node of a full mesh gets one offer.
+    std::ranges::sort(ring, {}, [this](const repair_link* each) {
+        return std::pair(each->peer().node < objects_.self().node, each->peer().node);
+    });
+    if (!ring.empty()) {
+        next_busy_ = ring[crdt::detail::mix(round_) % ring.size()]->offer_busy(next_busy_, out);
+    }
 }
 
 bool anti_entropy::is_corrupt(std::size_t index) {

@@ -9,7 +9,7 @@
 // send their Merkle roots to all peers. If two roots differ, the node with the lower id searches for the differing
 // objects (difference_search). Both nodes skip objects with changes in flight (ack_exchange::last_change_at). The
 // searching node requests the remaining differing objects, joins (merges) them, and offers its own copies to the peer
-// (object_fetcher).
+// (object_fetcher). A large collection that is never quiet cannot be compared, so it is sent whole now and then.
 //
 // In the background, the memory of all objects is checked. If the hash of an unchanged object has changed, the copy is
 // corrupt: it is not sent, and a peer's copy replaces it.
@@ -117,6 +117,8 @@ private:
     void begin_round(std::uint64_t round, const round_plan& plan);
     /// Hashes changed objects. Returns true if the index is up to date.
     bool hash(net::monotonic_time now, protocol_output& out);
+    /// Offers the large collections that are too busy for this round to one peer.
+    void offer_busy(protocol_output& out);
     /// Checks the memory of the next objects, if the round requires it. Returns true when all were checked.
     bool check_memory();
     /// Schedules another round if objects were repaired, or if differences remain after a call of repair_now().
@@ -159,6 +161,9 @@ private:
     /// The last period in which this node began a thorough round with all of its peers.
     std::uint64_t thorough_period_ = 0;
     bool is_hashing_ = false;
+    /// True if this round calls offer_busy(); and the index of the object at which that call begins.
+    bool offers_busy_ = false;
+    std::size_t next_busy_ = 0;
     /// The index of the next object for check_memory().
     std::size_t checked_ = 0;
     /// Number of extra rounds that follow_up() may still schedule for the last repair_now().

@@ -10,8 +10,10 @@
 #include <phoenix/replication/shard/repair/object_hash.hpp>
 #include <phoenix/replication/shard/store/stored_object.hpp>
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 
 namespace phoenix::replication {
 
@@ -41,6 +43,10 @@ public:
     [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 
 private:
+    /// Takes the next slice, and returns the number of bytes that it has hashed already.
+    std::size_t take_slice(const stored_object& object);
+
+    const object_hash* function_;
     std::size_t index_;
     std::uint64_t changed_;
     object_hash::stream hash_;
@@ -49,6 +55,8 @@ private:
     crdt::byte_rope content_;
     std::size_t offset_ = 0;
     std::size_t bytes_ = 0;
+    /// The sum of the hashes of the entries of the present scan (crdt::slice_cursor::entries), word by word.
+    std::optional<std::array<std::uint64_t, 4>> sum_;
     bool is_interrupted_ = false;
 };
 

@@ -75,8 +75,8 @@ std::vector<std::byte> object_fetcher::digest_of(const wanted_object& wanted) {
     constexpr std::size_t bytes_min = 1024;
     const std::optional<std::size_t> index = index_.find(field_element(wanted.key_hash));
     crdt::byte_writer digest;
-    if (index && wanted.why != purpose::replace && index_.bytes(*index) >= bytes_min &&
-        !index_.is_corrupt(*index)) {
+    if (index && wanted.why != purpose::replace && wanted.why != purpose::refresh &&
+        index_.bytes(*index) >= bytes_min && !index_.is_corrupt(*index)) {
         // Each digest uses a new seed, so a hash collision cannot hide a difference for long.
         const std::uint64_t seed = wanted.key_hash ^ (objects_.self().incarnation + requests_);
         (void)objects_.at(*index).write_digest(seed, digest);
@@ -99,21 +99,26 @@ std::vector<difference> object_fetcher::take(const codec::object_copies& answer,
         for (const codec::object_copy& each : answer.copies) {
             joined.push_back(join_checked(each));
         }
-    } else if (const auto whole = take_part(answer, accepted)) {
+    } else if (take_part(answer, accepted)) {
         codec::object_copy copy = answer.copies.front();
-        copy.state = *whole;
-        joined.push_back(join_checked(copy));
+        if (answer.is_sliced) {
+            begin_slices(copy);
+        } else {
+            const std::vector<std::byte> whole(parts_.begin(), parts_.end());
+            parts_.clear();
+            copy.state = whole;
+            joined.push_back(join_checked(copy));
+        }
     }
     return joined;
 }
 
-std::optional<std::vector<std::byte>> object_fetcher::take_part(const codec::object_copies& answer,
-                                                                const codec::limits& accepted) {
+bool object_fetcher::take_part(const codec::object_copies& answer, const codec::limits& accepted) {
     const codec::object_copy& part = answer.copies.front();
     if (answer.offset != parts_.size()) {
         // The earlier parts belong to a state of the object that the peer no longer has.
         parts_.clear();
-        return std::nullopt;
+        return false;
     }
     parts_.insert(parts_.end(), part.state.begin(), part.state.end());
     if (parts_.size() > accepted.object_bytes_max) {
@@ -121,15 +126,116 @@ std::optional<std::vector<std::byte>> object_fetcher::take_part(const codec::obj
                                                       "bytes (frames.object_bytes_max), found a larger one",
                                                       accepted.object_bytes_max));
     }
-    return parts_.size() == answer.total ? std::optional(std::exchange(parts_, {})) : std::nullopt;
+    return parts_.size() == answer.total;
+}
+
+void object_fetcher::expect_requested(const codec::object_copy& copy) {
+    if (copy.type != 0 &&
+        index_.key_hash_of(copy.type, key_text(copy.key)) != field_element(wanted_.front().key_hash)) {
+        throw_error(errc::protocol_violation, "expected the object that was requested, found another");
+    }
+}
+
+void object_fetcher::begin_slices(const codec::object_copy& copy) {
+    expect_requested(copy);
+    arrival_ = arrival{copy.type, std::string(key_text(copy.key)), copy.hash};
+    const std::optional<std::size_t> known = index_.find(field_element(wanted_.front().key_hash));
+    if (known && objects_.at(*known).type().id() == copy.type) {
+        arrival_->is_corrupt = index_.is_corrupt(*known);
+        arrival_->had_content = index_.value_hash(*known) != field_element();
+        if (arrival_->is_corrupt || wanted_.front().why == purpose::replace) {
+            arrival_->replacement = objects_.at(*known).type().create(arrival_->key);
+        }
+    }
+}
+
+std::vector<std::byte> object_fetcher::read_slice() {
+    const auto read = [this](std::uint64_t size) {
+        const std::size_t left = parts_.size() - arrival_->offset;
+        if (size > left) {
+            throw_error(errc::protocol_violation,
+                        fmt::format("expected {} more bytes of a slice, found {}", size, left));
+        }
+        const auto first = parts_.begin() + static_cast<std::ptrdiff_t>(arrival_->offset);
+        arrival_->offset += size;
+        return std::vector<std::byte>(first, first + static_cast<std::ptrdiff_t>(size));
+    };
+    const std::vector<std::byte> size = read(sizeof(std::uint64_t));
+    return read(crdt::byte_reader(size).read_fixed64());
+}
+
+std::vector<difference> object_fetcher::join_slice() {
+    const crdt::reclaimer::scope deferring(objects_.reclaimer());
+    arrival& copy = *arrival_;
+    if (copy.offset < parts_.size()) {
+        try {
+            const std::vector<std::byte> slice = read_slice();
+            if (copy.replacement != nullptr) {
+                objects_.stage(*copy.replacement, copy.type, slice);
+            } else if (objects_.join_state(copy.type, copy.key, slice)) {
+                copy.has_changed = true;
+            }
+        } catch (const std::system_error& e) {
+            const std::string reason = describe_invalid(objects_.types(), copy.type, copy.key, e);
+            arrival_.reset();
+            parts_.clear();
+            throw std::system_error(e.code(), "repairing objects: " + reason);
+        }
+        return {};
+    }
+    if (copy.replacement != nullptr && !try_replace()) {
+        return {};
+    }
+    const wanted_object wanted = wanted_.front();
+    const difference result{field_element(wanted.key_hash), field_element(copy.hash)};
+    repaired_ += copy.has_changed ? 1 : 0;
+    if (wanted.why == purpose::exchange && copy.had_content) {
+        offers_.push_back(wanted.key_hash);
+    }
+    wanted_.pop_front();
+    wanted_keys_.erase(wanted.key_hash);
+    arrival_.reset();
+    parts_.clear();
+    return {result};
+}
+
+bool object_fetcher::try_replace() {
+    arrival& copy = *arrival_;
+    wanted_object& wanted = wanted_.front();
+    const std::optional<std::size_t> known = index_.find(field_element(wanted.key_hash));
+    if (!known || objects_.at(*known).changed() > settled_) {
+        return true;
+    }
+    if (!copy.is_corrupt && !copy.own.is_done) {
+        const stored_object& object = objects_.at(*known);
+        crdt::byte_writer mine;
+        if (object.is_large(copy.own.purpose)) {
+            object.slice(copy.own)->write_state(mine);
+            copy.own.adapt(mine.size());
+        } else {
+            object.write_state(mine);
+            copy.own.is_done = true;
+        }
+        if (objects_.stage(*copy.replacement, copy.type, mine.bytes())) {
+            // The peer's copy lacks some of this node's changes, so it is joined instead.
+            wanted.why = purpose::exchange;
+            copy.replacement.reset();
+            copy.offset = 0;
+        }
+        return false;
+    }
+    if (copy.is_corrupt || wanted.correct == copy.hash) {
+        objects_.restore(std::move(copy.replacement));
+        index_.set_replaced(*known);
+        copy.has_changed = true;
+    }
+    return true;
 }
 
 difference object_fetcher::join_checked(const codec::object_copy& copy) {
     const std::string_view key = key_text(copy.key);
     try {
-        if (copy.type != 0 && index_.key_hash_of(copy.type, key) != field_element(wanted_.front().key_hash)) {
-            throw_error(errc::protocol_violation, "expected the object that was requested, found another");
-        }
+        expect_requested(copy);
         return join(copy);
     } catch (const std::system_error& e) {
         throw std::system_error(e.code(), "repairing objects: " +

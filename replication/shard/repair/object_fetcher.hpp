@@ -20,7 +20,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <memory>
 #include <optional>
+#include <string>
 #include <unordered_set>
 #include <vector>
 
@@ -34,6 +36,7 @@ public:
     enum class purpose : std::uint8_t {
         exchange, ///< joins the peer's copy, and offers this node's copy if the peer lacks something
         receive,  ///< joins the peer's copy
+        refresh,  ///< joins the peer's whole copy, which changes too often to be compared
         replace,  ///< replaces this node's copy, which is damaged, if the peer's copy has the right hash
     };
 
@@ -62,6 +65,12 @@ public:
     /// is malformed. Joins made before the error are not undone.
     std::vector<difference> take(const codec::object_copies& answer, const codec::limits& accepted);
 
+    /// True if the slices of a large collection have arrived. Call join_slice() once per turn, instead of ask().
+    [[nodiscard]] bool has_slices() const noexcept { return arrival_.has_value(); }
+
+    /// Handles one slice. Returns nothing before the last one, and otherwise behaves like take().
+    std::vector<difference> join_slice();
+
     /// Returns the key hashes of the fetched objects that the peer lacks in whole or in part.
     [[nodiscard]] std::vector<std::uint64_t> take_offers() noexcept;
 
@@ -79,11 +88,31 @@ private:
         bool is_checked = false;
     };
 
+    /// The first object in `wanted_`, while its slices are in `parts_`.
+    struct arrival {
+        std::uint64_t type;
+        std::string key;
+        std::uint64_t hash;
+        bool is_corrupt = false;
+        bool had_content = false;
+        bool has_changed = false;
+        /// The position of the next slice in `parts_`.
+        std::size_t offset = 0;
+        /// Takes the slices if the local copy is to be replaced; otherwise null.
+        std::unique_ptr<stored_object> replacement = {};
+        /// The pass that checks whether `replacement` contains the local copy.
+        crdt::slice_cursor own{crdt::slice_purpose::transfer};
+    };
+
     /// Returns a digest of this node's copy; empty if the whole object is to be requested.
     [[nodiscard]] std::vector<std::byte> digest_of(const wanted_object& wanted);
-    /// Stores a part of a large object. Returns the whole object if that part was the last one.
-    [[nodiscard]] std::optional<std::vector<std::byte>> take_part(const codec::object_copies& answer,
-                                                                  const codec::limits& accepted);
+    /// Stores a part of a large object. Returns true if that part was the last one.
+    [[nodiscard]] bool take_part(const codec::object_copies& answer, const codec::limits& accepted);
+    void begin_slices(const codec::object_copy& copy);
+    [[nodiscard]] std::vector<std::byte> read_slice();
+    /// Returns true once the local copy is replaced, or must stay as it is.
+    [[nodiscard]] bool try_replace();
+    void expect_requested(const codec::object_copy& copy);
     /// Handles the peer's copy of the first object in `wanted_`.
     [[nodiscard]] difference join(const codec::object_copy& copy);
     /// Like join(), but refuses an object that was not requested. Errors name the type and the key.
@@ -100,7 +129,8 @@ private:
     /// be replaced by the peer's copy.
     std::uint64_t settled_ = 0;
     /// The parts of a large object that have arrived so far.
-    std::vector<std::byte> parts_;
+    std::deque<std::byte> parts_;
+    std::optional<arrival> arrival_;
     std::vector<std::uint64_t> offers_;
     std::uint64_t repaired_ = 0;
 };

@@ -5,6 +5,8 @@
 #include <phoenix/replication/core/identity.hpp>
 
 #include <algorithm>
+#include <chrono>
+#include <limits>
 #include <optional>
 #include <span>
 #include <utility>
@@ -55,9 +57,79 @@ bool object_server::prepare(const codec::object_request& request) {
     return true;
 }
 
+bool object_server::needs_slices(const codec::object_request& request, std::size_t row) const {
+    const std::optional<std::size_t> index = index_.find(field_element(request.names[row]));
+    return sends_slices_ && request.digests[row].empty() && index &&
+           objects_.at(*index).is_large(crdt::slice_purpose::transfer);
+}
+
+std::optional<net::monotonic_time> object_server::prepare_slices(const codec::object_request& request,
+                                                                 const codec::limits& bounds,
+                                                                 std::uint64_t settled,
+                                                                 net::monotonic_time now) {
+    constexpr net::nanoseconds wait_max = std::chrono::seconds(5);
+    constexpr net::nanoseconds poll_interval = std::chrono::milliseconds(100);
+    sends_slices_ = true;
+    const std::uint64_t name = request.names.front();
+    if (!slicing_ && request.offset != 0) {
+        return std::nullopt;
+    }
+    if (!slicing_ || large_.key_hash != name) {
+        drop_kept_state();
+        const stored_object* const object = settled > 0 && needs_slices(request, 0)
+                                                ? find(name, std::numeric_limits<std::uint64_t>::max())
+                                                : nullptr;
+        if (object == nullptr || object->key().size() > bounds.key_bytes_max) {
+            return std::nullopt;
+        }
+        large_ = {name,
+                  object->type().id(),
+                  std::string(object->key()),
+                  nullptr,
+                  index_.value_hash(object->index()).value(),
+                  std::make_shared<std::deque<std::byte>>()};
+        slicing_ = slicing{index_.changed(object->index())};
+    }
+    if (!slicing_->cursor.is_done) {
+        slicing_->deadline = net::later(now, wait_max);
+        if (add_slice(bounds)) {
+            return now;
+        }
+    } else if (slicing_->changed <= settled) {
+        slicing_.reset();
+        return std::nullopt;
+    } else if (now < slicing_->deadline) {
+        return net::later(now, poll_interval);
+    }
+    drop_kept_state();
+    return std::nullopt;
+}
+
+bool object_server::add_slice(const codec::limits& bounds) {
+    const std::optional<std::size_t> index = index_.find(field_element(large_.key_hash));
+    if (!index) {
+        return false;
+    }
+    const stored_object& object = objects_.at(*index);
+    if (std::exchange(slicing_->changed, object.changed()) != object.changed()) {
+        large_.hash = 0;
+    }
+    crdt::byte_writer slice;
+    object.slice(slicing_->cursor)->write_state(slice);
+    slicing_->cursor.adapt(slice.size());
+    crdt::byte_writer size;
+    size.write_fixed64(slice.size());
+    for (const std::span<const std::byte> each : {size.bytes(), slice.bytes()}) {
+        large_.slices->insert(large_.slices->end(), each.begin(), each.end());
+    }
+    return large_.slices->size() <= bounds.object_bytes_max;
+}
+
 codec::frame object_server::answer(const codec::object_request& request, const codec::limits& bounds,
                                    std::uint64_t settled) {
-    if (request.offset != 0 && large_.state != nullptr && large_.key_hash == request.names.front()) {
+    const bool has_parts = large_.slices != nullptr || (request.offset != 0 && large_.state != nullptr);
+    if (has_parts && large_.key_hash == request.names.front()) {
+        checked_.erase(large_.key_hash);
         return answer_part(request, bounds);
     }
     drop_kept_state();
@@ -66,7 +138,12 @@ codec::frame object_server::answer(const codec::object_request& request, const c
     codec::object_copies answer{.request = request.request};
     std::size_t left = codec::part_bytes_max(0, bounds);
     for (std::size_t row = 0; row < request.names.size(); ++row) {
-        const stored_object* const object = find(request.names[row], settled);
+        // Only the first object can come in slices, and prepare_slices() has given up on that one.
+        const bool is_sliced = needs_slices(request, row);
+        if (is_sliced && row > 0) {
+            break;
+        }
+        const stored_object* const object = is_sliced ? nullptr : find(request.names[row], settled);
         checked_.erase(request.names[row]);
         std::vector<std::byte> state;
         if (object != nullptr) {
@@ -97,16 +174,22 @@ codec::frame object_server::answer(const codec::object_request& request, const c
 }
 
 codec::frame object_server::answer_part(const codec::object_request& request, const codec::limits& bounds) {
-    const std::span<const std::byte> whole = *large_.state;
+    const bool is_sliced = large_.slices != nullptr;
+    const std::size_t total = is_sliced ? large_.slices->size() : large_.state->size();
     // An offset beyond the end belongs to another state of the object, so the peer must start again.
-    const std::uint64_t offset = request.offset < whole.size() ? request.offset : 0;
+    const std::uint64_t offset = request.offset < total ? request.offset : 0;
     const std::size_t most = codec::part_bytes_max(large_.key.size() + bytes_a_copy, bounds);
-    const std::span<const std::byte> part = whole.subspan(offset, std::min(most, whole.size() - offset));
+    std::vector<std::byte> part(std::min(most, total - offset));
+    if (const auto from = static_cast<std::ptrdiff_t>(offset); is_sliced) {
+        std::copy_n(large_.slices->begin() + from, part.size(), part.begin());
+    } else {
+        std::copy_n(large_.state->begin() + from, part.size(), part.begin());
+    }
     codec::object_copies answer{
-        .request = request.request, .copies = {}, .offset = offset, .total = whole.size()};
+        .request = request.request, .copies = {}, .offset = offset, .total = total, .is_sliced = is_sliced};
     answer.copies.push_back({large_.type, key_bytes_of(large_.key), part, large_.hash});
     codec::frame made = codec::encode(answer, bounds);
-    if (offset + part.size() == whole.size()) {
+    if (offset + part.size() == total) {
         sent_.insert(field_element(large_.key_hash));
         large_ = {};
     }

@@ -179,8 +179,8 @@ net::monotonic_time repair_link::serve(net::monotonic_time now, protocol_output&
         handle(now, next, out);
         due = inbox_.empty() ? due : now;
     }
-    if (requested_ && server_.prepare(*requested_)) {
-        out.send(id_, server_.answer(*std::exchange(requested_, std::nullopt), bounds_, last_settled()));
+    if (requested_) {
+        due = std::min(due, answer_request(now, out));
     }
     if (answers_.is_busy() && answers_.work()) {
         finish_answer(out);
@@ -195,14 +195,46 @@ net::monotonic_time repair_link::serve(net::monotonic_time now, protocol_output&
         }
         offer(key_hashes, correct, out);
     }
-    if (next_request_ > now) {
+    if (fetcher_.has_slices()) {
+        record_copies(fetcher_.join_slice(), out);
+        due = now;
+    } else if (next_request_ > now) {
         due = std::min(due, next_request_);
     } else if (!fetcher_.prepare()) {
         due = now;
     } else if (const auto request = fetcher_.ask(bounds_, last_settled())) {
         out.send(id_, codec::encode(*request, bounds_));
     }
-    return answers_.is_busy() || requested_ ? now : due;
+    return answers_.is_busy() ? now : due;
+}
+
+net::monotonic_time repair_link::answer_request(net::monotonic_time now, protocol_output& out) {
+    if (!server_.prepare(*requested_)) {
+        return now;
+    }
+    if (const auto due = server_.prepare_slices(*requested_, bounds_, last_settled(), now)) {
+        return *due;
+    }
+    out.send(id_, server_.answer(*std::exchange(requested_, std::nullopt), bounds_, last_settled()));
+    return net::no_deadline;
+}
+
+std::size_t repair_link::offer_busy(std::size_t next, protocol_output& out) {
+    // The peer collects no garbage while it fetches them, and each takes a second or more.
+    constexpr std::size_t offered_max = 8;
+    const std::set<std::size_t>& large = context_.index.large_collections();
+    std::set<std::uint64_t> names;
+    for (std::size_t left = large.size(); left > 0 && names.size() < offered_max; --left) {
+        const auto found = large.lower_bound(next);
+        next = found != large.end() ? *found : *large.begin();
+        if (const field_element name = context_.index.key_hash(next++); !is_settled(name)) {
+            names.insert(name.value());
+        }
+    }
+    if (!names.empty()) {
+        out.send(id_, codec::encode(codec::object_offer{{names.begin(), names.end()}, {}, true}, bounds_));
+    }
+    return next;
 }
 
 void repair_link::finish_answer(protocol_output& out) {
@@ -273,7 +305,12 @@ void repair_link::handle(net::monotonic_time now, const codec::frame& frame, pro
                        frame.kind());
         const auto offer = codec::decode<codec::object_offer>(payload, context_.frames);
         for (std::size_t row = 0; row < offer.names.size(); ++row) {
-            if (offer.correct.empty()) {
+            if (offer.is_busy) {
+                // With another scope, the names mean other things, and the peer's copy would be refused.
+                if (digest_ && digest_->scope == context_.index.summary().scope) {
+                    fetcher_.add(offer.names[row], object_fetcher::purpose::refresh);
+                }
+            } else if (offer.correct.empty()) {
                 fetcher_.add(offer.names[row], object_fetcher::purpose::receive);
             } else {
                 fetcher_.add(offer.names[row], object_fetcher::purpose::replace, offer.correct[row]);
@@ -295,6 +332,14 @@ void repair_link::take_probe(codec::merkle_request request) {
 void repair_link::take_copies(net::monotonic_time now, const codec::frame& frame, protocol_output& out) {
     const std::vector<difference> joined =
         fetcher_.take(codec::decode<codec::object_copies>(frame.payload(), context_.frames), context_.frames);
+    const std::chrono::duration<double> pause(static_cast<double>(frame.payload().size()) /
+                                              static_cast<double>(context_.options.bytes_per_second_max));
+    next_request_ =
+        net::later(std::max(now, next_request_), std::chrono::duration_cast<net::nanoseconds>(pause));
+    record_copies(joined, out);
+}
+
+void repair_link::record_copies(const std::vector<difference>& joined, protocol_output& out) {
     for (const difference& each : joined) {
         if (each.theirs != field_element()) {
             record(each);
@@ -304,10 +349,6 @@ void repair_link::take_copies(net::monotonic_time now, const codec::frame& frame
             record_unknown(each.key_hash);
         }
     }
-    const std::chrono::duration<double> pause(static_cast<double>(frame.payload().size()) /
-                                              static_cast<double>(context_.options.bytes_per_second_max));
-    next_request_ =
-        net::later(std::max(now, next_request_), std::chrono::duration_cast<net::nanoseconds>(pause));
     offer(fetcher_.take_offers(), {}, out);
 }
 

@@ -89,6 +89,10 @@ public:
         fetcher_.add(key_hash.value(), object_fetcher::purpose::replace, correct.value());
     }
 
+    /// Offers a few of the large collections that this round cannot compare, because their changes are in flight.
+    /// Begins at the index `next`, and returns the index for the next call.
+    [[nodiscard]] std::size_t offer_busy(std::size_t next, protocol_output& out);
+
     /// True while this node searches for differences, or requests objects from the peer.
     [[nodiscard]] bool is_busy() const noexcept { return search_.has_value() || fetcher_.is_busy(); }
 
@@ -103,6 +107,9 @@ private:
     void check_scope(std::uint64_t ours, protocol_output& out);
     void take_probe(codec::merkle_request request);
     void take_copies(net::monotonic_time now, const codec::frame& frame, protocol_output& out);
+    void record_copies(const std::vector<difference>& joined, protocol_output& out);
+    /// Works on `requested_`, and returns the time for the next call.
+    [[nodiscard]] net::monotonic_time answer_request(net::monotonic_time now, protocol_output& out);
     void record(const difference& found);
     void record_unknown(field_element key_hash);
     /// Returns the objects to compare in this round: all of them, unless many changes are in flight.

@@ -48,6 +48,7 @@ void state_index::erasing(const stored_object& object) noexcept {
     if (!is_known(index)) {
         return;
     }
+    large_.erase(index);
     checks_.erase(index);
     failed_checks_.erase(index);
     if (partial_ && partial_->index() == index) {
@@ -255,6 +256,11 @@ void state_index::hash_object(std::size_t index, budget& left) {
     }
     constexpr std::size_t bytes_an_object = 256;
     left.spend(bytes_an_object);
+    if (object.is_large(crdt::slice_purpose::transfer) && covers(object.type())) {
+        large_.insert(index);
+    } else {
+        large_.erase(index);
+    }
     if (is_sliced(object)) {
         partial_.emplace(object, hash_);
         hash_partial(left);

@@ -135,6 +135,9 @@ public:
         return (std::size_t{1} << rows_[index].size_bits) / 2;
     }
 
+    /// The indices of the objects that were large enough to travel in slices when they were last hashed.
+    [[nodiscard]] const std::set<std::size_t>& large_collections() const noexcept { return large_; }
+
     /// False for free indices, and for objects that were created since the last update().
     [[nodiscard]] bool is_known(std::size_t index) const noexcept { return tree_.key_at(index) != 0; }
 
@@ -255,6 +258,7 @@ private:
     std::size_t index_ = 0;
     /// Large objects that have not been hashed since their last change.
     std::vector<std::size_t> deferred_;
+    std::set<std::size_t> large_;
     std::vector<std::size_t> damaged_keys_;
     /// The number of the last change before the present round.
     std::uint64_t round_began_ = std::numeric_limits<std::uint64_t>::max();

@@ -1,5 +1,6 @@
 #include <phoenix/replication/shard/store/object_store.hpp>
 
+#include <phoenix/codec/session_messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/core/sorted_keys.hpp>
 #include <phoenix/replication/core/identity.hpp>
@@ -233,7 +234,19 @@ std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::s
                     "restoring an object: no type with id " + type_to_string(id) + " is registered here");
     }
     const latest_version latest(*type, id, state, versions_);
-    if (stored_object* const old = objects_.find(*type, key)) {
+    std::unique_ptr<stored_object> copy = type->create(key);
+    copy->join(latest.bytes.base, nullptr);
+    return restore(std::move(copy));
+}
+
+bool object_store::stage(stored_object& copy, std::uint64_t id, std::span<const std::byte> slice) const {
+    const latest_version latest(copy.type(), id, slice, versions_);
+    // Without a delta for the effect, each join would replace the state of an object that is in no store.
+    return copy.join_if_new(latest.bytes, copy.type().create_delta().get());
+}
+
+std::size_t object_store::restore(std::unique_ptr<stored_object> copy) {
+    if (stored_object* const old = objects_.find(copy->type(), copy->key())) {
         try {
             working_set_->admit(*old);
         } catch (const crdt::decode_error&) {
@@ -241,8 +254,8 @@ std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::s
             working_set_->admit_for_overwrite(*old).start_above(used_);
         }
     }
-    return *notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
-        object.restore(latest.bytes.base, self_);
+    return *notify_elsewhere(change_from_bytes(copy->type(), copy->key(), [&](stored_object& object) {
+        object.restore(*copy, self_.node != node_id(codec::client_node) ? &self_ : nullptr);
         note_replacement(object);
         return true;
     }));
@@ -554,6 +567,7 @@ void object_store::remove(std::size_t index) {
 
 bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
     stored_object& object = working_set_->admit_for_cleanup(objects_.at(index));
+    const crdt::reclaimer::scope deferring(reclaimer_);
     const bool is_bottom = object.collect(stable, self_);
     if (is_watched(object)) {
         watcher_->cleaned(object, cleanup_kind::collect, stable);

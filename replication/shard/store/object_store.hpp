@@ -131,6 +131,13 @@ public:
     /// writes of this node's current incarnation to the object, except for pending changes.
     std::size_t restore(std::uint64_t type, std::string_view key, std::span<const std::byte> state);
 
+    /// Like the overload above, but takes the state of `copy`, which object_type::create() made and stage() filled.
+    std::size_t restore(std::unique_ptr<stored_object> copy);
+
+    /// Joins a slice, in the version with the id `type`, into an object outside the store. Returns true if the slice
+    /// had anything new. Throws crdt::decode_error.
+    bool stage(stored_object& copy, std::uint64_t type, std::span<const std::byte> slice) const;
+
     /// Drops an object's tombstones, and other data that only lagging nodes need. Readers see no difference, and this
     /// does not count as a change. `stable` is the object's state (stored_object::write_state) at an earlier moment.
     /// Each member must have joined `stable`. This node must have joined all writes that a member made before that

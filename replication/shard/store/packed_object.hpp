@@ -76,7 +76,7 @@ private:
     // clang-format off
     void join(std::span<const std::byte>, object_delta*) override { refuse(); }
     bool join_if_new(const crdt::byte_source&, object_delta*) override { refuse(); }
-    void restore(std::span<const std::byte>, const crdt::replica_id&) override { refuse(); }
+    void restore(stored_object&, const crdt::replica_id*) override { refuse(); }
     void compact(std::span<const std::byte>) override { refuse(); }
     void compact() override { refuse(); }
     void clear_pending() noexcept override { refuse(); }

@@ -58,9 +58,9 @@ public:
     /// Joins a state unless all of it is known already. Returns true if it was joined.
     virtual bool join_if_new(const crdt::byte_source& state, object_delta* effect) = 0;
 
-    /// Replaces the state with the join of `state` and the pending changes, which stay pending. Later writes by the
-    /// replica `here` never reuse a dot or a counter total of the replaced state.
-    virtual void restore(std::span<const std::byte> state, const crdt::replica_id& here) = 0;
+    /// Takes the state of `copy`, an unpacked object of the same type, and joins the pending changes, which stay pending.
+    /// Later writes by `writer`, if that is not null, never reuse a dot or a counter total of the replaced state.
+    virtual void restore(stored_object& copy, const crdt::replica_id* writer) = 0;
 
     /// Drops data that is kept only for nodes that lag behind. object_store::compact() describes `stable`.
     virtual void compact(std::span<const std::byte> stable) = 0;

@@ -128,25 +128,34 @@ public:
         return true;
     }
 
-    [[gnu::cold]] void restore(std::span<const std::byte> state, const crdt::replica_id& here) override {
-        T restored = crdt::decode<T>(state);
+    [[gnu::cold]] void restore(stored_object& copy,
+                               [[maybe_unused]] const crdt::replica_id* writer) override {
+        T& restored = static_cast<typed_object&>(copy).state_;
         if (pending_ != nullptr) {
             restored.join(pending_->state);
         }
-        crdt::used_numbers used;
+        copy.start_above(start());
         if constexpr (crdt::removable<T>) {
-            // Don't reuse the old state's dots, even those that `state` lacks: other nodes may treat them as removed.
-            T old;
-            old.join(state_);
-            (void)old.remove_all(here);
-            old.collect(old, here);
-            // A dot counter above this limit must be corrupt. Continuing from such a value could exhaust the counter.
-            constexpr std::uint64_t dots_max = std::uint64_t{1} << 40;
-            used = {.dots = old.start().dots <= dots_max ? old.start().dots : 0,
-                    .totals = old.start().totals};
+            // Don't reuse the old state's dots, even those that `copy` lacks: other nodes may treat them as removed.
+            if (writer != nullptr) {
+                // A join rebuilds the indexes of a damaged state, but would take too long for a large one.
+                T old;
+                if (is_large(crdt::slice_purpose::transfer)) {
+                    old = std::move(state_);
+                } else {
+                    old.join(state_);
+                }
+                state_ = std::move(restored);
+                (void)old.remove_all(*writer);
+                old.collect(old, *writer);
+                // A higher dot counter must be corrupt. Continuing from such a value could exhaust the counter.
+                constexpr std::uint64_t dots_max = std::uint64_t{1} << 40;
+                start_above({.dots = old.start().dots <= dots_max ? old.start().dots : 0,
+                             .totals = old.start().totals});
+                return;
+            }
         }
-        replace(std::move(restored));
-        start_above(used);
+        state_ = std::move(restored);
     }
 
     void compact(std::span<const std::byte> stable) override {

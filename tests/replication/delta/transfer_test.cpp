@@ -239,6 +239,25 @@ BOOST_AUTO_TEST_CASE(an_object_is_published_if_its_batch_does_not_arrive_in_time
     BOOST_TEST(node.counters.objects_published == 1U);
 }
 
+BOOST_AUTO_TEST_CASE(a_large_set_is_published_over_several_batches) {
+    uncovered_lab node;
+    for (int i = 0; i < 5000; ++i) {
+        node.add("basket", std::to_string(i));
+    }
+    text_set published;
+    for (int batch = 0; batch < 10 && !node.uncovered.is_empty(); ++batch) {
+        node.close();
+        node.uncovered.serve(node.due, false, false);
+        crdt::byte_writer pending;
+        node.objects.at(0).write_pending(pending);
+        const auto delta = crdt::decode<text_set>(pending.bytes());
+        BOOST_TEST(delta.size() <= 2048U);
+        published.join(delta);
+    }
+    BOOST_TEST((published == node.objects.read<text_set>("basket")));
+    BOOST_TEST((node.uncovered.is_empty() && node.counters.objects_published == 1));
+}
+
 BOOST_AUTO_TEST_CASE(objects_are_published_one_batch_at_a_time) {
     uncovered_lab node;
     node.options.batch_changes_max = 1;

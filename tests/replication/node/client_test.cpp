@@ -108,6 +108,8 @@ struct stream_lab {
                 auto message = codec::decode<codec::client_objects>(frame->payload(), {});
                 deltas +=
                     std::ranges::count(message.entries, codec::copy_action::join, &codec::copy_entry::action);
+                commits += std::ranges::count(message.entries, codec::copy_action::commit,
+                                              &codec::copy_entry::action);
                 copy.apply(std::move(message));
                 stream.acknowledge(++frames);
             }
@@ -140,6 +142,7 @@ struct stream_lab {
     client_copy copy{types, {}, {}};
     std::uint64_t frames = 0;
     std::ptrdiff_t deltas = 0;
+    std::ptrdiff_t commits = 0;
 };
 
 /// Counts two visits, one after the other. The second write waits for five seconds.
@@ -270,6 +273,41 @@ BOOST_AUTO_TEST_CASE(the_first_copy_of_a_large_set_arrives_in_slices) {
     });
     lab.deliver();
     BOOST_TEST((lab.copy.objects().read<words>("large") == lab.objects.read<words>("large")));
+}
+
+BOOST_AUTO_TEST_CASE(a_later_copy_of_a_large_set_arrives_in_slices_and_appears_at_once) {
+    for (const bool has_delta : {true, false}) {
+        stream_lab lab(1'000'000);
+        lab.put("large", "tea");
+        lab.deliver();
+        for (int index = 0; index < 5000; ++index) {
+            lab.put("large", std::to_string(index));
+        }
+        lab.close_batch();
+        lab.deliver(10);
+        lab.objects.edit<words>("large", [](auto set) { set.remove("0"); });
+        if (!has_delta) {
+            lab.objects.join_state(lab.types.at<words>().id(), "large",
+                                   crdt::encode(words().add({2, 1}, "rum")));
+        }
+        for (int frame = 0; frame < 1000 && lab.copy.objects().read<words>("large").size() == 1; ++frame) {
+            lab.deliver(1);
+        }
+        BOOST_TEST((lab.copy.objects().read<words>("large") == lab.objects.read<words>("large")));
+        lab.deliver();
+        BOOST_TEST((lab.commits > 0) == has_delta);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_client_frees_a_large_set_that_was_removed) {
+    client_lab lab;
+    lab.fill("large", 5000);
+    sim_client guest(lab.all, client_types());
+    guest.catch_up();
+    BOOST_TEST(guest.succeeds(guest->open<words>("large").remove()));
+    lab.all.run_for(100ms);
+    const crdt::reclaimer& garbage = const_cast<object_store&>(guest->objects()).reclaimer();
+    BOOST_TEST((garbage.empty() && garbage.steps() > 4));
 }
 
 BOOST_AUTO_TEST_CASE(small_changes_of_a_large_object_travel_as_deltas) {

@@ -3,6 +3,7 @@
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/or_set.hpp>
+#include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/repair/anti_entropy.hpp>
 
 #include "../delta/lab.hpp"
@@ -14,10 +15,12 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <vector>
 
 namespace phoenix::replication::testing {
@@ -102,6 +105,50 @@ private:
     std::vector<sim_peer*> peers_;
 };
 
+void fill_basket(object_store& objects) {
+    objects.edit<text_set>("basket", [](auto set) {
+        for (int i = 0; i < 5000; ++i) {
+            set.add(std::to_string(i));
+        }
+    });
+}
+
+/// A fetcher, and a server that has a large set.
+struct fetch_lab {
+    fetch_lab() {
+        fill_basket(theirs);
+        their_index.update();
+    }
+
+    [[nodiscard]] codec::object_request ask(object_fetcher::purpose why) {
+        my_index.update();
+        fetcher.add(their_index.key_hash(0).value(), why, their_index.value_hash(0).value());
+        return fetcher.ask({}, mine.changes()).value();
+    }
+
+    /// Returns the number of turns that the fetcher needed.
+    int fetch(object_fetcher::purpose why, std::uint64_t settled) {
+        const codec::object_request request = ask(why);
+        for (std::optional now = net::monotonic_time(); now;) {
+            now = server.prepare_slices(request, {}, settled, *now);
+        }
+        const codec::frame answer = server.answer(request, {}, settled);
+        fetcher.take(codec::decode<codec::object_copies>(answer.payload(), {}), {});
+        int turns = 0;
+        for (; fetcher.has_slices(); ++turns) {
+            fetcher.join_slice();
+        }
+        return turns;
+    }
+
+    object_store mine{lab_types(), {1, 1}};
+    object_store theirs{lab_types(), {2, 1}};
+    state_index my_index{mine, {}};
+    state_index their_index{theirs, {}};
+    object_fetcher fetcher{mine, my_index};
+    object_server server{theirs, their_index};
+};
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(equal_nodes_find_out_that_they_are_equal) {
@@ -166,6 +213,64 @@ BOOST_AUTO_TEST_CASE(a_large_object_that_changes_in_every_round_is_compared_even
         here.pass(4s);
     }
     BOOST_TEST(repair_lab::contains(here[0], "large", "salt"));
+}
+
+BOOST_AUTO_TEST_CASE(a_large_set_that_is_never_quiet_is_repaired_and_holds_up_nothing) {
+    repair_lab here(2, {.interval = 200ms});
+    fill_basket(here[0]->objects());
+    repair_lab::add(here[0], "shelf", "tea");
+    repair_lab::add(here[0], "gone", "tea");
+    const auto write_for = [&](net::nanoseconds time) {
+        for (; time > 0s; time -= 20ms) {
+            repair_lab::add(here[0], "basket", "tea");
+            here.pass(20ms);
+        }
+    };
+    write_for(3s);
+    repair_lab::damage(here[1], "basket", "salt");
+    repair_lab::damage(here[1], "shelf", "salt");
+    here[0]->open<text_set>("gone").remove();
+    // A thorough round comes every 24 s.
+    write_for(28s);
+    BOOST_TEST(here[1]->objects().read<text_set>("basket").size() == 5002U);
+    BOOST_TEST(repair_lab::contains(here[1], "shelf", "tea"));
+    BOOST_TEST(here[1]->status().gc.collected_objects == 1U);
+    const std::uint64_t repaired = here[1]->status().convergence.repaired;
+    here[0]->repair_now();
+    write_for(4s);
+    BOOST_TEST(repair_lab::contains(here[0], "basket", "salt"));
+    BOOST_TEST(here[1]->status().convergence.repaired == repaired);
+}
+
+BOOST_AUTO_TEST_CASE(a_missing_large_set_comes_in_slices_but_not_before_its_batches) {
+    fetch_lab here;
+    here.theirs.edit<text_set>("basket", [](auto set) { set.add("tea"); });
+    here.fetch(object_fetcher::purpose::receive, here.theirs.changes() - 1);
+    BOOST_TEST((here.mine.changes() == 0 && !here.fetcher.is_busy()));
+    BOOST_TEST(here.fetch(object_fetcher::purpose::receive, here.theirs.changes()) > 10);
+    BOOST_TEST((here.mine.read<text_set>("basket") == here.theirs.read<text_set>("basket")));
+}
+
+BOOST_AUTO_TEST_CASE(slices_replace_an_outvoted_copy_only_if_they_have_all_its_changes) {
+    for (const bool has_more : {false, true}) {
+        fetch_lab here;
+        // Unless it is a further change, "salt" has the dot of "0".
+        text_set damaged;
+        damaged.add({2, has_more ? 2U : 1U}, "salt");
+        here.mine.join(lab_types().at<text_set>().id(), "basket", crdt::encode(damaged));
+        here.fetch(object_fetcher::purpose::replace, here.theirs.changes());
+        BOOST_TEST(here.mine.read<text_set>("basket").contains("0"));
+        BOOST_TEST(here.mine.read<text_set>("basket").contains("salt") == has_more);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_slice_that_is_longer_than_its_answer_is_refused) {
+    fetch_lab here;
+    const std::vector<std::byte> bytes(9, std::byte{0xff});
+    const codec::object_copy copy{lab_types().at<text_set>().id(), key_bytes_of("basket"), bytes, 0};
+    here.fetcher.take({here.ask(object_fetcher::purpose::receive).request, {copy}, 0, bytes.size(), true},
+                      {});
+    BOOST_CHECK_THROW(here.fetcher.join_slice(), std::system_error);
 }
 
 BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_involve_the_others) {

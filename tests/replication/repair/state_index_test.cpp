@@ -255,6 +255,32 @@ BOOST_AUTO_TEST_CASE(a_large_set_is_hashed_in_slices_and_again_after_a_change_be
     BOOST_TEST((all.summary() != totals_of(theirs)));
 }
 
+BOOST_AUTO_TEST_CASE(the_hash_of_a_large_table_ignores_its_order_and_its_tombstones) {
+    object_store mine(types(), {1, 10});
+    for (int i = 0; i < 6000; ++i) {
+        const std::string name = std::to_string(i);
+        mine.edit<ban_list>("bans", [&](auto&& set) { i % 4 == 0 ? set.remove(name) : set.add(name); });
+        mine.edit<prices>(
+            "prices", [&](auto map) { i % 4 == 0 ? map.remove(name, {1, 0}) : map.put(name, i, {1, 0}); });
+    }
+    state_index all(mine, key);
+    std::size_t turns = 0;
+    while (!all.update(4096)) {
+        ++turns;
+    }
+    BOOST_TEST(turns > 24U);
+    object_store theirs(types(), {2, 20});
+    copy(mine, theirs);
+    theirs.compact(0);
+    theirs.compact(1);
+    BOOST_TEST((all.summary() == totals_of(theirs)));
+    const field_element of_bans = all.value_hash(0);
+    const field_element of_prices = all.value_hash(1);
+    mine.edit<ban_list>("bans", [](auto&& set) { set.remove("1"); });
+    mine.edit<prices>("prices", [](auto map) { map.put("1", 2, {2, 0}); });
+    BOOST_TEST((all.update() && all.value_hash(0) != of_bans && all.value_hash(1) != of_prices));
+}
+
 BOOST_AUTO_TEST_CASE(trap_digest_changes_when_a_merge_changes_the_state) {
     object_store objects(types(), {1, 10});
     state_index all(objects, key);
