@@ -408,7 +408,7 @@ void record_a_write(const std::string& path) {
 }
 
 net::task<> use_large_map(node& node) {
-    auto menu = node.open<map<std::string, std::string>>("menu " + std::to_string(node.self().node.value()));
+    auto menu = node.open<map<std::string, std::string>>("menu " + std::to_string(node.self().node));
     for (int each = 0; each < 1000; ++each) {
         menu.update([&](auto entries) { entries.put("tea " + std::to_string(each), "hot"); });
     }
