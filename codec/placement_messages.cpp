@@ -75,7 +75,7 @@ placement_request placement_request::read(std::span<const std::byte> payload, co
     placement_request message{
 
         .space = flat.space(),
-        .action = read_enum("placement_request.action", flat.action(), placement_action::remove),
+        .action = read_enum("placement_request.action", flat.action(), placement_action::shrink),
         .target = flat.target(),
         .key = std::string(text(bytes(flat.key()))),
         .argument = owned(bytes(flat.argument())),
@@ -101,8 +101,7 @@ frame encode(const placement_reply& message, const limits& bounds) {
 
 placement_reply placement_reply::read(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::PlacementReply>(kind, payload, bounds);
-    placement_reply message{.status =
-                                read_enum("placement_reply.status", flat.status(), reply_status::failed),
+    placement_reply message{.status = read_enum("placement_reply.status", flat.status(), reply_status::full),
                             .nodes = owned(column("placement_reply.nodes", flat.nodes())),
                             .missing = owned(column("placement_reply.missing", flat.missing())),
                             .state = owned(bytes(flat.state())),

@@ -84,14 +84,14 @@ struct placement_envelope {
     std::span<const std::byte> frames;
 };
 
-enum class placement_action : std::uint8_t { read, operate, remove };
+enum class placement_action : std::uint8_t { read, operate, remove, shrink };
 
 struct placement_request {
     static constexpr frame_kind kind = frame_kind::placement_request;
 
     std::uint64_t space = 0;
     placement_action action = placement_action::read;
-    /// The id of the operation for `operate`; otherwise the id of the object's type.
+    /// The id of the operation for `operate` and `shrink`; otherwise the id of the object's type.
     std::uint64_t target = 0;
     std::string key = {};
     std::vector<std::byte> argument = {};
@@ -107,6 +107,7 @@ enum class reply_status : std::uint8_t {
     elsewhere, ///< nothing was done; another node may accept the request
     refused,   ///< nothing was done, because the request is invalid
     failed,    ///< a write may have been applied, wholly or in part
+    full,      ///< nothing was done, because the memory is full
 };
 
 struct placement_reply {

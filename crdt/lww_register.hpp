@@ -126,6 +126,10 @@ public:
 
     [[nodiscard]] bool has_garbage() const noexcept { return is_tombstone_; }
 
+    [[nodiscard]] bool has_writes_of(const replica_id& writer) const noexcept {
+        return !is_bottom() && stamp_.by == writer;
+    }
+
     /// Afterwards, a write must have a later timestamp than the removed one, as in lww_map::compact().
     void collect(const lww_register& stable, const replica_id& /*here*/) {
         if (is_tombstone_ && leq(stable)) {

@@ -31,18 +31,16 @@ void restamp(Operation& operation, node& member) {
     }
 }
 
+/// True if the operation is one of the alternatives `remove`, `erase` and `clear` of its type.
 template <class Operation, class Value>
-concept is_remove = std::is_same_v<Operation, typename Value::operations::remove>;
+concept removal_of = std::is_same_v<Operation, typename Value::operations::remove> ||
+                     std::is_same_v<Operation, typename Value::operations::erase> ||
+                     std::is_same_v<Operation, typename Value::operations::clear>;
 
-template <class Operation, class Value>
-concept is_clear = std::is_same_v<Operation, typename Value::operations::clear>;
-
-/// True if the operation is one of the alternatives `remove` and `clear` of its type.
 template <class Value>
 [[nodiscard]] bool is_removal([[maybe_unused]] const typename Value::operation& operation) {
     if constexpr (requires { operation.valueless_by_exception(); }) {
-        return std::visit([]<class One>(const One&) { return is_remove<One, Value> || is_clear<One, Value>; },
-                          operation);
+        return std::visit([]<class One>(const One&) { return removal_of<One, Value>; }, operation);
     }
     return false;
 }

@@ -136,6 +136,9 @@ public:
     }
 
     entry_table& operator=(entry_table&& other) noexcept {
+        if (entry* const only = few_.only()) {
+            release_key(*only);
+        }
         few_ = std::move(other.few_);
         tables_ = std::move(other.tables_);
         size_ = std::exchange(other.size_, 0);
@@ -260,6 +263,7 @@ public:
     /// Removes an entry whose store has become empty. In a plain array, the last entry takes its place.
     void take_out(std::uint32_t index) {
         if (tables_ == nullptr) {
+            release_key(few_[index]);
             if (index + 1 < few_.size()) {
                 few_[index] = std::move(few_.back());
             }
@@ -267,7 +271,7 @@ public:
         } else {
             entry& gone = tables_->entries[index];
             tables_->by_key.erase(hash_of(gone.key), index);
-            // After a plain assignment, a std::string would keep its buffer.
+            // See release_key().
             static_cast<void>(std::exchange(gone, entry{}));
             tables_->list_hole(index);
         }
@@ -452,6 +456,13 @@ private:
                     visit(compact_dot(mine, counter));
                 }
             }
+        }
+    }
+
+    /// Frees a key that is about to be overwritten. After a plain assignment, a std::string would keep its buffer.
+    static void release_key(entry& gone) noexcept {
+        if constexpr (std::is_nothrow_move_constructible_v<Key>) {
+            [[maybe_unused]] const Key released = std::move(gone.key);
         }
     }
 

@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -67,6 +68,17 @@ void client_copy::store(const codec::copy_entry& entry) {
         type->create({})->write_state(bottom);
         target.collect(target.restore(type->id(), entry.key, bottom.bytes()));
     }
+}
+
+net::monotonic_time client_copy::tidy(net::monotonic_time now) noexcept {
+    net::monotonic_time due = net::no_deadline;
+    for (object_store* const each : {current_.get(), next_.get()}) {
+        if (each != nullptr) {
+            due = std::min(due, each->pack(now));
+            due = each->reclaimer().free_some() ? now : due;
+        }
+    }
+    return due;
 }
 
 void client_copy::apply(codec::client_objects message) {

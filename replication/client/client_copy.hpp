@@ -43,8 +43,8 @@ public:
     /// Applies one whole entry, for example from a repair. Throws like apply().
     void store(const codec::copy_entry& entry);
 
-    /// Calls object_store::pack() for the store that receives the entries.
-    void pack(net::monotonic_time now) noexcept { (is_complete() ? current_ : next_)->pack(now); }
+    /// Packs some unused objects, and frees a part of the removed ones. Returns the time for the next call.
+    [[nodiscard]] net::monotonic_time tidy(net::monotonic_time now) noexcept;
 
 private:
     [[nodiscard]] std::unique_ptr<object_store> make_store() const;

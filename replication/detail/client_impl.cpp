@@ -93,6 +93,7 @@ client_impl::client_impl(net::loop& owner, type_registry types, client_options o
       copy_(types_, options_.frames,
             [this](object_store& complete) {
                 complete.set_wall_clock([this] { return cluster_time(); });
+                complete.set_packing_alert([this] { tidy_due_.set(); });
                 subscribers_.replace_store(complete);
             }),
       subscribers_(owner, copy_.objects(), [] { return false; }, client_component) {
@@ -119,7 +120,7 @@ net::task<> client_impl::run() {
             }
         }
     });
-    co_await net::when_all(keep_link(), subscribers_.run());
+    co_await net::when_all(keep_link(), subscribers_.run(), tidy_copy());
 }
 
 net::task<> client_impl::keep_link() {
@@ -242,9 +243,22 @@ void client_impl::received(session& /*from*/, const codec::received_frame& frame
                                                   std::string(codec::to_string(kind)));
     }
     subscribers_.notify(false);
+    if (copy_.tidy(loop_.now()) != net::no_deadline) {
+        tidy_due_.set();
+    }
 }
 
 // --- The copy.
+
+net::task<> client_impl::tidy_copy() {
+    net::event_timer timer(loop_, tidy_due_);
+    for (;;) {
+        co_await tidy_due_.wait();
+        tidy_due_.reset();
+        timer.set(copy_.tidy(loop_.now()));
+        co_await net::next_turn();
+    }
+}
 
 void client_impl::receive_objects(codec::client_objects message) {
     // A delayed frame must not set the time back, or expired objects would reappear. A larger step is a correction.
@@ -261,7 +275,6 @@ void client_impl::receive_objects(codec::client_objects message) {
     }
     const bool was_complete = copy_.is_complete();
     copy_.apply(std::move(message));
-    copy_.pack(loop_.now());
     link_->send(codec::encode(codec::client_ack{++received_frames_}));
     if (!was_complete && copy_.is_complete()) {
         ++status_.copies;

@@ -72,6 +72,7 @@ private:
     [[nodiscard]] net::task<> expect_objects();
     [[nodiscard]] net::task<> repair_at_intervals();
     [[nodiscard]] net::task<> compare();
+    [[nodiscard]] net::task<> tidy_copy();
     void end_link() noexcept;
     /// Rethrows a cancellation.
     void record_failure(const std::string& address, const std::exception_ptr& failure);
@@ -118,6 +119,7 @@ private:
     /// Notified when the copy becomes current, and when run() ends.
     change_signal progress_;
     net::event repair_due_;
+    net::event tidy_due_;
 
     // --- The present link.
     session* link_ = nullptr;

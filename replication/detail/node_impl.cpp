@@ -758,6 +758,7 @@ placement::domain_settings node_impl::domain_settings_of(const node_options& opt
     const auto key = repair_key_of(options.cluster, options.secret);
     placement::domain_settings made{&loop_, types_, options.store, shard_.delta().options(), options.repair};
     made.repair_key.assign(key.begin(), key.end());
+    made.census = &shard_.census();
     made.cluster_time = [this] {
         return cluster_time();
     };

@@ -15,6 +15,10 @@ namespace phoenix::net {
 class loop;
 }
 
+namespace phoenix::replication {
+class memory_census;
+}
+
 namespace phoenix::replication::placement {
 
 struct domain_settings {
@@ -25,9 +29,10 @@ struct domain_settings {
     repair_options repair = {};
     /// The key for the hashes of anti-entropy.
     std::vector<std::byte> repair_key = {};
-    /// Both functions refer to the node. A protocol outlives its node, so use them only during calls from the node.
+    /// These three refer to the node. A protocol outlives its node, so use them only during calls from the node.
     std::function<std::uint64_t()> cluster_time = {};
     std::function<bool()> is_fenced = {};
+    memory_census* census = nullptr;
 };
 
 } // namespace phoenix::replication::placement

@@ -38,6 +38,8 @@ result<acknowledgements> result_in(const codec::placement_reply& reply, std::uin
         return result<>::rejected(errc::unavailable, reply.error);
     case codec::reply_status::refused:
         return result<>::rejected(errc::invalid_request, reply.error);
+    case codec::reply_status::full:
+        return result<>::rejected(errc::memory_full, reply.error);
     case codec::reply_status::failed:
         return result<>::unknown(errc::interrupted, reply.error);
     case codec::reply_status::done:
@@ -63,9 +65,11 @@ submit_write(detail::space_machine& space, detail::request_client& client, codec
 
 } // namespace
 
-net::task<result<acknowledgements>> keyspace::operate(std::uint64_t id, std::string key, bytes argument,
-                                                      consistency_level wanted, net::nanoseconds timeout) {
-    codec::placement_request request{.action = codec::placement_action::operate,
+net::task<result<acknowledgements>> keyspace::operate(std::uint64_t id, bool may_add_data, std::string key,
+                                                      bytes argument, consistency_level wanted,
+                                                      net::nanoseconds timeout) {
+    codec::placement_request request{.action = may_add_data ? codec::placement_action::operate
+                                                            : codec::placement_action::shrink,
                                      .target = id,
                                      .key = std::move(key),
                                      .argument = std::move(argument)};

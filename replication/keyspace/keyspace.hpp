@@ -94,12 +94,20 @@ public:
     /// errc::invalid_options if the level is durable, or needs more nodes than space_options::factor.
     ///
     /// The value names the replicas that have acknowledged the write. The errors are errc::level_not_met (unconfirmed),
-    /// `unavailable` or `invalid_request` (rejected), and `interrupted` (unknown).
+    /// `unavailable`, `memory_full` or `invalid_request` (rejected), and `interrupted` (unknown).
     template <class T, class Argument>
     [[nodiscard]] net::task<result<acknowledgements>>
     update(operation<T, Argument> what, std::string key, const std::type_identity_t<Argument>& argument,
            consistency_level wanted, net::nanoseconds timeout) {
-        return operate(what.id_, std::move(key), crdt::encode(argument), wanted, timeout);
+        return operate(what.id_, true, std::move(key), crdt::encode(argument), wanted, timeout);
+    }
+
+    /// Like update(), for an operation that only removes data. It is never rejected with errc::memory_full.
+    template <class T, class Argument>
+    [[nodiscard]] net::task<result<acknowledgements>>
+    shrink(operation<T, Argument> what, std::string key, const std::type_identity_t<Argument>& argument,
+           consistency_level wanted, net::nanoseconds timeout) {
+        return operate(what.id_, false, std::move(key), crdt::encode(argument), wanted, timeout);
     }
 
     /// Like update(), but removes the content of the object, as far as the replica that carries it out has received it.
@@ -176,8 +184,9 @@ private:
 
     [[nodiscard]] const type_registry& types() const;
     [[nodiscard]] const object_store* find_store(std::uint32_t shard) const;
-    [[nodiscard]] net::task<result<acknowledgements>> operate(std::uint64_t id, std::string key,
-                                                              bytes argument, consistency_level wanted,
+    [[nodiscard]] net::task<result<acknowledgements>> operate(std::uint64_t id, bool may_add_data,
+                                                              std::string key, bytes argument,
+                                                              consistency_level wanted,
                                                               net::nanoseconds timeout);
     [[nodiscard]] net::task<result<acknowledgements>> remove_object(const object_type& type, std::string key,
                                                                     consistency_level wanted,

@@ -211,6 +211,13 @@ public:
         });
     }
 
+    /// Queues object::shrink(), which works even while the memory is full.
+    template <crdt::delta_crdt T, class Change>
+    result<> shrink(std::string key, Change change) {
+        return write<T>(std::move(key),
+                        [change = std::move(change)](object<T> target) mutable { target.shrink(change); });
+    }
+
     template <crdt::delta_crdt T>
     result<> remove(std::string key) {
         return write<T>(std::move(key), [](object<T> target) { target.remove(); });

@@ -348,7 +348,7 @@ inline placement_copies some(random_frames& from) {
 template <>
 inline placement_request some(random_frames& from) {
     return {from.number(),
-            static_cast<placement_action>(from.below(3)),
+            static_cast<placement_action>(from.below(4)),
             from.number(),
             from.text(from.below(20)),
             from.bytes(from.below(40)),
@@ -357,7 +357,7 @@ inline placement_request some(random_frames& from) {
 
 template <>
 inline placement_reply some(random_frames& from) {
-    return {static_cast<reply_status>(from.below(4)), from.some_types(), from.some_types(),
+    return {static_cast<reply_status>(from.below(5)), from.some_types(), from.some_types(),
             from.bytes(from.below(40)), from.text(from.below(20))};
 }
 

@@ -138,6 +138,26 @@ BOOST_AUTO_TEST_CASE(a_register_with_removals_satisfies_every_law) {
         }});
 }
 
+BOOST_AUTO_TEST_CASE(a_removed_register_names_the_writer_that_could_bring_its_value_back) {
+    lww_register<int> state;
+    (void)state.set(alice, 1, {1, 0});
+    (void)state.remove_all(bob);
+    static_assert(attributable<lww_register<int>>);
+    BOOST_TEST((state.has_writes_of(alice) && !state.has_writes_of(bob)));
+}
+
+BOOST_AUTO_TEST_CASE(a_small_set_frees_the_text_of_a_removed_element) {
+    const std::string text(10'000, 'x');
+    or_set<std::string> state;
+    (void)state.add(alice, text);
+    (void)state.remove_all(alice);
+    BOOST_TEST(heap_meter()(state) < text.size());
+    (void)state.add(alice, text);
+    (void)state.add(alice, "short");
+    (void)state.remove(alice, text);
+    BOOST_TEST(heap_meter()(state) < text.size());
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::crdt

@@ -157,6 +157,7 @@ private:
         options.gc = {.interval = 200ms, .search_interval = 1s};
         if (retires_early_) {
             options.gc.incarnations_kept = 1;
+            options.gc.incarnation_retention = {};
         }
         return options;
     }

@@ -166,6 +166,21 @@ BOOST_AUTO_TEST_CASE(the_number_of_running_tasks_is_bounded) {
     BOOST_TEST(error_of([&] { last.get(); }) == errc::overloaded);
 }
 
+BOOST_AUTO_TEST_CASE(a_thread_can_remove_elements_while_the_memory_is_full) {
+    node_options options = options_of(1);
+    options.memory_max = 16UL << 20;
+    node_thread one(options, quiet());
+    const auto add = [&](std::size_t bytes) {
+        one.update<texts>("all", [bytes](auto all) { all.put("key", std::string(bytes, 'x')); })
+            .throw_if_failed();
+        return one.flush().error;
+    };
+    BOOST_TEST(!add(options.memory_max));
+    BOOST_TEST(add(1) == errc::memory_full);
+    BOOST_TEST(one.shrink<texts>("all", [](auto all) { all.clear(); }).is_ok());
+    BOOST_TEST(!add(1));
+}
+
 BOOST_AUTO_TEST_CASE(a_failed_write_is_reported_to_the_thread_that_made_it) {
     std::atomic<int> failures = 0;
     node_thread one(options_of(1), quiet({.on_write_failure = [&](std::string_view, const result<>&) {

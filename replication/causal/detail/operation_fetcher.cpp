@@ -1,5 +1,7 @@
 #include <phoenix/replication/causal/detail/operation_fetcher.hpp>
 
+#include <phoenix/replication/causal/detail/abridged_vector.hpp>
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -27,13 +29,21 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, codec::ca
         }
     }
     const std::uint64_t before = shared_.counters.delivered;
+    std::size_t entries = 0;
     for (codec::causal_operation& each : message.operations) {
         if (!message.is_reply && from_wire(each.origin) != peer) {
             throw_error(errc::protocol_violation,
                         fmt::format("expected {} to push only its own operations, found one of {}",
                                     to_string(peer), to_string(from_wire(each.origin))));
         }
-        operation received{from_wire(each.origin), checked_vector(each.past), std::move(each.payload)};
+        std::optional<crdt::version_vector> past = expand(each.past, order_.delivered());
+        if (!past) {
+            // A late operation has arrived since this node's last report. A fetch brings the whole vectors.
+            break;
+        }
+        entries += past->size();
+        check_entries(entries);
+        operation received{from_wire(each.origin), *std::move(past), std::move(each.payload)};
         if (!message.is_reply && &each == &message.operations.front()) {
             record_push(now, from, received.id());
         }

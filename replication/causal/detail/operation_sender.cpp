@@ -1,5 +1,7 @@
 #include <phoenix/replication/causal/detail/operation_sender.hpp>
 
+#include <phoenix/replication/causal/detail/abridged_vector.hpp>
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -23,11 +25,12 @@ constexpr std::size_t reason_bytes_max = 512;
     return link.frame_bytes_max - codec::causal_overhead_bytes;
 }
 
-[[nodiscard]] codec::frame encode_operations(const std::vector<const operation*>& operations, bool is_reply) {
+[[nodiscard]] codec::frame encode_operations(const std::vector<const operation*>& operations, bool is_reply,
+                                             const crdt::version_vector& known = {}) {
     codec::causal_operations message{.is_reply = is_reply};
     message.operations.reserve(operations.size());
     for (const operation* const each : operations) {
-        message.operations.push_back({to_wire(each->origin), to_wire(each->past), each->payload});
+        message.operations.push_back({to_wire(each->origin), abridge(each->past, known), each->payload});
     }
     return codec::encode(message);
 }
@@ -100,7 +103,7 @@ void operation_sender::push(link_id id, receiver& to, const crdt::version_vector
         if (operations.empty()) {
             return;
         }
-        out.send(id, encode_operations(operations, false));
+        out.send(id, encode_operations(operations, false, theirs));
         to.in_flight.push_back({last, bytes});
         to.in_flight_bytes += bytes;
     }

@@ -1,5 +1,7 @@
 #include <phoenix/replication/causal/detail/progress_exchange.hpp>
 
+#include <phoenix/replication/causal/detail/abridged_vector.hpp>
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -16,12 +18,15 @@ constexpr std::size_t backlog_bytes_max = 64UL * 1024;
 
 void progress_exchange::receive(net::monotonic_time now, link_id from, const codec::causal_report& message) {
     causal_link& link = shared_.links.at(from);
-    progress report{from_wire(message.about),
-                    message.serial,
-                    message.view,
-                    message.is_open,
-                    checked_vector(message.delivered),
-                    from_wire(message.neighbours)};
+    const crdt::version_vector nothing;
+    std::optional<crdt::version_vector> delivered =
+        expand(message.delivered, link.report ? link.report->delivered : nothing);
+    if (!delivered) {
+        throw_error(errc::protocol_violation,
+                    "expected a summary of entries in the previous report, found another");
+    }
+    progress report{from_wire(message.about), message.serial,        message.view,
+                    message.is_open,          *std::move(delivered), from_wire(message.neighbours)};
     const bool is_direct = report.replica == link.peer;
     if (!is_direct && !link.report) {
         throw_error(errc::protocol_violation,
@@ -126,11 +131,12 @@ void progress_exchange::send_reports(net::monotonic_time now, link_id id, const 
         if (auto& latest = sent.latest[report.replica.node]; latest != version) {
             out.send(id, codec::encode(codec::causal_report{
                              to_wire(report.replica), report.serial, report.view, report.is_open,
-                             to_wire(report.delivered), to_wire(report.neighbours)}));
+                             abridge(report.delivered, sent.delivered), to_wire(report.neighbours)}));
             latest = version;
         }
     };
     send(own_);
+    sent.delivered = own_.delivered;
     if (!link.report || now < sent.relays_from) {
         return;
     }

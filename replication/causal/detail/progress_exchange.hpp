@@ -29,6 +29,8 @@ private:
     struct sent_reports {
         /// For each node, the replica and the serial of the latest report about it that the peer has.
         std::map<std::uint64_t, std::pair<crdt::replica_id, std::uint64_t>> latest;
+        /// The vector in the last report about this node.
+        crdt::version_vector delivered;
         /// The value of `changes_` when reports were last sent.
         std::uint64_t changes = 0;
         net::monotonic_time earliest = {};

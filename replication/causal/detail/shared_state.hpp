@@ -98,6 +98,15 @@ struct shared_state {
     return id.counter <= operations.at(id.replica);
 }
 
+/// Throws errc::protocol_violation if the vectors of one message have too many entries after their expansion.
+inline void check_entries(std::size_t entries) {
+    if (constexpr std::size_t entries_max = codec::limits{}.vector_entries_max; entries > entries_max) {
+        throw_error(errc::protocol_violation, "expected at most " + std::to_string(entries_max) +
+                                                  " vector entries in a message, found " +
+                                                  std::to_string(entries));
+    }
+}
+
 /// Converts a received vector. Throws errc::protocol_violation for a number that could overflow.
 [[nodiscard]] inline crdt::version_vector checked_vector(const std::vector<codec::vector_entry>& entries) {
     for (const codec::vector_entry& each : entries) {

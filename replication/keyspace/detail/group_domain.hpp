@@ -6,6 +6,7 @@
 
 #include <phoenix/replication/keyspace/detail/service_state.hpp>
 #include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/shard/gc/memory_census.hpp>
 #include <phoenix/replication/shard/repair/anti_entropy.hpp>
 
 #include <cstddef>
@@ -53,6 +54,7 @@ public:
 private:
     const service_state& shared_;
     object_store objects_;
+    memory_census::account memory_{*shared_.node.census, objects_};
     member_list members_;
     replicator delta_;
     anti_entropy repair_;

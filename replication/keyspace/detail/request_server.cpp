@@ -56,6 +56,13 @@ std::optional<codec::placement_reply> request_server::begin(open_request& open) 
         return codec::placement_reply{.status = reply_status::elsewhere, .error = "the shard is moving"};
     }
     const object_store& objects = shard_.domain()->objects();
+    if (request.action == placement_action::operate && objects.is_memory_full()) {
+        return codec::placement_reply{
+            .status = reply_status::full,
+            .error = fmt::format("the objects of node {} exceed their share of node_options::memory_max: "
+                                 "free memory with remove() or shrink(), or raise the limit",
+                                 shared_.self.node)};
+    }
     const std::uint64_t before = objects.changes();
     try {
         if (request.action == placement_action::read) {

@@ -165,7 +165,7 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
     }
 }
 
-void replicator::receive_ack(net::monotonic_time now, link_state& link, const codec::ack& message) {
+void replicator::receive_ack(net::monotonic_time now, link_state& link, codec::ack message) {
     retired_.admit(now, link.peer, message);
     if (acks_.receive(now, link.peer, message)) {
         link.sender.set_progress(now);

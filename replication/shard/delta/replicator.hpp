@@ -275,7 +275,7 @@ private:
     /// not count.
     [[nodiscard]] bool is_under_way(const batch_vector& batches) const;
     void receive_on(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
-    void receive_ack(net::monotonic_time now, link_state& link, const codec::ack& message);
+    void receive_ack(net::monotonic_time now, link_state& link, codec::ack message);
     void receive_ack_request(net::monotonic_time now, link_state& from);
     void check() const noexcept;
 

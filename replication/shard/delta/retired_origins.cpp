@@ -19,15 +19,39 @@ void retired_origins::admit(net::monotonic_time now, const peer_link& from, cons
     }
 }
 
-void retired_origins::admit(net::monotonic_time now, const peer_link& from, const codec::ack& message) {
-    for (const codec::peer_ack& row : message.peers) {
-        for (const codec::vector_entry& each : row.has) {
-            if (batch_vector::is_summary(each.number)) [[unlikely]] {
-                context_.acks.guard().check_incarnation(from.peer, from_wire(each.origin));
-                admit_summary(now, from, {from_wire(each.origin), each.number});
+void retired_origins::admit(net::monotonic_time now, const peer_link& from, codec::ack& message) {
+    for (codec::peer_ack& row : message.peers) {
+        std::erase_if(row.has, [&](const codec::vector_entry& each) {
+            if (!batch_vector::is_summary(each.number)) [[likely]] {
+                return false;
             }
-        }
+            const batch_vector::entry summary{from_wire(each.origin), each.number};
+            context_.acks.guard().check_incarnation(from.peer, summary.replica);
+            if (from_wire(row.about) != from.peer && !is_known(summary) &&
+                (retires_self(summary) || contradicts(summary))) {
+                return true;
+            }
+            admit_summary(now, from, summary);
+            return false;
+        });
     }
+}
+
+bool retired_origins::is_known(const batch_vector::entry& summary) const noexcept {
+    const std::uint64_t number = context_.joined.vector.at(summary.replica);
+    return number == summary.counter || number == batch_vector::retired;
+}
+
+bool retired_origins::retires_self(const batch_vector::entry& summary) const noexcept {
+    const crdt::replica_id& self = context_.objects.self();
+    return self.node == summary.replica.node && self <= summary.replica;
+}
+
+bool retired_origins::contradicts(const batch_vector::entry& summary) const {
+    const batch_vector joined = unrepeated();
+    batch_vector covered = joined;
+    covered.merge(uncovered_.covered_by());
+    return joined.contradicts(summary) || covered.contradicts(summary);
 }
 
 void retired_origins::serve(net::monotonic_time now) {
@@ -47,12 +71,11 @@ void retired_origins::serve(net::monotonic_time now) {
 void retired_origins::admit_summary(net::monotonic_time now, const peer_link& from,
                                     const batch_vector::entry& summary) {
     const crdt::replica_id& last = summary.replica;
-    const std::uint64_t known = context_.joined.vector.at(last);
-    if (known == summary.counter || known == batch_vector::retired) {
+    if (is_known(summary)) {
         return;
     }
     const crdt::replica_id& self = context_.objects.self();
-    if (self.node == last.node && self <= last) {
+    if (retires_self(summary)) {
         throw_error(
             errc::stale,
             fmt::format(
@@ -60,21 +83,18 @@ void retired_origins::admit_summary(net::monotonic_time now, const peer_link& fr
                 from.peer.node, last.incarnation, self.incarnation));
     }
     repeat_unsent(now, last);
-    const batch_vector joined = unrepeated();
-    batch_vector covered = joined;
-    covered.merge(uncovered_.covered_by());
-    if (joined.contradicts(summary) || covered.contradicts(summary)) {
-        const std::string reason =
-            fmt::format("node {} has retired the incarnations up to {}: expected the same batches of them on "
-                        "node {}, found "
-                        "others. One of the two has outdated data: start it with an empty directory",
-                        from.peer.node, to_string(last), self.node);
+    if (contradicts(summary)) {
+        const std::string reason = fmt::format(
+            "node {0} has retired the incarnations up to {1}: expected the same batches of them on node {2}, "
+            "found others. The data of node {2} is too old to be merged: keep a copy of its directory, and "
+            "start it with an empty one, so that it loads the data of its peers",
+            from.peer.node, to_string(last), self.node);
         if (!std::exchange(has_refused_, true)) {
             context_.out.log(net::log_level::error, "data_outdated", reason, {{"peer", from.peer.node}});
         }
         throw_error(errc::stale, reason);
     }
-    if (joined.summarize(last) != 0) {
+    if (unrepeated().summarize(last) != 0) {
         adopt(now, summary);
     }
 }

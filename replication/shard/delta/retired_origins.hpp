@@ -36,7 +36,9 @@ public:
 
     /// Adopts the summaries that match this node's entries. Throws errc::stale if one contradicts them.
     void admit(net::monotonic_time now, const peer_link& from, const batch_vector& has);
-    void admit(net::monotonic_time now, const peer_link& from, const codec::ack& message);
+
+    /// The same for an ack. A relayed summary is erased instead of refused, since the peer may be unable to verify it.
+    void admit(net::monotonic_time now, const peer_link& from, codec::ack& message);
 
     /// Verifies the vectors of all linked peers again if this node has gained origins.
     void serve(net::monotonic_time now);
@@ -66,6 +68,9 @@ public:
     [[nodiscard]] bool has_refused() const noexcept { return has_refused_; }
 
 private:
+    [[nodiscard]] bool is_known(const batch_vector::entry& summary) const noexcept;
+    [[nodiscard]] bool retires_self(const batch_vector::entry& summary) const noexcept;
+    [[nodiscard]] bool contradicts(const batch_vector::entry& summary) const;
     void admit_summary(net::monotonic_time now, const peer_link& from, const batch_vector::entry& summary);
     /// Returns the joined batches, without those whose changes were repeated.
     [[nodiscard]] batch_vector unrepeated() const;

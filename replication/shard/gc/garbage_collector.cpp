@@ -141,6 +141,7 @@ void gc_options::validate() const {
     expect(copies_bytes_max > 0, "copies_bytes_max", "at least 1");
     expect(absence_min >= net::nanoseconds(0), "absence_min", "no less than zero");
     expect(incarnations_kept > 0, "incarnations_kept", "at least 1");
+    expect(incarnation_retention >= net::nanoseconds(0), "incarnation_retention", "no less than zero");
 }
 
 } // namespace phoenix::replication

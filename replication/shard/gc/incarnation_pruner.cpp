@@ -1,6 +1,9 @@
 #include <phoenix/replication/shard/gc/incarnation_pruner.hpp>
 
+#include <phoenix/replication/core/number_max.hpp>
+
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 namespace phoenix::replication {
@@ -32,9 +35,20 @@ std::optional<batch_vector::entry> incarnation_pruner::find_summary() const {
         return std::ranges::lower_bound(acks.joined(), origin, {}, &batch_vector::entry::replica);
     };
     const auto former = static_cast<std::size_t>(find(self) - find({self.node, 0}));
-    const std::size_t kept = context_.options.incarnations_kept;
+    const gc_options& options = context_.options;
+    std::size_t kept = options.incarnations_kept;
+    if (former > kept && options.incarnation_retention > net::nanoseconds(0)) {
+        // An incarnation is the time of a start. The last one before `since` may have ended after that time.
+        constexpr std::size_t retained_max = 4096;
+        const std::uint64_t now = incarnation_at(context_.objects.wall_time());
+        const auto retention =
+            static_cast<std::uint64_t>(options.incarnation_retention / std::chrono::microseconds(1));
+        const std::uint64_t since = std::min(now - std::min(now, retention), self.incarnation);
+        const auto recent = static_cast<std::size_t>(find(self) - find({self.node, since}));
+        kept = std::max(kept, std::min(recent + 1, retained_max));
+    }
     // Each retirement costs every node a snapshot, so it takes many entries at once.
-    if (former <= kept || former - kept <= kept || !acks.knows_members() ||
+    if (former <= kept || former - kept <= options.incarnations_kept || !acks.knows_members() ||
         acks.members().find_absent() != 0) {
         return std::nullopt;
     }

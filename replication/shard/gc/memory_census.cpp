@@ -34,29 +34,21 @@ constexpr std::size_t size_unit_bytes = 16;
 
 } // namespace
 
-memory_census::memory_census(gc_context& context) : context_(context) {
-    set_gauge(nullptr);
-}
+memory_census::memory_census(gc_context& context) : context_(context) {}
 
 memory_census::~memory_census() {
-    context_.objects.remove_observer(*this);
-    context_.objects.remove_erasure_observer(*this);
+    while (!accounts_.empty()) {
+        accounts_.back()->close();
+    }
 }
 
 // --- The limit.
 
 void memory_census::set_gauge(std::function<std::size_t()> gauge) {
-    object_store& objects = context_.objects;
     gauge_ = std::move(gauge);
-    objects.remove_observer(*this);
-    objects.remove_erasure_observer(*this);
-    if (enforces_limit()) {
-        objects.add_observer(*this);
-        objects.add_erasure_observer(*this);
-    } else {
-        sizes_ = {};
-        tracked_bytes_ = 0;
-        objects.set_exceeded_share(0);
+    for (account* const each : accounts_) {
+        each->clear();
+        each->observe();
     }
 }
 
@@ -64,41 +56,105 @@ std::size_t memory_census::used_bytes() const {
     return has_gauge() ? gauge_() : tracked_bytes_ + context_.memory_max - context_.objects_share;
 }
 
-void memory_census::track(const stored_object& object) noexcept {
+void memory_census::update_limit() noexcept {
+    const std::size_t exceeded = tracked_bytes_ > context_.objects_share ? context_.objects_share : 0;
+    if (std::exchange(exceeded_share_, exceeded) != exceeded) {
+        for (const account* const each : accounts_) {
+            each->objects_.set_exceeded_share(exceeded);
+        }
+    }
+}
+
+// --- Accounts.
+
+memory_census::account::account(memory_census& census, object_store& objects)
+    : census_(&census), objects_(objects) {
+    objects_.set_exceeded_share(census.exceeded_share_);
+    try {
+        observe();
+        census.accounts_.push_back(this);
+    } catch (...) {
+        clear();
+        throw;
+    }
+}
+
+void memory_census::account::observe() {
+    // revision() reads the node's own store directly, which saves a call for each write.
+    if (census_->enforces_limit() || &objects_ != &census_->context_.objects) {
+        objects_.add_observer(*this);
+        objects_.add_erasure_observer(*this);
+    }
+}
+
+void memory_census::account::clear() noexcept {
+    objects_.remove_observer(*this);
+    objects_.remove_erasure_observer(*this);
+    sizes_ = {};
+    census_->tracked_bytes_ -= std::exchange(bytes_, 0);
+    ++census_->observed_;
+    census_->update_limit();
+}
+
+void memory_census::account::close() noexcept {
+    if (census_ == nullptr) {
+        return;
+    }
+    clear();
+    std::vector<account*>& all = census_->accounts_;
+    const auto found = std::ranges::find(all, this);
+    const auto position = static_cast<std::size_t>(found - all.begin());
+    if (position < census_->pass_.store) {
+        --census_->pass_.store;
+    } else if (position == census_->pass_.store) {
+        census_->pass_.index = 0;
+    }
+    all.erase(found);
+    census_ = nullptr;
+}
+
+void memory_census::account::track(const stored_object& object) noexcept {
+    ++census_->observed_;
+    if (!census_->enforces_limit()) {
+        return;
+    }
+    const gc_context& context = census_->context_;
     try {
         if (sizes_[object.index()] * size_unit_bytes < timed_bytes_min || object.is_removed()) {
             record(object.index(), memory_of(object));
-        } else if (const net::monotonic_time began = context_.clock(); began >= tracking_due_) {
+        } else if (const net::monotonic_time began = context.clock(); began >= census_->tracking_due_) {
             record(object.index(), memory_of(object));
-            tracking_due_ = net::later(began, pause_per_pass * (context_.clock() - began));
+            census_->tracking_due_ = net::later(began, pause_per_pass * (context.clock() - began));
         }
     } catch (const std::exception&) {
         // The next pass measures the object.
     }
 }
 
-void memory_census::erasing(const stored_object& object) noexcept {
+void memory_census::account::erasing(const stored_object& object) noexcept {
     if (sizes_[object.index()] != 0) {
         record(object.index(), 0);
     }
 }
 
-void memory_census::packed(const stored_object& object) noexcept {
+void memory_census::account::packed(const stored_object& object) noexcept {
     if (sizes_[object.index()] != 0) {
         record(object.index(), memory_of(object));
     }
 }
 
-void memory_census::record(std::size_t index, std::size_t bytes) {
+void memory_census::account::record(std::size_t index, std::size_t bytes) {
     const auto units = static_cast<std::uint32_t>(std::min<std::size_t>(
         (bytes + size_unit_bytes - 1) / size_unit_bytes, std::numeric_limits<std::uint32_t>::max()));
     std::uint32_t& size = sizes_[index] != 0 ? sizes_.at(index) : sizes_.insert(index);
-    tracked_bytes_ = tracked_bytes_ + units * size_unit_bytes - size * size_unit_bytes;
+    census_->tracked_bytes_ -= bytes_;
+    bytes_ = bytes_ + units * size_unit_bytes - size * size_unit_bytes;
+    census_->tracked_bytes_ += bytes_;
     size = units;
     if (units == 0) {
         sizes_.erase(index);
     }
-    context_.objects.set_exceeded_share(tracked_bytes_ > context_.objects_share ? context_.objects_share : 0);
+    census_->update_limit();
 }
 
 // --- Passes.
@@ -114,7 +170,7 @@ net::monotonic_time memory_census::count_pinned(net::monotonic_time now) {
 
 std::pair<std::uint64_t, std::size_t> memory_census::revision() const noexcept {
     const object_store& objects = context_.objects;
-    return {objects.changes() + objects.table().rebuilds(), objects.size()};
+    return {objects.changes() + objects.table().rebuilds() + observed_, objects.size()};
 }
 
 net::monotonic_time memory_census::due() const noexcept {
@@ -133,14 +189,16 @@ net::monotonic_time memory_census::serve(net::monotonic_time now) {
         counted_ = revision();
         pass_.is_full = pinned_.full_pass_due <= now;
     }
-    const object_table& objects = context_.objects.table();
-    const std::size_t indices = objects.indices();
-    const std::size_t end = std::min(indices, pass_.index + census_objects_per_turn);
     const std::uint64_t cluster_time = pinned_.is_counted ? context_.objects.wall_time() : 0;
     const net::monotonic_time began = context_.clock();
-    for (std::size_t untimed_bytes = 0; pass_.index < end;) {
-        if (const stored_object* const object = objects.find_at(pass_.index++)) {
-            untimed_bytes += count(*object, cluster_time);
+    std::size_t untimed_bytes = 0;
+    for (std::size_t left = census_objects_per_turn; left > 0 && pass_.store < accounts_.size(); --left) {
+        account& owner = *accounts_[pass_.store];
+        if (const stored_object* const object = owner.objects_.table().find_at(pass_.index++)) {
+            untimed_bytes += count(owner, *object, cluster_time);
+        } else if (pass_.index >= owner.objects_.indices()) {
+            ++pass_.store;
+            pass_.index = 0;
         }
         if (untimed_bytes >= 8 * timed_bytes_min) {
             untimed_bytes = 0;
@@ -150,22 +208,22 @@ net::monotonic_time memory_census::serve(net::monotonic_time now) {
         }
     }
     pass_.duration += context_.clock() - began;
-    if (pass_.index < indices) {
+    if (pass_.store < accounts_.size()) {
         return now;
     }
     end_pass(now);
     return due();
 }
 
-std::size_t memory_census::count(const stored_object& object, std::uint64_t cluster_time) {
+std::size_t memory_census::count(account& owner, const stored_object& object, std::uint64_t cluster_time) {
     const std::size_t bytes = memory_of(object);
     type_total& total = pass_.types[object.type().id()];
     ++total.objects;
     total.bytes += bytes;
     if (enforces_limit()) {
-        record(object.index(), bytes);
+        owner.record(object.index(), bytes);
     }
-    if (!pinned_.is_counted) {
+    if (!pinned_.is_counted || &owner != &own_) {
         return bytes;
     }
     if (object.is_removed()) {

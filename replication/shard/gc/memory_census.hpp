@@ -26,12 +26,47 @@
 
 namespace phoenix::replication {
 
-class memory_census final : private change_observer, private erasure_observer {
+class memory_census {
 public:
+    /// Includes a store in the figures and in the limit. The store must outlive the account; the census need not.
+    class account final : private change_observer, private erasure_observer {
+    public:
+        account(memory_census& census, object_store& objects);
+        account(const account&) = delete;
+        account& operator=(const account&) = delete;
+
+        ~account() override { close(); }
+
+    private:
+        friend class memory_census;
+
+        void changed_locally(const stored_object& object) noexcept override { track(object); }
+
+        void changed_remotely(const stored_object& object) noexcept override { track(object); }
+
+        void erasing(const stored_object& object) noexcept override;
+        void packed(const stored_object& object) noexcept override;
+
+        /// Forgets all sizes, and stops observing the store.
+        void clear() noexcept;
+        void observe();
+        void close() noexcept;
+        void track(const stored_object& object) noexcept;
+        /// A size of 0 drops the entry.
+        void record(std::size_t index, std::size_t bytes);
+
+        /// Null after close().
+        memory_census* census_;
+        object_store& objects_;
+        /// While the limit is enforced: the size of each object by its index, in units of 16 bytes, and their sum in bytes.
+        sparse_array<std::uint32_t> sizes_;
+        std::size_t bytes_ = 0;
+    };
+
     explicit memory_census(gc_context& context);
     memory_census(const memory_census&) = delete;
     memory_census& operator=(const memory_census&) = delete;
-    ~memory_census() override;
+    ~memory_census();
 
     /// Does a small part of the work. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
@@ -74,6 +109,8 @@ private:
     struct pass {
         bool is_running = false;
         bool is_full = false;
+        /// The position in `accounts_`, and the index in that store.
+        std::size_t store = 0;
         std::size_t index = 0;
         std::size_t expired_bytes = 0;
         std::size_t garbage_bytes = 0;
@@ -90,24 +127,16 @@ private:
         net::monotonic_time full_pass_due = net::no_deadline;
     };
 
-    void changed_locally(const stored_object& object) noexcept override { track(object); }
-
-    void changed_remotely(const stored_object& object) noexcept override { track(object); }
-
-    void erasing(const stored_object& object) noexcept override;
-    void packed(const stored_object& object) noexcept override;
-
     [[nodiscard]] bool enforces_limit() const noexcept { return context_.objects_share != 0 && !has_gauge(); }
 
-    void track(const stored_object& object) noexcept;
-    /// Updates `sizes_`, and tells the store whether it is full. A size of 0 drops the entry.
-    void record(std::size_t index, std::size_t bytes);
+    /// Tells all stores whether the memory is full.
+    void update_limit() noexcept;
     /// Returns a value that differs after nearly all changes of the objects' sizes.
     [[nodiscard]] std::pair<std::uint64_t, std::size_t> revision() const noexcept;
     /// Returns the time at which the next pass begins; a past time during a pass.
     [[nodiscard]] net::monotonic_time due() const noexcept;
     /// Returns the object's size.
-    std::size_t count(const stored_object& object, std::uint64_t cluster_time);
+    std::size_t count(account& owner, const stored_object& object, std::uint64_t cluster_time);
     [[nodiscard]] std::size_t garbage_in(const stored_object& object) const;
     void end_pass(net::monotonic_time now);
 
@@ -125,11 +154,17 @@ private:
     /// The results of the last pass.
     type_totals types_;
     pinned_data pinned_;
-    /// While the limit is enforced: the size of each object by its index, in units of 16 bytes, and their sum in bytes.
-    sparse_array<std::uint32_t> sizes_;
+    /// The sum of the sizes in all accounts, in bytes.
     std::size_t tracked_bytes_ = 0;
     /// track() skips large objects before this time.
     net::monotonic_time tracking_due_{};
+    /// The last argument of object_store::set_exceeded_share().
+    std::size_t exceeded_share_ = 0;
+    /// The number of changes that the accounts have observed.
+    std::uint64_t observed_ = 0;
+    /// Begins with `own_`. The others belong to the shards of keyspaces, which pin nothing.
+    std::vector<account*> accounts_;
+    account own_{*this, context_.objects};
 };
 
 } // namespace phoenix::replication

@@ -1,9 +1,9 @@
 #include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/crdt/core/compact_dot.hpp>
 #include <phoenix/crdt/core/sorted_keys.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/shard/store/packed_object.hpp>
 #include <phoenix/replication/shard/store/working_set.hpp>
@@ -541,8 +541,16 @@ bool object_store::fold(std::size_t index, fold_step step) {
 }
 
 bool object_store::retire(std::size_t index, const crdt::byte_source& stable) {
-    return write_invisibly(
+    const bool has_written = write_invisibly(
         index, [&](stored_object& object) { return object.retire(self_, stable, delta_of(object)); });
+    // A sequence now shows the elements that had waited for collected parents.
+    if (const stored_object& object = objects_.at(index);
+        has_written && object.type().keeps_tombstones() && !object.is_removed()) {
+        for (change_observer* const each : observers_) {
+            each->changed_locally(object);
+        }
+    }
+    return has_written;
 }
 
 void object_store::remove(std::size_t index) {
@@ -576,7 +584,7 @@ bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
     }
     crdt::used_numbers used = object.start();
     // Only a faulty peer can have made up such a dot. Starting above it could exhaust the dots of all objects.
-    used.dots = used.dots <= number_max ? used.dots : 0;
+    used.dots = used.dots <= crdt::detail::max_counter / 2 ? used.dots : 0;
     used_.raise(used);
     for (erasure_observer* const each : erasure_observers_) {
         each->erasing(object);

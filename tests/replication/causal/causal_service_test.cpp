@@ -517,6 +517,45 @@ BOOST_FIXTURE_TEST_CASE(frames_that_break_the_protocol_are_refused, trio) {
     BOOST_CHECK_THROW((void)encode(causal_state{{}, 10, ~0ULL, {std::byte{1}}}), std::system_error);
 }
 
+BOOST_AUTO_TEST_CASE(traffic_does_not_grow_with_restarts_and_a_late_operation_loses_nothing) {
+    trio here;
+    here.cat.say("first");
+    here.run_for(1s);
+    here.isolate(here.cat);
+    here.cat.say("late");
+    const auto bytes_after = [&](int restarts) {
+        for (; restarts > 0; --restarts) {
+            lab_process& next = here.start(3);
+            here.link(next, here.ann);
+            next.say("back" + std::to_string(next.self.incarnation));
+            here.run_for(1s);
+            here.isolate(next);
+        }
+        here.run_for(1s);
+        here.between(here.ann, here.bob).is_held = true;
+        here.ann.say("tea");
+        here.run_for(1s);
+        here.between(here.ann, here.bob).is_held = false;
+        std::size_t bytes = 0;
+        for (const codec::frame& each : here.between(here.ann, here.bob).frames) {
+            bytes += each.bytes().size();
+        }
+        return bytes;
+    };
+    here.ann.say("hello");
+    const std::size_t early = bytes_after(4);
+    BOOST_TEST((early > 0 && bytes_after(10) == early));
+
+    // The summary in the waiting push no longer matches when it arrives.
+    here.between(here.ann, here.bob).is_held = true;
+    here.link(here.cat, here.bob);
+    BOOST_TEST(here.bob.heard.ends_with("late "));
+    here.between(here.ann, here.bob).is_held = false;
+    here.run_for(2s);
+    BOOST_TEST(here.bob.heard.ends_with("late tea "));
+    BOOST_TEST((here.bob.service.delivered() == here.ann.service.delivered()));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::testing

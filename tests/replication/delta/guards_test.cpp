@@ -191,6 +191,20 @@ BOOST_AUTO_TEST_CASE(a_lost_report_is_repeated) {
     BOOST_TEST(bench.failures().empty());
 }
 
+BOOST_AUTO_TEST_CASE(a_false_summary_that_was_only_relayed_is_dropped) {
+    lab bench(2);
+    bench.connect(0, 1);
+    fill(bench, 1, 1);
+    bench.settle();
+    for (const std::size_t victim : {0U, 1U}) {
+        const codec::vector_entry summary{to_wire(bench.replica(victim)), batch_vector::summary_min};
+        bench.receive(1, 0, codec::encode(codec::ack{{{.about = {9, 9}, .has = {summary}}}}));
+        const known_peer* const liar = bench.machine(0).acks().peers().find(9);
+        BOOST_TEST((liar != nullptr && liar->has.entries().empty()));
+    }
+    BOOST_TEST(!bench.machine(0).retired().has_refused());
+}
+
 BOOST_AUTO_TEST_CASE(only_changed_entries_of_a_report_are_relayed) {
     delta_options options;
     options.acks.repeat_interval = 1h;

@@ -626,10 +626,26 @@ BOOST_AUTO_TEST_CASE(an_insertion_of_a_former_member_survives_the_collection_of_
     here[1]->open<item_list>("list").update([](auto all) { all.erase(1); });
     here.all.run_for(5s);
     BOOST_TEST(here[2]->open<item_list>("list")->context().count() == 1U);
+    std::string shown;
+    const subscription watching =
+        here[1]->open<item_list>("list").on_change([&](const item_list& all) { shown = all.text(); });
     here.let_return();
+    BOOST_TEST(shown == "acd");
     for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(here[id]->open<item_list>("list")->text() == "acd");
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_forged_dot_in_a_collected_object_does_not_exhaust_the_dots_of_others) {
+    trio here;
+    names forged;
+    forged.start_above({.dots = crdt::detail::max_counter - 1});
+    here[2]->open<names>("forged").update(
+        [&](names& state, const crdt::replica_id&) { return state = forged.add(here[1]->self(), "tea"); });
+    BOOST_TEST(here[2]->open<names>("forged").remove());
+    here.all.run_for(5s);
+    BOOST_TEST_REQUIRE(here.all_have(0));
+    BOOST_CHECK_NO_THROW(add(here[1], "basket"));
 }
 
 BOOST_AUTO_TEST_CASE(forgetting_metadata_inside_an_object_increments_the_rebuild_counter) {

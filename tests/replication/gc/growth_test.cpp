@@ -137,6 +137,7 @@ BOOST_AUTO_TEST_CASE(memory_and_transfers_stop_growing_under_churn_and_restarts)
         node_options options = sim_lab::options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
         options.gc.search_interval = 1s;
         options.gc.incarnations_kept = restarts / 32;
+        options.gc.incarnation_retention = {};
         options.directory = id == 1 ? "/" : "";
         options.durability.journal.segment_bytes = 16'384;
         options.durability.snapshot_after_bytes = 4096;

@@ -28,6 +28,7 @@ struct retiring_trio : sim_lab {
         for (const node_id id : {1, 2, 3}) {
             node_options settings = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
             settings.gc.incarnations_kept = 2;
+            settings.gc.incarnation_retention = {};
             // Repair would hide a lost batch.
             settings.repair.interval = settings.repair.scrub_interval = {};
             settings.durability.journal.segment_bytes = 16'384;
@@ -189,6 +190,21 @@ BOOST_FIXTURE_TEST_CASE(a_disk_with_an_unknown_batch_of_a_retired_incarnation_is
     }
     restart_in(1, "");
     BOOST_TEST(guests(1) == invited + 1);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_crash_loop_does_not_outdate_a_recent_disk_or_token, retiring_trio) {
+    at(1).options.gc.incarnation_retention = 60s;
+    restart_in(3, "/");
+    live(1);
+    const causal_token token = at(2)->token();
+    restart_in(3, "");
+    live(5);
+    BOOST_TEST(!reach(2, token));
+    restart_in(3, "/");
+    BOOST_TEST((!at(3)->is_loading() && guests(3) == invited));
+    all.run_for(60s);
+    live(1);
+    BOOST_TEST(entries(2) == 4U);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_token_outlives_the_retirement_of_earlier_incarnations, retiring_trio) {

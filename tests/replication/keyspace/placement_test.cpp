@@ -697,6 +697,37 @@ BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
     BOOST_TEST(here.peer(1).links() == 1U);
 }
 
+BOOST_AUTO_TEST_CASE(placed_objects_count_against_the_memory_limit_until_they_shrink_or_move) {
+    placement_lab lab(2, 1);
+    lab.peer(2).options.memory_max = 16UL << 20;
+    lab.settle();
+    const auto define_clear = [&](node_id id) {
+        return lab[id].space.define<word_set, bool>("clear", [](auto set, bool) { set.clear(); });
+    };
+    static_cast<void>(define_clear(2));
+    const auto clear = define_clear(1);
+    keyspace& space = lab[1].space;
+    const auto put = [&](node_id id, const std::string& key, std::size_t bytes) {
+        const std::string word(bytes, 'x');
+        return lab.finish(id, lab[id].space.update(lab[id].add, key, word, consistency_level::majority, 1s))
+            .error;
+    };
+    std::vector<std::string> stored;
+    for (int number = 0; number < 200 && !lab.peer(2)->status().memory.is_full; ++number) {
+        if (const std::string key = std::to_string(number); lab.replicas(key, {1, 2}) == ids{2}) {
+            BOOST_TEST_REQUIRE(!put(2, stored.emplace_back(key), 500'000));
+        }
+    }
+    BOOST_TEST(put(1, stored[0], 1) == errc::memory_full);
+    lab.world().run_for(3s);
+    BOOST_TEST(lab.peer(2)->status().memory.objects_used / 500'000 == stored.size());
+    BOOST_TEST(!lab.finish(1, space.shrink(clear, stored[0], true, consistency_level::majority, 1s)).error);
+    BOOST_TEST(!put(1, stored[0], 500'000));
+    BOOST_TEST(lab.peer(2)->status().memory.is_full);
+    lab.add();
+    lab.run_until([&] { return !lab.peer(2)->objects().is_memory_full(); });
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::placement

@@ -3,6 +3,7 @@
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/register.hpp>
+#include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/admin/admin_client.hpp>
 #include <phoenix/replication/client/client_copy.hpp>
 #include <phoenix/replication/client/copy_stream.hpp>
@@ -621,6 +622,19 @@ BOOST_AUTO_TEST_CASE(a_member_whose_memory_is_full_accepts_only_removals) {
     BOOST_CHECK_THROW(send(add_word{"milk"}), std::system_error);
     send(words::operations::remove{"tea"});
     BOOST_TEST(member.open<words>("basket")->empty());
+}
+
+static_assert(detail::removal_of<crdt::sequence<char>::operations::erase, crdt::sequence<char>>);
+
+BOOST_AUTO_TEST_CASE(an_idle_client_frees_a_removed_large_set) {
+    client_lab lab;
+    lab.fill("large", 6000);
+    sim_client guest(lab.all, client_types());
+    guest.catch_up();
+    BOOST_TEST(lab.member(1).open<words>("large").remove());
+    lab.all.run_for(100ms);
+    const crdt::reclaimer& garbage = const_cast<object_store&>(guest->objects()).reclaimer();
+    BOOST_TEST((garbage.empty() && garbage.steps() > 5));
 }
 
 BOOST_AUTO_TEST_SUITE_END()
