@@ -93,6 +93,7 @@ client_impl::client_impl(net::loop& owner, type_registry types, client_options o
       copy_(types_, options_.frames,
             [this](object_store& complete) {
                 complete.set_wall_clock([this] { return cluster_time(); });
+                complete.set_packing_alert([this] { tidy_due_.set(); });
                 subscribers_.replace_store(complete);
             }),
       subscribers_(owner, copy_.objects(), [] { return false; }, client_component) {
@@ -119,7 +120,7 @@ net::task<> client_impl::run() {
             }
         }
     });
-    co_await net::when_all(keep_link(), subscribers_.run());
+    co_await net::when_all(keep_link(), subscribers_.run(), tidy_copy());
 }
 
 net::task<> client_impl::keep_link() {
@@ -191,7 +192,6 @@ net::task<> client_impl::run_link(net::endpoint address) {
 net::task<> client_impl::serve(net::scope& children, client_impl* self) {
     children.spawn(self->expect_objects());
     children.spawn(self->repair_at_intervals());
-    children.spawn(self->free_dropped());
     co_await self->link_->run(*self);
 }
 
@@ -202,15 +202,6 @@ net::task<> client_impl::expect_objects() {
     }
 }
 
-net::task<> client_impl::free_dropped() {
-    while (true) {
-        co_await dropped_.wait();
-        dropped_.reset();
-        while (copy_.objects().reclaimer().free_some()) {
-            co_await net::next_turn();
-        }
-    }
-}
 
 std::vector<codec::data_format> client_impl::offered_formats() const {
     format_catalog own;
@@ -252,13 +243,23 @@ void client_impl::received(session& /*from*/, const codec::received_frame& frame
         throw_error(errc::protocol_violation, "expected objects or an answer from the member, found " +
                                                   std::string(codec::to_string(kind)));
     }
-    if (!copy_.objects().reclaimer().empty()) {
-        dropped_.set();
-    }
     subscribers_.notify(false);
+    if (copy_.tidy(loop_.now()) != net::no_deadline) {
+        tidy_due_.set();
+    }
 }
 
 // --- The copy.
+
+net::task<> client_impl::tidy_copy() {
+    net::event_timer timer(loop_, tidy_due_);
+    for (;;) {
+        co_await tidy_due_.wait();
+        tidy_due_.reset();
+        timer.set(copy_.tidy(loop_.now()));
+        co_await net::next_turn();
+    }
+}
 
 void client_impl::receive_objects(codec::client_objects message) {
     // A delayed frame must not set the time back, or expired objects would reappear. A larger step is a correction.
@@ -275,7 +276,6 @@ void client_impl::receive_objects(codec::client_objects message) {
     }
     const bool was_complete = copy_.is_complete();
     copy_.apply(std::move(message));
-    copy_.pack(loop_.now());
     link_->send(codec::encode(codec::client_ack{++received_frames_}));
     if (!was_complete && copy_.is_complete()) {
         ++status_.copies;
