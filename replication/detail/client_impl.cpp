@@ -202,7 +202,6 @@ net::task<> client_impl::expect_objects() {
     }
 }
 
-
 std::vector<codec::data_format> client_impl::offered_formats() const {
     format_catalog own;
     declare_types(own, types_);

@@ -43,7 +43,7 @@ struct gc_options {
     /// the running cluster (docs/reference/guarantees.md).
     std::size_t incarnations_kept = 64;
 
-    /// Up to 4,096 incarnations also keep their entries for this long after their end, so that a crash loop does not
+    /// Up to 256 incarnations also keep their entries for this long after their end, so that a crash loop does not
     /// outdate recent backups and tokens.
     net::nanoseconds incarnation_retention = std::chrono::days(30);
 

@@ -39,7 +39,7 @@ std::optional<batch_vector::entry> incarnation_pruner::find_summary() const {
     std::size_t kept = options.incarnations_kept;
     if (former > kept && options.incarnation_retention > net::nanoseconds(0)) {
         // An incarnation is the time of a start. The last one before `since` may have ended after that time.
-        constexpr std::size_t retained_max = 4096;
+        constexpr std::size_t retained_max = 256;
         const std::uint64_t now = incarnation_at(context_.objects.wall_time());
         const auto retention =
             static_cast<std::uint64_t>(options.incarnation_retention / std::chrono::microseconds(1));

@@ -129,6 +129,8 @@ void churn(node& writer, std::uint64_t round) {
 
 BOOST_AUTO_TEST_CASE(memory_and_transfers_stop_growing_under_churn_and_restarts) {
     const std::uint64_t restarts = from_environment("PHOENIX_TEST_RESTARTS", 64);
+    // The long run keeps as many incarnations as by default, and so reaches its level only in the third quarter.
+    const bool is_long = restarts >= 1000;
     const std::size_t heap_before = net::testing::heap_in_use_bytes();
     // Node 1 restarts from its disk, node 2 restarts empty, and node 3 keeps running.
     sim_lab here;
@@ -136,8 +138,10 @@ BOOST_AUTO_TEST_CASE(memory_and_transfers_stop_growing_under_churn_and_restarts)
     for (const node_id id : {1, 2, 3}) {
         node_options options = sim_lab::options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
         options.gc.search_interval = 1s;
-        options.gc.incarnations_kept = restarts / 32;
-        options.gc.incarnation_retention = {};
+        if (!is_long) {
+            options.gc.incarnations_kept = restarts / 32;
+            options.gc.incarnation_retention = {};
+        }
         options.directory = id == 1 ? "/" : "";
         options.durability.journal.segment_bytes = 16'384;
         options.durability.snapshot_after_bytes = 4096;
@@ -185,7 +189,7 @@ BOOST_AUTO_TEST_CASE(memory_and_transfers_stop_growing_under_churn_and_restarts)
         const std::array<std::uint64_t, 4>& size = each.second;
         BOOST_TEST_MESSAGE(each.first << ": " << size[0] << ", " << size[1] << ", " << size[2] << ", "
                                       << size[3]);
-        BOOST_TEST(size[3] <= size[1] + size[1] / 10,
+        BOOST_TEST(size[3] <= (is_long ? size[2] + size[2] / 20 : size[1] + size[1] / 10),
                    each.first << " grew from " << size[1] << " to " << size[3]);
     }
 }

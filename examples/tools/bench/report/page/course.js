@@ -31,7 +31,7 @@ class time_chart {
             panel.high = Math.max(...values);
             // In an open loop, the chart extends to the planned rate. A line below that rate means late messages.
             panel.limit = Math.max(panel.high, panel.value === rate_of ? options.rate : 0);
-            panel.note = together(panel.words(panel.low), "to", panel.words(panel.high));
+            panel.note = in_range(panel.words(panel.low), panel.words(panel.high));
         }
     }
 

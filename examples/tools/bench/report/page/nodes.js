@@ -16,7 +16,7 @@ class node_chart {
         for (const panel of this.panels) {
             const values = nodes.map(panel.value).filter(value => value !== undefined);
             panel.axis = axis_of(0, Math.max(...values), 4);
-            panel.note = together(panel.words(Math.min(...values)), "to", panel.words(Math.max(...values)));
+            panel.note = in_range(panel.words(Math.min(...values)), panel.words(Math.max(...values)));
         }
     }
 

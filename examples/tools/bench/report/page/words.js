@@ -4,6 +4,8 @@
 /// Joins words so that no line break separates them.
 const together = (...words) => words.join("\u00a0");
 
+const in_range = (low, high) => low === high ? low : together(low, "to", high);
+
 const in_digits = (value, digits = 3) => value.toLocaleString("en", {maximumSignificantDigits: digits});
 
 /// Formats a number as an integer if it is at least 100, and otherwise with three significant digits.
