@@ -292,9 +292,9 @@ transfer_request transfer_request::read(std::span<const std::byte> payload, cons
 frame encode(const transfer_begin& message, const limits& bounds) {
     require_version_vector("transfer_begin.has", message.has, bounds);
     message_builder out(transfer_begin::kind, bounds, 24 * message.has.size());
-    return out.finish(
-        wire::CreateTransferBegin(out.flat(), message.transfer, out.rows<wire::VectorEntry>(message.has),
-                                  message.latest.wall_us, message.latest.logical, message.objects));
+    return out.finish(wire::CreateTransferBegin(
+        out.flat(), message.transfer, out.rows<wire::VectorEntry>(message.has), message.latest.wall_us,
+        message.latest.logical, message.objects, message.has_blocks, message.is_atomic));
 }
 
 transfer_begin transfer_begin::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -304,7 +304,9 @@ transfer_begin transfer_begin::read(std::span<const std::byte> payload, const li
     return {.transfer = flat.transfer(),
             .has = owned(has),
             .latest = {flat.latest_wall_us(), flat.latest_logical()},
-            .objects = flat.objects()};
+            .objects = flat.objects(),
+            .has_blocks = flat.has_blocks(),
+            .is_atomic = flat.is_atomic()};
 }
 
 frame encode(const transfer_ack& message, const limits& bounds) {
@@ -321,7 +323,8 @@ frame encode(const transfer_end& message, const limits& bounds) {
     require_types("transfer_end.left_out", message.left_out, bounds);
     message_builder out(transfer_end::kind, bounds, 8 * message.left_out.size());
     return out.finish(wire::CreateTransferEnd(out.flat(), message.transfer, message.messages, message.objects,
-                                              message.since, out.column(message.left_out)));
+                                              message.since, out.column(message.left_out),
+                                              message.is_withdrawn));
 }
 
 transfer_end transfer_end::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -332,7 +335,8 @@ transfer_end transfer_end::read(std::span<const std::byte> payload, const limits
             .messages = flat.messages(),
             .objects = flat.objects(),
             .since = flat.since(),
-            .left_out = owned(left_out)};
+            .left_out = owned(left_out),
+            .is_withdrawn = flat.is_withdrawn()};
 }
 
 frame encode(const transfer_cancel& message, const limits& bounds) {

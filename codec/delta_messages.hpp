@@ -154,6 +154,10 @@ struct transfer_begin {
     stamp latest = {};
     /// Approximate number of objects.
     std::uint64_t objects = 0;
+    /// True if the receiver may lack atomic batches that the objects contain.
+    bool has_blocks = false;
+    /// True if all objects were read at one moment, and must be joined in one step.
+    bool is_atomic = false;
 
     [[nodiscard]] static transfer_begin read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const transfer_begin&, const transfer_begin&) = default;
@@ -182,6 +186,8 @@ struct transfer_end {
     /// Ids of types, ascending. Some objects of these types were left out, entirely or in part, because they exceed the
     /// receiver's limits or need a newer version of the type than the receiver knows.
     std::vector<std::uint64_t> left_out = {};
+    /// True if the sender has given up the transfer, and sends batches instead.
+    bool is_withdrawn = false;
 
     [[nodiscard]] static transfer_end read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const transfer_end&, const transfer_end&) = default;

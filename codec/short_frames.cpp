@@ -16,6 +16,9 @@ namespace phoenix::codec {
 
 namespace {
 
+/// Is added to the number of entries if a batch is atomic.
+constexpr std::uint32_t short_atomic_bit = 1U << 31;
+
 using detail::field_words;
 using detail::sparse_reader;
 using detail::sparse_word_bytes_max;
@@ -152,7 +155,7 @@ frame batch_shortener::shorten(const batch_head& head, const entries_view& entri
     const std::size_t content_bytes = entries.content_bytes();
     const bool follows = before.head.last != 0 && head.origin == before.head.origin &&
                          head.first == before.head.last + 1 && head.last == head.first;
-    if (!follows || head.group_last != 0 || !are_small(entries)) {
+    if (!follows || head.group_last > head.last || !are_small(entries)) {
         return {};
     }
     // The head takes less than three words. An entry adds two words, plus one partial word each for its key and delta.
@@ -160,7 +163,8 @@ frame batch_shortener::shorten(const batch_head& head, const entries_view& entri
     payload_.resize(std::max(payload_.size(), words_max * sparse_word_bytes_max));
     std::byte* out = std::ranges::copy(check_of(head), payload_.data()).out;
     out = write_sparse(out, head.latest.wall_us ^ before.head.latest.wall_us);
-    out = write_sparse(out, pair_of(entries.size(), head.latest.logical));
+    out = write_sparse(out, pair_of(entries.size(), head.latest.logical) |
+                                (head.group_last != 0 ? short_atomic_bit : 0));
     for (const entry& each : entries) {
         const std::uint64_t sizes = pair_of(each.key.size(), each.delta.size());
         out = write_sparse(out, each.type ^ std::exchange(before.type, each.type));
@@ -197,7 +201,8 @@ frame batch_expander::expand(std::span<const std::byte> payload, batch_reference
     head.latest.wall_us = before.head.latest.wall_us ^ in.read_word();
     const std::uint64_t count_and_logical = in.read_word();
     head.latest.logical = high_half(count_and_logical);
-    const std::uint32_t count = low_half(count_and_logical);
+    const std::uint32_t count = low_half(count_and_logical) & ~short_atomic_bit;
+    head.group_last = (count_and_logical & short_atomic_bit) != 0 ? head.last : 0;
     detail::require_at_most("short_batch.entries", bounds_.entries_max, count);
     types_.clear();
     type_ends_.clear();

@@ -144,6 +144,7 @@ BOOST_AUTO_TEST_CASE(only_the_direct_successor_of_a_batch_is_shortened) {
         return !link.send(head).empty();
     };
     BOOST_TEST(is_shortened([](batch_head&) {}));
+    BOOST_TEST(is_shortened([](batch_head& head) { head.group_last = head.last; }));
     BOOST_TEST(!is_shortened([](batch_head& head) { head.first = head.last = 3; }));
     BOOST_TEST(!is_shortened([](batch_head& head) { head.last = 3; }));
     BOOST_TEST(!is_shortened([](batch_head& head) { head.group_last = 3; }));

@@ -37,7 +37,8 @@ net::monotonic_time backlog_watch::serve(net::monotonic_time now) {
         if (backlog.bytes <= std::max(sender_.window_limit(), now < retry_due_ ? threshold_ : 0)) {
             return net::no_deadline;
         }
-        if (const net::monotonic_time due = net::later(backlog.oldest, context_.options.transfer_after);
+        if (const net::monotonic_time due = net::later(std::max(backlog.oldest, transfer_.withdrawn_at()),
+                                                       context_.options.transfer_after);
             now < due) {
             return due;
         }
@@ -67,9 +68,10 @@ void backlog_watch::measure_some(net::monotonic_time now) {
     const object_store& objects = context_.objects;
     const codec::limits accepted = context_.options.filled(context_.lowest);
     measurement& sum = *measured_;
-    const bool needs_one_frame = !context_.kept_together.leq(to_.has);
-    if (needs_one_frame) {
-        sum.bytes_max = std::min<std::uint64_t>(sum.bytes_max, accepted.frame_bytes_max / 2);
+    const bool must_be_atomic = transfer_.has_blocks();
+    if (must_be_atomic) {
+        // The rest is for the objects that change before the transfer begins.
+        sum.bytes_max = std::min<std::uint64_t>(sum.bytes_max, transfer_.atomic_bytes_max() / 8 * 7);
     }
     crdt::byte_writer state(crdt::large_strings::shared);
     for (const std::uint64_t end = sum.bytes + context_.options.step_bytes; sum.bytes < end; ++sum.index) {
@@ -88,7 +90,7 @@ void backlog_watch::measure_some(net::monotonic_time now) {
             return measured_.reset();
         }
         if (!sum.slices && object.is_large(crdt::slice_purpose::transfer)) {
-            if (needs_one_frame) {
+            if (must_be_atomic) {
                 return measured_.reset();
             }
             sum.slices.emplace(crdt::slice_purpose::transfer);

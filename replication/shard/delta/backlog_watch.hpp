@@ -8,8 +8,7 @@
 // take at most half of the batches' bytes, the sender skips the batches. So the staleness of a slow peer depends on the
 // size of the changed objects, and not on the rate of writes.
 //
-// A transfer becomes visible frame by frame. So changes that this node has kept together (object_store::keep_together)
-// are skipped only if the objects fit into one frame.
+// If the peer lacks a block, the objects must also fit into an atomic transfer (outgoing_transfer.hpp).
 //
 // A measurement ends as soon as the objects are too large, and is repeated only when the backlog has doubled. Its cost
 // is therefore in proportion to the backlog. Not thread-safe.

@@ -86,7 +86,7 @@ std::uint64_t batch_builder::close(net::monotonic_time now) {
     open_since_ = net::no_deadline;
     check();
     const std::uint64_t last = context_.joined.vector.at(context_.objects.self());
-    if (run.must_be_atomic && run.all.size() > 1) {
+    if (run.must_be_atomic) {
         context_.kept_together.advance(context_.objects.self(), last);
     }
     if (context_.listener != nullptr) [[unlikely]] {
@@ -216,7 +216,7 @@ void batch_builder::add_to_atomic(net::monotonic_time now, closing& run, atomic_
 }
 
 void batch_builder::end_atomic(net::monotonic_time now, closing& run) {
-    const bool is_atomic = run.must_be_atomic && run.atomic.size() > 1;
+    const bool is_atomic = run.must_be_atomic && !run.atomic.empty();
     const std::uint64_t first = next_head().first;
     const std::uint64_t last = first + run.atomic.size() - 1;
     std::vector<batch_piece> pieces;

@@ -8,7 +8,7 @@
 // event loop's turn if no earlier batch of this node is in flight. Otherwise, frequent changes are paced: their batches
 // are at least delta_options::batch_interval_min apart, and farther apart if a peer has a backlog.
 //
-// If changes that are kept together (object_store::keep_together) fill several batches, these batches form an atomic
+// Changes that are kept together (object_store::keep_together) fill one or more batches, which form an atomic
 // batch. Each of them has a number of its own, but the batch log stores them as one entry. They are therefore sent,
 // forwarded and evicted together, and no version vector covers only some of them. Not thread-safe.
 #pragma once

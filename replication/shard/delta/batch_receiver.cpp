@@ -124,7 +124,7 @@ void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head,
                                     std::move(large), changes, is_stamp_refused});
     ++context_.counters.batches_joined;
     context_.acks.schedule(net::later(now, context_.options.acks.interval));
-    if (head.first != head.last) [[unlikely]] {
+    if (head.group_last != 0) [[unlikely]] {
         context_.kept_together.advance(origin, head.last);
     }
     if (head.first == 1) [[unlikely]] {
@@ -238,17 +238,10 @@ bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_hea
                                 to_string(from_.peer), to_string(from_wire(head.origin)), head.first,
                                 head.last));
     }
-    if (!atomic_ && head.group_last == 0) {
+    if (!atomic_ && head.group_last <= head.last) {
         return is_new(now, head);
     }
     if (!atomic_) {
-        if (head.last >= head.group_last) {
-            // An atomic batch in a single frame would make `batch_ack` wrong: the receiver would count the frame as
-            // part of an atomic batch, but the sender never counts a batch that fits into one frame.
-            throw_error(
-                errc::protocol_violation,
-                "expected an atomic batch of several batches, found one that ends with its first batch");
-        }
         codec::batch_head all = head;
         all.last = head.group_last;
         const bool is_wanted = is_new(now, all);

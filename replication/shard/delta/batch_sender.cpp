@@ -69,7 +69,8 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
     is_checked_ = false;
     net::monotonic_time due = net::no_deadline;
     // A peer that lacks a watermark gets no batches, since they could hold data that was removed and then forgotten.
-    is_peer_behind_ = to_.lacks_watermark;
+    needs_transfer_ = to_.lacks_watermark;
+    has_skipped_ = false;
     // The first pass serves the origins that sort after `served_last`, and the second pass serves the other origins.
     // This way, a busy origin does not monopolize the window.
     const crdt::replica_id served_last = served_last_;
@@ -105,15 +106,19 @@ bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_
         if (batch == nullptr && to_.has_further_watermark) [[unlikely]] {
             batch = context_.unsent.find_batch(origin, next);
         }
-        if (batch == nullptr || next <= skipped_.at(origin) || last >= batch_vector::summary_min) {
-            is_peer_behind_ = true;
+        if (batch == nullptr || last >= batch_vector::summary_min) {
+            needs_transfer_ = true;
+            return true;
+        }
+        if (next <= skipped_.at(origin)) {
+            has_skipped_ = true;
             return true;
         }
         if (!window_.empty() && window_.bytes() + batch->bytes > window_limit()) {
             return false;
         }
         if (is_damaged(now, *batch) || !is_accepted(*batch)) {
-            is_peer_behind_ = true;
+            needs_transfer_ = true;
             return true;
         }
         PHOENIX_ASSERT(batch->last <= last, "a batch is sent after it was joined", batch->last, last);
@@ -181,7 +186,7 @@ void batch_sender::request_ack_if_due(bool has_room) {
         context_.out.send(to_.id, codec::encode(codec::ack_request{}, context_.lowest));
         unrequested_bytes_ = 0;
     }
-    is_ack_wanted_ = is_ack_wanted_ && (!has_room || is_peer_behind_);
+    is_ack_wanted_ = is_ack_wanted_ && (!has_room || is_peer_behind());
 }
 
 bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch) const {

@@ -79,7 +79,10 @@ public:
     /// True if the peer lacks a batch that cannot be sent: the batch was evicted or skipped, is covered by a watermark
     /// (shard/progress/watermarks.hpp), exceeds the peer's limits, or uses a version of a type that the peer cannot
     /// read.
-    [[nodiscard]] bool is_peer_behind() const noexcept { return is_peer_behind_; }
+    [[nodiscard]] bool is_peer_behind() const noexcept { return needs_transfer_ || has_skipped_; }
+
+    /// Like is_peer_behind(), but skipped batches do not count, since they can still be sent.
+    [[nodiscard]] bool needs_transfer() const noexcept { return needs_transfer_; }
 
     /// Records how many frames of atomic and multi-part batches the peer has received so far (see `batch_ack` in
     /// docs/reference/wire.md). Throws errc::protocol_violation if `parts` exceeds the number of such frames sent.
@@ -143,7 +146,8 @@ private:
     /// Initially true, since a caller may have begun to wait for an ack before the link came up.
     bool is_ack_wanted_ = true;
     net::monotonic_time progress_{};
-    bool is_peer_behind_ = false;
+    bool needs_transfer_ = false;
+    bool has_skipped_ = false;
     bool is_window_full_ = false;
     /// Number of frames sent for multi-part and atomic batches, and how many of them the peer has acknowledged.
     std::uint64_t parts_sent_ = 0;

@@ -39,7 +39,7 @@ struct delta_context {
     crdt::buffer_allocator buffers{options.buffer_bytes_max / 2};
     /// For each origin other than this process, the links whose peers have subscribed to its batches.
     std::map<crdt::replica_id, std::set<link_id>> subscribers = {};
-    /// For each origin, the last batch that is known to keep the changes of several objects together.
+    /// For each origin, the last batch that may hold a block: changes that must become visible together.
     batch_vector kept_together = {};
     unsent_changes unsent{*this};
 };

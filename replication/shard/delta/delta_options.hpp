@@ -24,7 +24,8 @@ struct delta_options {
     /// gets a smaller window, which follows its rate and its round trip.
     std::size_t window_bytes = 4UL * 1024 * 1024;
 
-    /// A state transfer pauses while this many of its bytes are in flight.
+    /// A state transfer pauses while this many of its bytes are in flight. Also the maximum size of an atomic transfer,
+    /// which keeps the changes of node::batch() together, and takes one turn at each end.
     std::size_t transfer_window_bytes = 1024UL * 1024;
 
     /// Bytes of a large delta or a state transfer that are encoded per link in one tick, rounded up to whole frames. A

@@ -234,13 +234,22 @@ void incoming_transfer::receive_begin(net::monotonic_time now, const peer_link& 
             return cancel(now, from);
         }
         target->begin(message);
+        if (message.has_blocks) {
+            for (const auto& [origin, number] : target->has()) {
+                context_.kept_together.advance(origin, std::min(number, from.has.at(origin)));
+            }
+        }
         target->progress = now;
         context_.acks.receive_timestamp(target->latest());
     }
 }
 
 template <class Join>
-void incoming_transfer::take(net::monotonic_time now, const peer_link& from, Join join) {
+void incoming_transfer::take(net::monotonic_time now, const peer_link& from,
+                             const codec::received_frame& frame, Join join) {
+    if (target_->is_atomic()) {
+        return acknowledge(now, from, target_->hold(frame.share(), context_.options.frames.object_bytes_max));
+    }
     // If this node has all batches of the peer, a full sync only repairs objects, or brings back records of removals
     // that were forgotten here. Publishing would put old data into new batches, which could undo later removals if this
     // node became stale before delivering them.
@@ -255,7 +264,8 @@ void incoming_transfer::receive_objects(net::monotonic_time now, const peer_link
     if (transfer_target* const target = find(from, message.transfer())) {
         context_.acks.check_types(from, message.entries());
         target->bytes += codec::frame_bytes(frame.payload().size());
-        take(now, from, [&](auto& changed) { return target->take(message, context_.objects, changed); });
+        take(now, from, frame,
+             [&](auto& changed) { return target->take(message, context_.objects, changed); });
     }
 }
 
@@ -266,7 +276,7 @@ void incoming_transfer::receive_part(net::monotonic_time now, const peer_link& f
     if (transfer_target* const target = find(from, message.transfer)) {
         target->bytes += codec::frame_bytes(frame.payload().size());
         context_.acks.check_type(from, message.part.type, key_text(message.part.key));
-        take(now, from, [&](auto& changed) {
+        take(now, from, frame, [&](auto& changed) {
             return target->take(message, context_.objects, frames.object_bytes_max, changed,
                                 &context_.buffers);
         });
@@ -277,6 +287,12 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
                                     const codec::received_frame& frame) {
     const auto message = codec::decode<codec::transfer_end>(frame.payload(), context_.options.frames);
     if (transfer_target* const target = find(from, message.transfer)) {
+        if (message.is_withdrawn) {
+            return cancel(now, from);
+        }
+        if (target->is_atomic()) {
+            target->take_held(context_.objects, context_.options.frames, uncovered_.changed_by(from));
+        }
         const batch_vector& has = target->finish(message);
         if (!has.leq(from.has)) {
             // This node would skip the true batches with these numbers.
@@ -335,7 +351,8 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         last_source_ = from.id;
         completed_[from.peer.node] = {from.peer, message.since};
         finish_sync(now, from, std::nullopt);
-        end(now, from);
+        // The peer reports its batches before it sends objects, so its vector covers all changes that have arrived.
+        end(now, target->is_atomic() ? has : from.has);
         ++context_.counters.transfers_joined;
         context_.out.log(net::log_level::info, "transfer_received",
                          fmt::format("received a state transfer from node {}", from.peer.node),
@@ -359,7 +376,7 @@ void incoming_transfer::warn_if_stale(const peer_link& from) {
 void incoming_transfer::link_down(net::monotonic_time now, const peer_link& gone) {
     finish_sync(now, gone, errc::closed);
     if (target_ && target_->from() == gone.id) {
-        end(now, gone);
+        end(now, gone.has);
     }
     announced_.erase(gone.id);
     check();
@@ -370,15 +387,14 @@ void incoming_transfer::cancel(net::monotonic_time now, const peer_link& from) {
     context_.out.send(from.id, codec::encode(codec::transfer_cancel{target_->id()}, context_.lowest));
     // The peer is asked again only after it has repeated its announcement. Until then, only other peers are asked.
     announced_.erase(from.id);
-    end(now, from);
+    end(now, from.has);
     context_.out.log(net::log_level::info, "transfer_cancelled",
                      fmt::format("cancelled the state transfer from node {}", from.peer.node),
                      {{"peer", from.peer.node}});
 }
 
-void incoming_transfer::end(net::monotonic_time now, const peer_link& from) {
-    // The peer reports all of its batches before it sends objects, so its vector covers all changes that have arrived.
-    uncovered_.cover_by(from.has, now);
+void incoming_transfer::end(net::monotonic_time now, const batch_vector& covering) {
+    uncovered_.cover_by(covering, now);
     target_.reset();
     incomplete_due_ = net::no_deadline;
 }

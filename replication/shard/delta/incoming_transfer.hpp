@@ -95,9 +95,9 @@ private:
     [[nodiscard]] std::optional<errc> find_sync_obstacle(const peer_link& from) const;
     /// Reports the outcome of the full sync, if there is one from this peer.
     void finish_sync(net::monotonic_time now, const peer_link& from, std::optional<errc> failure);
-    /// Joins the objects of a frame by calling join(changed), and acknowledges the frame.
+    /// Joins the objects of a frame by calling join(changed), or holds them, and acknowledges the frame.
     template <class Join>
-    void take(net::monotonic_time now, const peer_link& from, Join join);
+    void take(net::monotonic_time now, const peer_link& from, const codec::received_frame& frame, Join join);
     /// True if a complete peer has batches that this node lacks.
     [[nodiscard]] bool is_fed() const;
     net::monotonic_time request_from(net::monotonic_time now, const peer_link& from);
@@ -113,7 +113,8 @@ private:
     /// A stale node accepts a transfer only from a peer that has declared itself stale, too.
     void warn_if_stale(const peer_link& from);
     void cancel(net::monotonic_time now, const peer_link& from);
-    void end(net::monotonic_time now, const peer_link& from);
+    /// The batches in `covering` contain all changes that the transfer has brought.
+    void end(net::monotonic_time now, const batch_vector& covering);
     /// Requests a transfer from a peer whose `behind` frame lists batches that this node lacks. Returns the time for
     /// the next call of serve().
     net::monotonic_time request(net::monotonic_time now);

@@ -52,6 +52,7 @@ net::monotonic_time outgoing_transfer::announce(net::monotonic_time now) {
         constexpr std::size_t sample_max = 32;
         const codec::behind message{missing_at_peer(sample_max)};
         announced_ = from_wire(message.has);
+        is_optional_ = !sender_.needs_transfer();
         context_.out.send(to_.id, codec::encode(message, context_.lowest));
     }
     return next_announcement_;
@@ -70,21 +71,78 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
     } else {
         begin_objects(message);
     }
-    context_.unsent.split_after(brings_);
     sender_.set_progress(now);
     ++context_.counters.transfers_sent;
     context_.out.log(net::log_level::info, "transfer_sending",
                      fmt::format("sending a state transfer to node {}", to_.peer.node),
                      {{"peer", to_.peer.node}});
-    const crdt::timestamp& latest = context_.objects.timestamps().last();
-    const codec::transfer_begin begin{message.transfer,
-                                      to_wire(brings_),
-                                      {latest.wall_us, latest.logical},
-                                      deltas_ ? deltas_->size() : context_.objects.size()};
     began_ = now;
-    objects_expected_ = begin.objects;
-    context_.out.send(to_.id, codec::encode(begin, context_.lowest));
+    objects_expected_ = deltas_ ? deltas_->size() : context_.objects.size();
+    const bool is_full_sync = message.since_of == codec::identity();
+    const bool is_catching_up = !is_full_sync && !to_.lacks_watermark && !is_handing_over();
+    is_optional_ = is_optional_ && is_catching_up && !sender_.needs_transfer();
+    stage_ = is_catching_up && has_blocks() ? stage::deferred : stage::stepwise;
+    if (stage_ == stage::stepwise) {
+        send_begin();
+    }
     check();
+}
+
+void outgoing_transfer::send_begin() {
+    context_.unsent.split_after(brings_);
+    const crdt::timestamp& latest = context_.objects.timestamps().last();
+    const codec::transfer_begin begin{.transfer = source_->id(),
+                                      .has = to_wire(brings_),
+                                      .latest = {latest.wall_us, latest.logical},
+                                      .objects = objects_expected_,
+                                      .has_blocks = has_blocks(),
+                                      .is_atomic = stage_ == stage::atomic};
+    context_.out.send(to_.id, codec::encode(begin, context_.lowest));
+}
+
+bool outgoing_transfer::has_blocks() const noexcept {
+    return context_.objects.is_kept_together() || !context_.kept_together.leq(to_.has);
+}
+
+std::size_t outgoing_transfer::atomic_bytes_max() const noexcept {
+    const codec::limits accepted = context_.acks.members().limits_for(to_.peer.node, context_.options.frames);
+    return std::min<std::size_t>(context_.options.transfer_window_bytes, accepted.object_bytes_max);
+}
+
+bool outgoing_transfer::send_atomic(const codec::limits& accepted) {
+    // The vector of an atomic transfer must cover all of its changes.
+    const std::vector<codec::vector_entry> missing = missing_at_peer();
+    if (missing.size() >= entries_per_frame(context_.lowest) || is_handing_over()) {
+        return false;
+    }
+    transfer_source whole(source_->id(), context_.objects, since_, source_->reached(), sender_.readable());
+    std::vector<codec::frame> frames;
+    while (!whole.is_over()) {
+        frames.push_back(whole.next(context_.objects, accepted, context_.out, context_.corruption));
+        if (whole.bytes() > atomic_bytes_max() || whole.is_between_slices()) {
+            return false;
+        }
+    }
+    source_.emplace(std::move(whole));
+    stage_ = stage::atomic;
+    brings_ = from_wire(missing);
+    send_begin();
+    for (codec::frame& each : frames) {
+        context_.out.send(to_.id, std::move(each));
+    }
+    return true;
+}
+
+bool outgoing_transfer::withdraw_for_blocks() {
+    if (!is_optional_ || !has_blocks()) {
+        return false;
+    }
+    context_.out.send(
+        to_.id,
+        codec::encode(codec::transfer_end{.transfer = source_->id(), .is_withdrawn = true}, context_.lowest));
+    stage_ = stage::withdrawn;
+    sender_.skip({});
+    return true;
 }
 
 void outgoing_transfer::begin_objects(const codec::transfer_request& message) {
@@ -144,6 +202,10 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_a
 
 void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_cancel& message) {
     if (source_ && source_->id() == message.transfer) {
+        if (stage_ == stage::withdrawn) {
+            withdrawn_at_ = now;
+            next_announcement_ = {};
+        }
         interrupt();
         source_.reset();
         deltas_.reset();
@@ -154,7 +216,8 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_c
 }
 
 void outgoing_transfer::interrupt() {
-    if (source_ && !deltas_) {
+    // The peer drops the frames of an unfinished atomic transfer, although it has acknowledged them.
+    if (source_ && !deltas_ && stage_ != stage::atomic) {
         interrupted_.set({to_.peer, since_, source_->reached()});
     }
 }
@@ -167,7 +230,8 @@ std::optional<transfer_status> outgoing_transfer::status(net::monotonic_time now
 }
 
 bool outgoing_transfer::has_room() const noexcept {
-    return source_ && !source_->is_over() && source_->in_flight() < context_.options.transfer_window_bytes;
+    return source_ && stage_ != stage::withdrawn && !source_->is_over() &&
+           source_->in_flight() < context_.options.transfer_window_bytes;
 }
 
 bool outgoing_transfer::serve() {
@@ -177,6 +241,16 @@ bool outgoing_transfer::serve() {
     // Unlike batches, these objects are not forwarded, so only the limits of this peer matter.
     const codec::limits accepted =
         context_.options.filled(context_.acks.members().limits_for(to_.peer.node, context_.options.frames));
+    if (stage_ == stage::deferred && send_atomic(accepted)) {
+        return true;
+    }
+    if (has_room() && withdraw_for_blocks()) {
+        return true;
+    }
+    if (stage_ == stage::deferred) {
+        stage_ = stage::stepwise;
+        send_begin();
+    }
     for (const std::size_t before = source_->in_flight();
          has_room() && source_->in_flight() - before < context_.options.step_bytes;) {
         context_.out.send(

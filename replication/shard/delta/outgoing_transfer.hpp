@@ -7,6 +7,11 @@
 //
 // A transfer starts only when the peer requests it, since the peer may get one from another node.
 //
+// Objects are normally read and joined frame by frame, which could show a part of a *block*: changes that are kept
+// together (object_store::keep_together). So if the peer lacks a block, the transfer is *atomic*: all objects are read
+// in one turn, and joined in one turn. That is impossible if they are too large, or if the block comes after the first
+// frame. A transfer that only replaces a backlog (backlog_watch.hpp) is then withdrawn, and the batches are sent.
+//
 // A stale node (shard/progress/watermarks.hpp) transfers joined deltas instead of its objects (unsent_changes.hpp). If
 // it has none for the missing batches, it first gives other nodes time to supply them. Only then does it send its
 // objects, reduced to the data of the batches' origins. Not thread-safe.
@@ -90,10 +95,32 @@ public:
     /// another tick is due at once, because more can be sent or because the transfer has ended.
     bool serve();
 
+    /// True if this node may have a block that the peer lacks.
+    [[nodiscard]] bool has_blocks() const noexcept;
+
+    [[nodiscard]] std::size_t atomic_bytes_max() const noexcept;
+
+    /// Withdraws the transfer, and returns true, if the peer lacks a block and can get batches instead.
+    /// Precondition: has_room().
+    bool withdraw_for_blocks();
+
+    /// The time at which the peer last confirmed a withdrawal.
+    [[nodiscard]] net::monotonic_time withdrawn_at() const noexcept { return withdrawn_at_; }
+
     /// Saves the progress of the active transfer, so that the next transfer to this peer can resume from there.
     void interrupt();
 
 private:
+    enum class stage : std::uint8_t {
+        deferred, ///< serve() begins the transfer, and makes it atomic if possible
+        stepwise,
+        atomic,
+        withdrawn,
+    };
+
+    void send_begin();
+    /// Sends the whole transfer. Returns false, and sends nothing, if that is too much for one turn.
+    [[nodiscard]] bool send_atomic(const codec::limits& accepted);
     /// True if this node is stale for the peer, and the peer can join batches of this node.
     [[nodiscard]] bool is_handing_over() const;
     /// Returns the earliest time at which a handover may send objects.
@@ -110,6 +137,10 @@ private:
     const peer_link& to_;
     transfer_progress& interrupted_;
     std::optional<transfer_source> source_;
+    stage stage_ = stage::stepwise;
+    /// True if batches can take the place of the announced or active transfer.
+    bool is_optional_ = false;
+    net::monotonic_time withdrawn_at_{};
     /// The store that `source_` reads; null if that is the node's own.
     std::shared_ptr<const object_store> deltas_;
     net::monotonic_time objects_due_ = net::no_deadline;

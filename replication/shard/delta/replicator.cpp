@@ -396,6 +396,10 @@ bool replicator::serve_transfer(net::monotonic_time now, link_state& link) {
         // batch, including changes that arrived without one. It then reports these batches to the peer.
         const bool is_held = !objects_.may_have_unsent() &&
                              uncovered_.is_held_by(link.peer, incoming_.is_active_beside(link.peer));
+        // Published objects could show a part of a block.
+        if (!is_held && link.transfer.withdraw_for_blocks()) {
+            return true;
+        }
         if (!is_held && !marks_.probe_staleness()) {
             link.sender.set_progress(now);
             return false;
@@ -509,6 +513,8 @@ void replicator::check() const noexcept {
 }
 
 void replicator::restore_vector(const batch_vector& has) {
+    // A snapshot does not say which of its batches were atomic.
+    context_.kept_together.merge(has);
     joined_.sources.add_origins(has);
     for (const auto& [origin, number] : has) {
         joined_.vector.advance(origin, number);
@@ -522,6 +528,9 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
     const std::uint64_t joined = joined_.vector.at(origin);
     if (head.last <= joined) {
         return;
+    }
+    if (head.group_last != 0) {
+        context_.kept_together.advance(origin, head.last);
     }
     // The verdict from the batch's arrival stands, since this machine's clock may be wrong now.
     if (!is_stamp_refused) {
@@ -601,6 +610,7 @@ void replicator::drop_state() {
     joined_.vector.assign({});
     joined_.log.clear();
     context_.unsent.clear();
+    context_.kept_together = {};
     joined_.sources = {};
     marks_.clear();
     acks_.history() = {};

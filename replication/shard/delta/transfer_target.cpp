@@ -17,6 +17,7 @@ void transfer_target::begin(const codec::transfer_begin& message) {
         throw_error(errc::protocol_violation, "receiving a transfer: expected one transfer_begin, found two");
     }
     has_begun_ = true;
+    is_atomic_ = message.is_atomic;
     objects_expected_ = message.objects;
     has_ = from_wire(message.has);
     latest_ = {message.latest.wall_us, message.latest.logical};
@@ -78,6 +79,29 @@ std::uint64_t transfer_target::take(const codec::transfer_part& message, object_
         further_slices_ += std::exchange(last_parted_, name) == name ? 1U : 0U;
     }
     return ++messages_;
+}
+
+std::uint64_t transfer_target::hold(codec::frame frame, std::size_t bytes_max) {
+    if (bytes > bytes_max) {
+        throw_error(errc::limit_exceeded,
+                    fmt::format("receiving an atomic transfer: expected at most {} bytes "
+                                "(frames.object_bytes_max), found more",
+                                bytes_max));
+    }
+    held_.push_back(std::move(frame));
+    return held_.size();
+}
+
+void transfer_target::take_held(object_store& objects, const codec::limits& limits,
+                                std::vector<std::size_t>& changed) {
+    for (const codec::frame& each : std::exchange(held_, {})) {
+        if (each.kind() == codec::frame_kind::transfer_objects) {
+            take(codec::transfer_objects_view::read(each.payload(), limits), objects, changed);
+        } else {
+            take(codec::decode<codec::transfer_part>(each.payload(), limits), objects,
+                 limits.object_bytes_max, changed);
+        }
+    }
 }
 
 const batch_vector& transfer_target::finish(const codec::transfer_end& message) const {

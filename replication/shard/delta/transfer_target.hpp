@@ -1,5 +1,6 @@
 // Joins the objects of one state transfer. Each object is joined as soon as it is complete, and is kept even if the
-// transfer is interrupted. This node adopts the sender's version vector only after the last object. Not thread-safe.
+// transfer is interrupted. This node adopts the sender's version vector only after the last object.
+// The frames of an atomic transfer are instead held until its end. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>
@@ -41,6 +42,15 @@ public:
     std::uint64_t take(const codec::transfer_part& message, object_store& objects, std::size_t bytes_max,
                        std::vector<std::size_t>& changed, crdt::buffer_allocator* buffers = nullptr);
 
+    [[nodiscard]] bool is_atomic() const noexcept { return is_atomic_; }
+
+    /// Keeps a frame of an atomic transfer, and returns the number of frames so far. Throws errc::limit_exceeded if
+    /// `bytes` exceeds `bytes_max`.
+    std::uint64_t hold(codec::frame frame, std::size_t bytes_max);
+
+    /// Passes the held frames to take().
+    void take_held(object_store& objects, const codec::limits& limits, std::vector<std::size_t>& changed);
+
     /// Returns has() if the transfer is complete. Throws errc::protocol_violation if frames or objects are missing.
     [[nodiscard]] const batch_vector& finish(const codec::transfer_end& message) const;
 
@@ -69,6 +79,8 @@ private:
     link_id from_;
     net::monotonic_time began_;
     bool has_begun_ = false;
+    bool is_atomic_ = false;
+    std::vector<codec::frame> held_;
     batch_vector has_;
     crdt::timestamp latest_;
     part_assembly part_;

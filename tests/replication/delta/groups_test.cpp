@@ -101,7 +101,7 @@ BOOST_AUTO_TEST_CASE(writes_after_a_group_of_large_objects_get_later_timestamps)
     BOOST_TEST((bench.objects(1).stamp() > written));
 }
 
-BOOST_AUTO_TEST_CASE(changes_that_fit_into_one_batch_are_not_sent_as_a_group) {
+BOOST_AUTO_TEST_CASE(changes_that_fit_into_one_batch_are_a_group_of_one) {
     lab bench(2);
     bench.connect(0, 1);
     bench.settle();
@@ -109,7 +109,7 @@ BOOST_AUTO_TEST_CASE(changes_that_fit_into_one_batch_are_not_sent_as_a_group) {
     bench.settle();
     const auto batches = bench.sent(0, 1, frame_kind::batch);
     BOOST_TEST_REQUIRE(batches.size() == 1U);
-    BOOST_TEST(codec::batch_view::read(batches[0].payload(), {}).head().group_last == 0U);
+    BOOST_TEST(codec::batch_view::read(batches[0].payload(), {}).head().group_last == 1U);
     BOOST_TEST(!bench.objects(0).is_kept_together());
 }
 
@@ -271,13 +271,37 @@ BOOST_AUTO_TEST_CASE(a_group_never_exceeds_the_limit_of_its_receiver) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_group_of_a_single_batch_is_refused) {
+BOOST_AUTO_TEST_CASE(a_group_of_a_single_batch_is_not_acknowledged_as_a_part) {
     lab bench(2, small_frames());
     bench.connect(0, 1);
     bench.settle();
-    codec::entries_writer writer(bench.machine(1).options().frames);
-    const codec::identity origin{1, bench.replica(0).incarnation};
-    BOOST_TEST((bench.refusal(0, 1, writer.finish({origin, 1, 1, {}, 1})) == errc::protocol_violation));
+    add(bench, 0, "basket", "tea");
+    bench.objects(0).keep_together();
+    bench.pass(1s);
+    BOOST_TEST(bench.machine(1).counters().batches_joined == 1U);
+    BOOST_TEST(bench.sent(1, 0, frame_kind::batch_ack).empty());
+    BOOST_TEST(bench.failures().empty());
+}
+
+BOOST_AUTO_TEST_CASE(an_interrupted_atomic_transfer_shows_nothing_and_starts_again) {
+    delta_options options = small_frames();
+    options.buffer_batches_max = 2;
+    options.transfer_window_bytes = 64UL * 1024;
+    lab bench(2, options);
+    batch(bench, 0, "tea");
+    flush_buffer(bench, 0);
+    bench.connect(0, 1);
+    bench.hold(0, 1);
+    for (int step = 0; bench.sent(1, 0, frame_kind::transfer_ack).size() < 3; ++step) {
+        BOOST_TEST_REQUIRE(step < 100);
+        bench.let_through(0, 1, 1);
+        bench.pass(1ms);
+    }
+    bench.disconnect(0, 1);
+    BOOST_TEST(shown(bench, 1, "tea") == 0);
+    bench.connect(0, 1);
+    bench.settle();
+    BOOST_TEST(shown(bench, 1, "tea") == many);
 }
 
 BOOST_AUTO_TEST_CASE(a_batch_that_does_not_continue_the_current_group_is_refused) {

@@ -96,6 +96,36 @@ private:
     std::minstd_rand random_;
 };
 
+/// Overloads the link to the last node with 20 keys, which take ten frames. A block changes the first and the last object.
+struct block_mesh : wide_mesh {
+    block_mesh(std::size_t count, std::size_t window_bytes)
+        : wide_mesh(count, 10ms, slow, options_of(window_bytes)) {
+        set(1, "first", "0");
+        load(400ms, 20ms, 20);
+        set(1, "last", "0");
+        all.run_for(100ms);
+    }
+
+    [[nodiscard]] static delta_options options_of(std::size_t window_bytes) {
+        delta_options made;
+        made.filled_frame_bytes = 5000;
+        made.frames.key_bytes_max = 64;
+        made.transfer_window_bytes = window_bytes;
+        return made;
+    }
+
+    void run_blocks(std::size_t writer, std::size_t reader) {
+        for (int round = 1; round <= 300; ++round) {
+            (*this)[writer]->batch([&] {
+                set(writer, "first", std::to_string(round));
+                set(writer, "last", std::to_string(round));
+            });
+            load(20ms, 4ms, 20);
+            BOOST_TEST_REQUIRE(get(reader, "first") == get(reader, "last"));
+        }
+    }
+};
+
 delta_options with_lag_max() {
     delta_options options;
     options.lag_max = 500ms;
@@ -196,14 +226,29 @@ BOOST_AUTO_TEST_CASE(a_returning_peer_gets_the_changed_keys_and_not_their_histor
     BOOST_TEST(lab.all.counted().bytes - before < lab.writes * wide_mesh::value_bytes / 10);
 }
 
-BOOST_AUTO_TEST_CASE(changes_that_are_kept_together_stay_together_on_a_slow_link) {
-    wide_mesh lab(2, 1ms, wide_mesh::slow);
-    for (int round = 1; round <= 1000; ++round) {
-        lab[1]->batch([&] { lab.write(100); });
-        lab.all.run_for(4ms);
+BOOST_AUTO_TEST_CASE(blocks_stay_whole_and_fresh_on_a_slow_link) {
+    block_mesh lab(2, 100'000);
+    lab.run_blocks(1, 2);
+    BOOST_TEST(lab.age() < 2000);
+}
+
+BOOST_AUTO_TEST_CASE(the_blocks_of_another_node_stay_whole) {
+    block_mesh lab(3, 100'000);
+    lab[2]->cut(3);
+    lab.run_blocks(2, 3);
+    BOOST_TEST(lab.counters(3).transfers_joined > 0U);
+    BOOST_TEST(std::stoi(lab.get(3, "first")) > 200);
+}
+
+BOOST_AUTO_TEST_CASE(a_block_ends_a_transfer_that_is_too_large_for_one_step) {
+    block_mesh lab(2, 10'000);
+    while (lab.counters(1).transfers_sent == 0 && lab.writes < 1000) {
+        lab.load(4ms, 4ms, 20);
     }
-    BOOST_TEST(lab.age() > 2000);
-    BOOST_TEST(lab.counters(1).transfers_sent == 0U);
+    lab.run_blocks(1, 2);
+    BOOST_TEST(lab.counters(1).transfers_sent == 1U);
+    BOOST_TEST(lab.counters(2).transfers_joined == 0U);
+    BOOST_TEST(std::stoi(lab.get(2, "first")) > 50, "the batches follow at once");
 }
 
 BOOST_AUTO_TEST_CASE(a_growing_lag_is_logged_and_so_is_its_end) {
