@@ -14,9 +14,8 @@ struct cache_options {
     net::nanoseconds lease = std::chrono::seconds(1);
 
     /// On long links, leases grow to six round trips to the farthest peer, but not beyond this limit; 0 to 1 h. If the
-    /// limit is not above `lease`, they are fixed. A new process waits this long before it owns keys, unless all
-    /// members tell it that their leases have not grown.
-    net::nanoseconds lease_max = std::chrono::seconds(3);
+    /// limit is not above `lease`, they are fixed. A new process waits this long before it owns keys.
+    net::nanoseconds lease_max = std::chrono::seconds(2);
 
     /// The longest lease of this node's previous process, if its options allowed longer ones. A new process waits until
     /// such leases have ended.

@@ -192,8 +192,7 @@ void cache_service::parts::observe_node() {
 
 void cache_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     parts_->shared.links.try_emplace(link, detail::cache_link{peer.replica, peer.round_trip});
-    parts_->shared.send(link, codec::cache_promise{codec::promise_step::hello, 0,
-                                                   parts_->authority.grown_lease(parts_->shared.now())});
+    parts_->shared.send(link, codec::cache_promise{codec::promise_step::hello});
 }
 
 void cache_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
@@ -227,7 +226,6 @@ void cache_service::parts::receive_promise(net::monotonic_time now, link_id link
     switch (message.step) {
     case codec::promise_step::hello:
         from.has_cache = true;
-        from.has_grown_leases = message.duration.count() > 0;
         break;
     case codec::promise_step::ask:
         authority.receive_ask(now, link, message, is_replaced(from.peer));

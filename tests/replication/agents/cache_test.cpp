@@ -363,7 +363,7 @@ BOOST_AUTO_TEST_CASE(leases_grow_with_the_round_trip_and_a_restarted_owner_outwa
     cache_lab lab(3, {.lease = 100ms, .lease_max = 10s}, 1, network);
     lab.settle();
     const std::string key = lab.key_of(1);
-    BOOST_TEST_REQUIRE(lab.put(1, key, "old") == "ok");
+    BOOST_TEST_REQUIRE(lab.put(1, key, "old", 0s, 15s) == "ok");
     lab.world.run_for(5s);
     BOOST_TEST(cached_text(lab.finish(lab.begin(3, lab[3].get(key, 1s)))) == "old");
     BOOST_TEST(lab.find(3, key) == "old");
@@ -374,6 +374,27 @@ BOOST_AUTO_TEST_CASE(leases_grow_with_the_round_trip_and_a_restarted_owner_outwa
     lab.world.run_for(1ms);
     BOOST_TEST(lab.put(1, key, "new", 0s, 10s).starts_with("rejected"));
     BOOST_TEST(lab.put(1, key, "new", 0s, 10s) == "ok");
+}
+
+BOOST_AUTO_TEST_CASE(a_restarted_owner_outwaits_the_grown_lease_of_a_removed_holder) {
+    net::sim::plan network;
+    network.latency = 150ms;
+    cache_lab lab(2, {.lease = 100ms}, 1, network);
+    lab.settle();
+    const std::string key = lab.key_of(1);
+    BOOST_TEST_REQUIRE(lab.put(1, key, "old") == "ok");
+    BOOST_TEST(cached_text(lab.finish(lab.begin(2, lab[2].get(key, 1s)))) == "old");
+
+    lab.world.isolate(lab.machine(2));
+    lab.world.kill(lab.machine(1));
+    lab.at(1).options.members = {1};
+    lab.at(1).options.peers.clear();
+    lab.world.run_for(1ms);
+    lab.world.start(lab.machine(1));
+    lab.world.run_for(1ms);
+    BOOST_TEST(lab.find(2, key) == "old");
+    BOOST_TEST(lab.put(1, key, "new") == "ok");
+    BOOST_TEST(lab.find(2, key) == "miss");
 }
 
 BOOST_AUTO_TEST_CASE(a_removed_owner_serves_nothing_and_returns_empty) {

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <functional>
-#include <set>
 #include <utility>
 #include <vector>
 
@@ -27,8 +26,9 @@ constexpr int round_trips_per_lease = 6;
 void authority::change_view(net::monotonic_time now, std::uint64_t view) {
     if (view != 0 && !std::exchange(has_had_view_, true)) {
         // The previous process may still run. Its peers have backed it until they heard of this one, during the load.
-        obligations_end_ = now + std::max(shared_.options.lease, shared_.options.previous_lease);
-        inherited_end_ = now + shared_.options.lease_max;
+        // Its leases may have grown. No peer can rule that out, since their holders need not be members any more.
+        const cache_options& options = shared_.options;
+        obligations_end_ = now + std::max({options.lease, options.lease_max, options.previous_lease});
     }
     shared_.store.flush();
     view_ = view;
@@ -110,53 +110,16 @@ void authority::receive_answer(net::monotonic_time now, link_id link, const code
     from.next_ask = *asked + duration / renewals_per_promise;
 }
 
-net::nanoseconds authority::grown_lease(net::monotonic_time now) const noexcept {
-    const bool has_grown = shared_.lease > shared_.options.lease || now < grown_until_;
-    return has_grown ? shared_.options.lease_max : net::nanoseconds(0);
-}
-
 void authority::follow_round_trip(net::monotonic_time now) {
     const cache_options& options = shared_.options;
     round_trip_due_ = now + options.lease / retries_per_lease;
-    if (shared_.lease > options.lease) {
-        grown_until_ = now + options.lease_max;
-    }
     net::nanoseconds longest{0};
     for (const auto& [id, link] : shared_.links) {
         if (link.has_cache && link.round_trip) {
             longest = std::max(longest, link.round_trip());
         }
     }
-    const net::nanoseconds wanted =
-        std::max(options.lease, std::min(round_trips_per_lease * longest, options.lease_max));
-    // A new process has been told the present length, and its predecessor may still give promises.
-    if (wanted <= shared_.lease || !has_rival_peers()) {
-        shared_.lease = wanted;
-    }
-    if (now < inherited_end_ && !may_inherit_grown_leases()) {
-        inherited_end_ = now;
-    }
-}
-
-bool authority::has_rival_peers() const {
-    std::set<node_id> nodes;
-    for (const auto& [id, link] : shared_.links) {
-        nodes.insert(link.peer.node);
-    }
-    return nodes.size() < shared_.links.size();
-}
-
-bool authority::may_inherit_grown_leases() const {
-    std::set<node_id> cleared{shared_.self.node};
-    for (const auto& [id, link] : shared_.links) {
-        if (link.has_grown_leases) {
-            return true;
-        }
-        if (link.has_cache) {
-            cleared.insert(link.peer.node);
-        }
-    }
-    return !std::ranges::includes(cleared, shared_.members);
+    shared_.lease = std::max(options.lease, std::min(round_trips_per_lease * longest, options.lease_max));
 }
 
 net::monotonic_time authority::tick(net::monotonic_time now) {

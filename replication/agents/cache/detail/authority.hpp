@@ -42,9 +42,6 @@ public:
     /// Throws errc::protocol_violation if no ask is open on this link.
     void receive_answer(net::monotonic_time now, link_id link, const codec::cache_promise& answer);
 
-    /// Returns cache_options::lease_max if this node may rely on a lease or a promise that has grown; otherwise zero.
-    [[nodiscard]] net::nanoseconds grown_lease(net::monotonic_time now) const noexcept;
-
     /// Sends the asks that are due, and returns the time for the next call.
     [[nodiscard]] net::monotonic_time tick(net::monotonic_time now);
 
@@ -55,15 +52,9 @@ private:
     };
 
     /// True if the obligations of earlier views and processes have ended.
-    [[nodiscard]] bool is_free(net::monotonic_time now) const noexcept {
-        return now >= grace_end_ && now >= inherited_end_;
-    }
+    [[nodiscard]] bool is_free(net::monotonic_time now) const noexcept { return now >= grace_end_; }
 
     void follow_round_trip(net::monotonic_time now);
-    /// True if two linked processes have the same node id.
-    [[nodiscard]] bool has_rival_peers() const;
-    /// True unless all members have said that they rely on no grown lease.
-    [[nodiscard]] bool may_inherit_grown_leases() const;
 
     /// Returns the time until which a majority backs this node.
     [[nodiscard]] net::monotonic_time majority_end() const;
@@ -77,10 +68,6 @@ private:
     net::monotonic_time obligations_end_ = {};
     /// The end of those for earlier views. Until then, this node backs nobody, not even itself.
     net::monotonic_time grace_end_ = {};
-    /// The end of the grown promises and leases that the previous process may have given.
-    net::monotonic_time inherited_end_ = {};
-    /// The end of the grown ones that this process has got before the length last changed.
-    net::monotonic_time grown_until_ = {};
     net::monotonic_time round_trip_due_ = {};
     /// The value of majority_end().
     net::monotonic_time end_ = {};

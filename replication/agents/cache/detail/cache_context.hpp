@@ -30,8 +30,6 @@ struct cache_link {
     std::function<net::nanoseconds()> round_trip = {};
     /// True once the peer has sent its hello.
     bool has_cache = false;
-    /// True if, at the time of its hello, the peer may have relied on leases that had grown with the round trip.
-    bool has_grown_leases = false;
     /// The time of the unanswered ask for a promise.
     std::optional<net::monotonic_time> asked = {};
     net::monotonic_time next_ask = {};
