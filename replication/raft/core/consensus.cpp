@@ -196,8 +196,10 @@ bool consensus::disputes(net::monotonic_time now, const message& from, const app
         return false;
     }
     if (is_known) {
-        // Without a quorum, the leader would have stepped down after one election timeout.
-        contradicted_->is_confirmed = now - contradicted_->since >= 4 * options_.election_timeout;
+        // Without a quorum, the leader would have stepped down after its election timeout, which may be the longer one.
+        const net::nanoseconds theirs = std::chrono::milliseconds(std::int64_t{1} << request.timeout_bits);
+        contradicted_->is_confirmed =
+            now - contradicted_->since >= std::max(4 * options_.election_timeout, 2 * theirs);
     } else if (index) {
         contradicted_ = contradiction{from.from, from.term, *index, now};
     }

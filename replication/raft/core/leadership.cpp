@@ -1,6 +1,8 @@
 #include <phoenix/replication/raft/core/leadership.hpp>
 
 #include <algorithm>
+#include <bit>
+#include <chrono>
 #include <utility>
 
 namespace phoenix::replication::raft {
@@ -298,6 +300,9 @@ append_request leadership::request_after(const replica_progress& to, log_index p
     made.previous_term = *log_.term_at(previous);
     made.fingerprint = log_.fingerprint(previous);
     made.committed = log_.committed();
+    const auto timeout_ms =
+        static_cast<std::uint64_t>(options_.election_timeout / std::chrono::milliseconds(1));
+    made.timeout_bits = static_cast<std::uint8_t>(std::min(64 - std::countl_zero(timeout_ms), 31));
     return made;
 }
 

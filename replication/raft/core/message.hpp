@@ -78,9 +78,20 @@ struct append_request {
     bool is_last = false;
     /// entry_log::fingerprint() of `previous`; 0 if it is unknown.
     std::uint16_t fingerprint = 0;
+    /// The leader's election timeout is less than 2^timeout_bits ms; 0 to 31.
+    std::uint8_t timeout_bits = 0;
 
     /// False for a heartbeat that says nothing about the leader's log.
     [[nodiscard]] bool names_entry() const noexcept { return previous != log_index() || !entries.empty(); }
+
+    /// Returns such a heartbeat for the same round. It is accepted even if earlier requests have not arrived.
+    [[nodiscard]] append_request bare_heartbeat() const {
+        append_request made;
+        made.session = session;
+        made.round = round;
+        made.timeout_bits = timeout_bits;
+        return made;
+    }
 };
 
 /// Answers an `append_request`. A follower also sends it unasked, with round 0, to restart an idle leader's heartbeats.

@@ -1,6 +1,8 @@
 // Raft groups on links that are long, or full of other data.
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/raft/core/consensus.hpp>
+#include <phoenix/replication/raft/group/detail/wire.hpp>
 
 #include "service_lab.hpp"
 
@@ -75,6 +77,40 @@ BOOST_AUTO_TEST_CASE(a_lease_does_not_grow_with_the_election_timeout) {
     here.all.run_for(200ms);
     BOOST_TEST(here.status(2).is_leader());
     BOOST_TEST(!here.await(2, here.group(2).catch_up(1ms)).is_ok());
+}
+
+BOOST_AUTO_TEST_CASE(a_distant_leader_without_a_quorum_overrules_no_log) {
+    const member_id one{1, 1};
+    const member_id two{2, 2};
+    const member_id three{3, 3};
+    const auto state_of = [&](term last) {
+        saved_state saved;
+        saved.vote.term = term(2);
+        saved.snapshot.index = saved.committed = log_index(5);
+        saved.snapshot.term = last;
+        saved.snapshot.members.voters = {member{one}, member{two}, member{three}};
+        return saved;
+    };
+    net::monotonic_time now{};
+    consensus leader(one, state_of(term(1)), {}, 1, now);
+    consensus follower(two, state_of(term(2)), {}, 2, now);
+    leader.set_round_trip(300ms);
+    leader.campaign(now);
+    leader.step(now, {three, one, term(3), vote_reply{true, true}});
+    leader.step(now, {three, one, term(3), vote_reply{false, true}});
+    for (output out; leader.leading() != nullptr; now += 50ms) {
+        leader.tick(now, out);
+        leader.written(now, out.write);
+        for (const message& each : out.messages) {
+            if (each.to == two) {
+                codec::raft_steps steps;
+                add_step(steps, 1, 1, each);
+                follower.step(now, step_reader(steps).next(1, 2));
+            }
+        }
+    }
+    BOOST_TEST_REQUIRE(follower.contradicted().has_value());
+    BOOST_TEST(!follower.contradicted()->is_confirmed);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

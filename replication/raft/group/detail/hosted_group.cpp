@@ -86,10 +86,8 @@ void hosted_group::step(const message& received) {
     const auto* const request = std::get_if<append_request>(&received.body);
     if (request != nullptr && !request->is_last && pauses_appends()) [[unlikely]] {
         // The request counts only as a heartbeat. The leader later repeats the entries, as if they had been lost.
-        append_request heartbeat;
-        heartbeat.session = request->session;
-        heartbeat.round = request->round;
-        core_->step(context_.loop.now(), {received.from, received.to, received.term, std::move(heartbeat)});
+        core_->step(context_.loop.now(),
+                    {received.from, received.to, received.term, request->bare_heartbeat()});
     } else {
         core_->step(context_.loop.now(), received);
     }

@@ -25,6 +25,8 @@ constexpr std::uint8_t is_unfit = 2;
 constexpr std::uint8_t is_pre_vote = 1;
 constexpr std::uint8_t is_transfer = 2;
 constexpr std::uint8_t is_granted = 2;
+/// The position of append_request::timeout_bits.
+constexpr int timeout_shift = 3;
 
 [[nodiscard]] std::uint8_t flag(bool is_set, std::uint8_t bit) noexcept {
     return is_set ? bit : std::uint8_t{0};
@@ -49,7 +51,8 @@ struct step_writer {
         to.index_term = from.previous_term.value;
         to.fingerprint = from.fingerprint;
         to.committed = from.committed.value;
-        to.flags = flag(from.is_last, is_last);
+        to.flags =
+            static_cast<std::uint8_t>(flag(from.is_last, is_last) | from.timeout_bits << timeout_shift);
         for (const entry& each : from.entries) {
             add(each);
         }
@@ -201,7 +204,8 @@ message step_reader::next(node_id sender, node_id receiver) {
                                    .committed = log_index(from.committed),
                                    .entries = std::move(entries),
                                    .is_last = has(is_last),
-                                   .fingerprint = from.fingerprint};
+                                   .fingerprint = from.fingerprint,
+                                   .timeout_bits = static_cast<std::uint8_t>(from.flags >> timeout_shift)};
         break;
     case raft_kind::append_reply:
         made.body = append_reply{.session = from.session,
