@@ -287,11 +287,16 @@ net::task<result<>> node::until_durable() {
 }
 
 bool node::is_throttled() const noexcept {
-    return impl_->data().is_throttled();
+    return impl_->is_throttled();
 }
 
 net::task<> node::throttle() {
-    return impl_->data().throttle();
+    co_await impl_->data().throttle();
+    // Keyspaces signal no event when their lag ends.
+    const net::nanoseconds pause = std::chrono::milliseconds(1);
+    while (is_throttled()) {
+        co_await net::sleep_for(pause);
+    }
 }
 
 bool node::is_disk_behind() const noexcept {

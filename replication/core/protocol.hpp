@@ -178,6 +178,9 @@ public:
     /// protocol to finish.
     [[nodiscard]] virtual bool delays_stop() const noexcept { return false; }
 
+    /// True while a peer lags behind this protocol's data by more than delta_options::lag_max (node::is_throttled).
+    [[nodiscard]] virtual bool is_throttled() const noexcept { return false; }
+
     /// Called at each step of leaving. A protocol that keeps data should stop accepting more, and hand it over.
     virtual void set_leaving(leaving_step /*step*/) {}
 

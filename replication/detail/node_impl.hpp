@@ -68,6 +68,11 @@ public:
 
     [[nodiscard]] shard& data() noexcept { return shard_; }
 
+    [[nodiscard]] bool is_throttled() const noexcept override {
+        return shard_.delta().options().lag_max.count() != 0 &&
+               (shard_.is_throttled() || protocols_.is_throttled());
+    }
+
     [[nodiscard]] client_server& clients() noexcept { return clients_; }
 
     [[nodiscard]] format_catalog& formats() noexcept override { return list_.formats(); }
@@ -211,8 +216,6 @@ private:
     [[nodiscard]] bool can_serve_clients() const noexcept override {
         return shard_.is_current() && !is_non_member_;
     }
-
-    [[nodiscard]] bool is_throttled() const noexcept override { return shard_.is_throttled(); }
 
     [[nodiscard]] level_check watch_level(const object_type& type, consistency_level wanted) override {
         return shard_.watch_level(type, wanted);

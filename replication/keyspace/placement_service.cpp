@@ -219,6 +219,10 @@ bool placement_service::delays_stop() const noexcept {
                                [](const auto& each) { return each.second.machine.delays_stop(); });
 }
 
+bool placement_service::is_throttled() const noexcept {
+    return parts_->shared.throttled_shards > 0 && !parts_->shared.links.empty();
+}
+
 void placement_service::set_leaving(leaving_step step) {
     parts_->leaving = step;
 }

@@ -41,6 +41,7 @@ private:
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
     [[nodiscard]] std::uint64_t bulk_window() const noexcept override;
     [[nodiscard]] bool delays_stop() const noexcept override;
+    [[nodiscard]] bool is_throttled() const noexcept override;
     void set_leaving(leaving_step step) override;
     [[nodiscard]] std::string leaving_obstacle() const override;
     void write_metrics(telemetry::metric_writer& out) const override;

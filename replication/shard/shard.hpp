@@ -171,7 +171,7 @@ public:
     [[nodiscard]] bool is_disk_behind() const noexcept { return disk_ && disk_->is_behind(); }
 
     [[nodiscard]] bool is_throttled() const noexcept {
-        return delta_.is_throttled() && !objects_.is_frozen();
+        return delta_.has_lagging_peer() && !objects_.is_frozen();
     }
 
     [[nodiscard]] net::task<> throttle();

@@ -248,6 +248,10 @@ bool protocol_host::delays_stop() const noexcept {
     return std::ranges::any_of(protocols_, [](const hosted& each) { return each.self->delays_stop(); });
 }
 
+bool protocol_host::is_throttled() const noexcept {
+    return std::ranges::any_of(protocols_, [](const hosted& each) { return each.self->is_throttled(); });
+}
+
 void protocol_host::set_leaving(leaving_step step) {
     for (const hosted& each : protocols_) {
         each.self->set_leaving(step);

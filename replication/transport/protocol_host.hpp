@@ -79,6 +79,9 @@ public:
     /// True if delays_stop() is true for any protocol.
     [[nodiscard]] bool delays_stop() const noexcept;
 
+    /// True if is_throttled() is true for any protocol.
+    [[nodiscard]] bool is_throttled() const noexcept;
+
     void set_leaving(leaving_step step);
 
     /// Returns the first protocol::leaving_obstacle() that is not empty, if any.

@@ -33,7 +33,8 @@ net::monotonic_time request_server::serve(net::monotonic_time now) {
     requests_.remove_if([&](open_request& each) {
         codec::placement_reply reply = count(now, each);
         const bool is_met = reply.nodes.size() >= each.request.copies;
-        if (!is_met && each.deadline > now) {
+        const bool is_throttled = each.request.action != placement_action::read && shard_.is_throttled();
+        if ((!is_met || is_throttled) && each.deadline > now) {
             due = std::min(due, each.deadline);
             return false;
         }

@@ -41,6 +41,8 @@ struct service_state {
     std::map<link_id, link_peer> links;
     /// Belongs to the node. The node exists as long as `links` is not empty.
     const failure_detector* detector = nullptr;
+    /// The number of shards for which shard_replica::is_throttled() was true after their last tick.
+    std::size_t throttled_shards = 0;
 
     // --- The node, as of the last tick.
 

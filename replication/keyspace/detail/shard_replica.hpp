@@ -66,6 +66,11 @@ public:
     /// True if this node accepts requests. A former replica does so until a replica has loaded.
     [[nodiscard]] bool serves() const noexcept;
 
+    /// True while another copy is further behind than delta_options::lag_max allows.
+    [[nodiscard]] bool is_throttled() const noexcept {
+        return domain_ != nullptr && domain_->delta().has_lagging_peer() && !space_.shared.is_retiring;
+    }
+
     /// True if the copy is empty, and has no source yet.
     [[nodiscard]] bool needs_source() const noexcept {
         return stage() == codec::copy_stage::empty && !source_;

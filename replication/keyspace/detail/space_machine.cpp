@@ -202,6 +202,13 @@ void space_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) {
     try {
         const net::monotonic_time requests_due = due.requests.serve(now);
         schedule(shard, std::min(requests_due, due.shard.tick(now, !due.requests.empty(), outgoing_)));
+        const bool was_throttled = std::exchange(due.is_throttled, due.shard.is_throttled());
+        if (due.is_throttled && !was_throttled) {
+            ++space_.shared.throttled_shards;
+        } else if (was_throttled && !due.is_throttled) {
+            --space_.shared.throttled_shards;
+            schedule(shard, at_once); // for the replies that have waited
+        }
     } catch (const std::exception& e) {
         schedule(shard, net::later(now, std::chrono::seconds(1)));
         space_.shared.out.log(net::log_level::error, "shard_failed",

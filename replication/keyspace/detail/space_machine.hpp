@@ -71,6 +71,7 @@ private:
         shard_replica shard;
         request_server requests;
         net::monotonic_time due = net::no_deadline;
+        bool is_throttled = false;
     };
 
     struct space_link {

@@ -119,7 +119,7 @@ public:
     void request_acks() noexcept;
 
     /// True if writers should wait, because a peer exceeds delta_options::lag_max.
-    [[nodiscard]] bool is_throttled() const noexcept { return lagging_ > 0; }
+    [[nodiscard]] bool has_lagging_peer() const noexcept { return lagging_ > 0; }
 
     /// True if delta_options::lag_max is set, and the open batch is probably large enough to matter for it. The next tick
     /// then closes the batch.

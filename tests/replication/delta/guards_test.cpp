@@ -146,9 +146,9 @@ BOOST_AUTO_TEST_CASE(a_peer_that_takes_no_batches_holds_up_writers_only_for_a_wh
     bench.receive(1, 0, codec::encode(codec::batch_subscription{{to_wire(bench.replica(0))}, true}));
     add(bench, 0, "basket", "tea");
     bench.settle();
-    BOOST_TEST(bench.machine(0).is_throttled());
+    BOOST_TEST(bench.machine(0).has_lagging_peer());
     bench.pass(options.stall_max);
-    BOOST_TEST(!bench.machine(0).is_throttled());
+    BOOST_TEST(!bench.machine(0).has_lagging_peer());
 }
 
 // Lodestar issue 5074: peers announced messages that they never delivered.

@@ -697,6 +697,22 @@ BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
     BOOST_TEST(here.peer(1).links() == 1U);
 }
 
+BOOST_AUTO_TEST_CASE(a_lagging_replica_slows_the_writers_down) {
+    placement_lab here(2, 2, 1);
+    here.peer(1).options.delta.lag_max = 100ms;
+    here.settle();
+    here.world().pause(here.machine(2), 600ms);
+    const net::nanoseconds began = here.world().elapsed();
+    BOOST_TEST(here.increment(1, "key", consistency_level::local).is_ok());
+    here.world().run_for(200ms);
+    BOOST_TEST(here.peer(1)->is_throttled());
+    BOOST_TEST(here.read(1, "key", consistency_level::local) == 1);
+    BOOST_TEST((here.world().elapsed() - began) / 100ms == 2);
+    BOOST_TEST(here.increment(1, "key", consistency_level::local).is_ok());
+    BOOST_TEST((here.world().elapsed() - began) / 100ms == 6);
+    BOOST_TEST(!here.peer(1)->is_throttled());
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::placement
