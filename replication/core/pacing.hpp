@@ -11,6 +11,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 
 namespace phoenix::replication {
 
@@ -20,10 +21,36 @@ inline constexpr std::size_t few_links_max = 16;
     return links > few_links_max;
 }
 
-/// Returns the pause between two rounds: 20 ms for each link beyond `few_links_max`, and at most 2 s.
+/// The length of a round. A round has an entry for each link and each node, so its size grows with the square of the
+/// cluster. So does its length, which keeps the cost for each second constant. A round may be spread over turns.
+struct round_pace {
+    std::size_t links = 0;
+    std::size_t links_per_turn = 8;
+    /// A round of n turns takes n^2 times `interval`, and at most `round_max`.
+    net::nanoseconds interval = std::chrono::milliseconds(20);
+    net::nanoseconds round_max = std::chrono::seconds(2);
+
+    /// True if there are more links than one turn serves.
+    [[nodiscard]] constexpr bool takes_turns() const noexcept { return links > links_per_turn; }
+
+    /// The number of turns in a round; at least 1.
+    [[nodiscard]] constexpr std::int64_t turns() const noexcept {
+        return takes_turns() ? static_cast<std::int64_t>((links - 1) / links_per_turn + 1) : 1;
+    }
+
+    /// The time between two turns; zero unless the node takes turns.
+    [[nodiscard]] constexpr net::nanoseconds turn() const noexcept {
+        return takes_turns() ? std::min(interval, round_max / turns() / turns()) * turns()
+                             : net::nanoseconds(0);
+    }
+
+    /// The time in which each link gets a turn; zero unless the node takes turns.
+    [[nodiscard]] constexpr net::nanoseconds round() const noexcept { return turn() * turns(); }
+};
+
+/// Returns the pause between two rounds that serve all links at once.
 [[nodiscard]] constexpr net::nanoseconds round_pause(std::size_t links) noexcept {
-    const std::size_t further = are_many_links(links) ? links - few_links_max : 0;
-    return std::chrono::milliseconds(20 * std::min<std::size_t>(further, 100));
+    return are_many_links(links) ? round_pace{links}.round() : net::nanoseconds(0);
 }
 
 /// Rounds a time up to a multiple of `step`, so that many timers share one wake-up. A step of 0 changes nothing.

@@ -14,7 +14,7 @@
 // made before then.
 //
 // The sender of a batch gets its ack quickly. Other peers need acks only to collect garbage and to find another source
-// of batches, so a node with many links serves them in turns (ack_pace.hpp).
+// of batches, so a node with many links serves them in turns (core/pacing.hpp).
 //
 // Peers are trusted: ack_guard.hpp only rejects impossible values and limits the number of entries. Not thread-safe.
 #pragma once
@@ -27,9 +27,9 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/cluster/member_list.hpp>
 #include <phoenix/replication/cluster/membership.hpp>
+#include <phoenix/replication/core/pacing.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/progress/ack_guard.hpp>
-#include <phoenix/replication/shard/progress/ack_pace.hpp>
 #include <phoenix/replication/shard/progress/change_history.hpp>
 #include <phoenix/replication/shard/progress/link_agenda.hpp>
 #include <phoenix/replication/shard/progress/neighbourhood.hpp>
@@ -72,7 +72,9 @@ public:
 
     [[nodiscard]] link_agenda& agenda() noexcept { return agenda_; }
 
-    [[nodiscard]] ack_pace pace() const noexcept { return {options_, links_.size()}; }
+    [[nodiscard]] round_pace pace() const noexcept {
+        return {links_.size(), options_.links_per_turn, options_.interval, options_.repeat_interval};
+    }
 
     /// The number of times that a link came up or went down.
     [[nodiscard]] std::uint64_t link_changes() const noexcept { return around_.revision(); }

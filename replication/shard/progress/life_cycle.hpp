@@ -42,7 +42,7 @@ public:
     void link_down(link_id link);
 
     /// Returns true if advance() is to be called now. It examines all links, so a node with many links calls it only once
-    /// in each turn of its acks (ack_pace.hpp). Otherwise, next() returns the time of that turn.
+    /// in each turn of its acks (core/pacing.hpp). Otherwise, next() returns the time of that turn.
     [[nodiscard]] bool take_turn(net::monotonic_time now) noexcept;
 
     /// Makes the next transition if it is due. Returns true if there was one. For `needs_open_peer`, see loading.hpp.
