@@ -40,6 +40,8 @@ struct causal_service::parts {
     round_pacer stability_rounds;
     /// The operations that this node had delivered when it began to leave.
     crdt::version_vector to_hand_over;
+    /// The changes of the member list that observe_node() has seen. Reset when a link changes.
+    std::optional<std::uint64_t> observed;
     /// Counts all causes of work, other than time and the node itself.
     std::uint64_t events = 0;
     /// The events, the changes of the member list and the node's phase that the last complete tick has handled.
@@ -160,12 +162,16 @@ void causal_service::observe(const crdt::replica_id& self, const membership& oth
 
 void causal_service::observe_node() {
     const member_list& listed = others_->members();
+    is_stopping_ = others_->phase() == codec::node_phase::stopping;
+    if (parts_->observed == listed.changes().count() && parts_->shared.self == *node_self_) {
+        return;
+    }
     parts_->shared.self = *node_self_;
     parts_->stability.observe(listed);
     frame_bytes_max_ = listed.lowest_limits({}).frame_bytes_max;
     const auto own = listed.rows().find(node_self_->node);
     is_fenced_ = own != listed.rows().end() && own->second.incarnation > node_self_->incarnation;
-    is_stopping_ = others_->phase() == codec::node_phase::stopping;
+    parts_->observed = listed.changes().count();
 }
 
 void causal_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
@@ -173,6 +179,9 @@ void causal_service::link_up(net::monotonic_time /*now*/, link_id link, const li
     parts_->shared.links.emplace(
         link,
         detail::causal_link{peer.replica, lowered({}, peer.capabilities).frame_bytes_max, peer.backlog});
+    parts_->shared.linked.insert(peer.replica);
+    parts_->observed.reset();
+    parts_->reports.link_up(link);
 }
 
 void causal_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
@@ -181,7 +190,10 @@ void causal_service::link_down(net::monotonic_time /*now*/, link_id link) noexce
     parts_->reports.link_down(link);
     parts_->sender.link_down(link);
     parts_->fetcher.link_down(link);
-    parts_->shared.links.erase(link);
+    if (const auto gone = parts_->shared.links.extract(link)) {
+        parts_->shared.linked.extract(gone.mapped().peer);
+    }
+    parts_->observed.reset();
 }
 
 void causal_service::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
@@ -190,6 +202,8 @@ void causal_service::receive(net::monotonic_time now, link_id link, const codec:
     const scope_exit idle([this] { is_busy_ = false; });
     if (frame.kind() == codec::frame_kind::causal_report) {
         parts_->reports.receive(now, link, codec::decode<codec::causal_report>(frame.payload(), {}));
+        parts_->sender.wake(link);
+        parts_->fetcher.wake(link);
     } else if (!parts_->shared.links.at(link).report) {
         throw_error(errc::protocol_violation,
                     "expected a causal_report first, found " + std::string(codec::to_string(frame.kind())));

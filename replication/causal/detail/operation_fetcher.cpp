@@ -92,7 +92,8 @@ void operation_fetcher::record_push(net::monotonic_time now, link_id from, const
         push_timeout_ < shared_.options.fetch_timeout) {
         push_timeout_ += std::min(push_timeout_, shared_.options.fetch_timeout - push_timeout_);
     }
-    for (auto& [id, peer] : links_) {
+    for (const link_id id : awake_) {
+        source& peer = links_[id];
         if (peer.awaits_pushes && peer.wanted && contains(*peer.wanted, pushed)) {
             peer.due = std::max(peer.due, net::later(now, push_timeout_));
         }
@@ -123,6 +124,7 @@ void operation_fetcher::fail(net::monotonic_time now, link_id from, const std::s
 
 void operation_fetcher::link_down(link_id link) noexcept {
     links_.erase(link);
+    awake_.erase(link);
     push_timeout_ = shared_.options.fetch_delay;
     if (asked_ == link) {
         asked_.reset();
@@ -151,8 +153,7 @@ void operation_fetcher::update_wanted(net::monotonic_time now, source& peer, con
             peer.awaits_pushes = true;
         }
         // A linked origin pushes its operations. Those of any other origin arrive only if they are fetched.
-        if (std::ranges::none_of(shared_.links,
-                                 [&](const auto& other) { return other.second.peer == each.replica; })) {
+        if (!shared_.linked.contains(each.replica)) {
             peer.due = std::min(peer.due, now);
             peer.awaits_pushes = false;
         }
@@ -161,19 +162,15 @@ void operation_fetcher::update_wanted(net::monotonic_time now, source& peer, con
 
 void operation_fetcher::tick(net::monotonic_time now, protocol_output& out) {
     std::optional<link_id> first;
-    bool lacks_any = false;
-    for (const auto& [id, link] : shared_.links) {
-        if (!link.report) {
-            continue;
-        }
+    for (const link_id id : awake_) {
         source& peer = links_[id];
-        update_wanted(now, peer, link);
-        lacks_any = lacks_any || peer.wanted;
+        update_wanted(now, peer, shared_.links.at(id));
         if (peer.wanted && !peer.is_asked && (!first || peer.due < links_[*first].due)) {
             first = id;
         }
     }
-    if (!lacks_any) {
+    std::erase_if(awake_, [this](link_id id) { return !links_[id].wanted; });
+    if (awake_.empty()) {
         failure_.clear();
     }
     if (state_ && now >= state_->deadline) {

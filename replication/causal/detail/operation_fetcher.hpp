@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,9 @@ public:
     /// Both throw errc::protocol_violation.
     void receive(net::monotonic_time now, link_id from, codec::causal_operations message);
     void receive(net::monotonic_time now, link_id from, const codec::causal_state& part);
+
+    /// Must be called when the peer has reported.
+    void wake(link_id link) { awake_.insert(link); }
 
     void link_down(link_id link) noexcept;
 
@@ -67,6 +71,8 @@ private:
     shared_state& shared_;
     delivery_order& order_;
     std::map<link_id, source> links_;
+    /// The links with a new or a wanted report. A tick visits only these.
+    std::set<link_id> awake_;
     /// The link of the latest fetch while it is unanswered, and the time at which another peer may be asked.
     std::optional<link_id> asked_;
     net::monotonic_time answer_deadline_ = {};

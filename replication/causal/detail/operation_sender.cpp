@@ -35,6 +35,7 @@ constexpr std::size_t reason_bytes_max = 512;
 } // namespace
 
 void operation_sender::receive(link_id from, const codec::causal_fetch& message) {
+    wake(from);
     receiver& to = links_[from];
     if (to.request) {
         throw_error(errc::protocol_violation, "expected one causal_fetch at a time, found a second one");
@@ -48,7 +49,8 @@ void operation_sender::receive(link_id from, const codec::causal_fetch& message)
 
 void operation_sender::tick(net::monotonic_time now, protocol_output& out) {
     // Running transfers go first: once they have ended, a waiting peer can get a fresh copy of the state.
-    for (auto& [id, to] : links_) {
+    for (const link_id id : awake_) {
+        receiver& to = links_[id];
         if (to.state_offset > 0 && to.request) {
             send_state_part(now, id, to, out);
         } else if (now >= to.state_deadline) {
@@ -56,10 +58,14 @@ void operation_sender::tick(net::monotonic_time now, protocol_output& out) {
         }
     }
     release_unused_state();
-    for (const auto& [id, link] : shared_.links) {
-        if (!link.report) {
-            continue;
+    if (published_ != shared_.counters.published) {
+        for (auto& [id, to] : links_) {
+            push(id, to, shared_.links.at(id).report->delivered, out);
         }
+        published_ = shared_.counters.published;
+    }
+    for (const link_id id : awake_) {
+        const causal_link& link = shared_.links.at(id);
         receiver& to = links_[id];
         push(id, to, link.report->delivered, out);
         if (to.request) {
@@ -70,6 +76,7 @@ void operation_sender::tick(net::monotonic_time now, protocol_output& out) {
             shared_.wake_at(to.state_deadline);
         }
     }
+    std::erase_if(awake_, [this](link_id id) { return !links_[id].request && links_[id].state_offset == 0; });
     release_unused_state();
 }
 
@@ -165,7 +172,7 @@ void operation_sender::send_state_part(net::monotonic_time now, link_id id, rece
 }
 
 void operation_sender::release_unused_state() noexcept {
-    if (std::ranges::none_of(links_, [](const auto& each) { return each.second.state_offset > 0; })) {
+    if (std::ranges::none_of(awake_, [this](link_id id) { return links_[id].state_offset > 0; })) {
         state_.reset();
     }
 }

@@ -8,6 +8,7 @@
 #include <deque>
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
 namespace phoenix::replication::causal::detail {
@@ -20,7 +21,16 @@ public:
     /// Keeps a request for the next tick. Throws errc::protocol_violation.
     void receive(link_id from, const codec::causal_fetch& message);
 
-    void link_down(link_id link) noexcept { links_.erase(link); }
+    /// Must be called when the peer has reported.
+    void wake(link_id link) {
+        links_.try_emplace(link);
+        awake_.insert(link);
+    }
+
+    void link_down(link_id link) noexcept {
+        links_.erase(link);
+        awake_.erase(link);
+    }
 
     void tick(net::monotonic_time now, protocol_output& out);
 
@@ -57,6 +67,10 @@ private:
     shared_state& shared_;
     const delivery_order& order_;
     std::map<link_id, receiver> links_;
+    /// The links with a new report, a request or a transfer. A tick visits the others only to push a new operation.
+    std::set<link_id> awake_;
+    /// The value of causal_counters::published at the last tick.
+    std::uint64_t published_ = 0;
     /// One copy serves all transfers. It exists while any receiver has a `state_offset`.
     std::optional<saved_state> state_;
 };

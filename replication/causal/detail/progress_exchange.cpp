@@ -34,7 +34,7 @@ void progress_exchange::receive(net::monotonic_time now, link_id from, const cod
     }
     report.is_relayed = !is_direct;
     stability_.record(report);
-    ++changes_;
+    has_news_ = true;
     if (!is_direct) {
         return;
     }
@@ -48,73 +48,119 @@ void progress_exchange::receive(net::monotonic_time now, link_id from, const cod
     if (!link.report || report.neighbours.size() > link.report->neighbours.size()) {
         links_[from].relays_from = net::later(now, 2 * round_pause(shared_.links.size()));
     }
+    if (!link.report || report.neighbours != link.report->neighbours) {
+        links_without_.clear();
+    }
+    if (!link.report) {
+        has_new_neighbours_ = true;
+        schedule(from);
+    }
     link.report = std::move(report);
     ++link.reports;
 }
 
+void progress_exchange::link_down(link_id link) noexcept {
+    if (const auto gone = links_.extract(link)) {
+        agenda_.erase({gone.mapped().due, link});
+    }
+    informed_.erase(link);
+    links_without_.clear();
+    has_new_neighbours_ = true;
+}
+
+void progress_exchange::schedule(link_id id) {
+    sent_reports& sent = links_[id];
+    agenda_.erase({sent.due, id});
+    sent.due = sent.is_urgent ? sent.earliest : std::max(sent.earliest, sent.paused_until);
+    agenda_.emplace(sent.due, id);
+    informed_.erase(id);
+}
+
+void progress_exchange::hurry(link_id id) {
+    if (!std::exchange(links_[id].is_urgent, true) && shared_.links.at(id).report) {
+        schedule(id);
+    }
+}
+
+const std::vector<link_id>& progress_exchange::links_without(node_id origin) {
+    const auto [found, is_new] = links_without_.try_emplace(origin);
+    if (is_new) {
+        for (const auto& [id, link] : shared_.links) {
+            if (link.report && !std::ranges::binary_search(link.report->neighbours, origin)) {
+                found->second.push_back(id);
+            }
+        }
+    }
+    return found->second;
+}
+
 void progress_exchange::mark_urgent(const crdt::version_vector& delivered) {
     for (const auto& [origin, number] : delivered) {
-        if (origin == shared_.self || number <= own_.delivered.at(origin)) {
-            continue;
-        }
-        for (const auto& [id, link] : shared_.links) {
-            if (link.report && !std::ranges::binary_search(link.report->neighbours, origin.node)) {
-                links_[id].is_urgent = true;
+        if (origin != shared_.self && number > own_.delivered.at(origin)) {
+            for (const link_id id : links_without(origin.node)) {
+                hurry(id);
             }
         }
     }
 }
 
 void progress_exchange::update_own(const crdt::version_vector& delivered, bool is_open) {
-    std::vector<node_id> neighbours;
-    for (const auto& [id, link] : shared_.links) {
-        if (link.report) {
-            neighbours.push_back(link.peer.node);
+    const std::uint64_t view = stability_.view();
+    bool has_changed = std::tie(shared_.self, view, is_open, delivered) !=
+                       std::tie(own_.replica, own_.view, own_.is_open, own_.delivered);
+    if (std::exchange(has_new_neighbours_, false)) {
+        std::set<node_id> neighbours;
+        for (const auto& [id, link] : shared_.links) {
+            if (link.report) {
+                neighbours.insert(link.peer.node);
+            }
+        }
+        has_changed = has_changed || !std::ranges::equal(neighbours, own_.neighbours);
+        own_.neighbours.assign(neighbours.begin(), neighbours.end());
+    }
+    if (is_open != own_.is_open) {
+        for (const auto& [id, link] : shared_.links) {
+            hurry(id);
         }
     }
-    std::ranges::sort(neighbours);
-    neighbours.erase(std::unique(neighbours.begin(), neighbours.end()), neighbours.end());
-    const std::uint64_t view = stability_.view();
-    if (std::tie(shared_.self, view, is_open, delivered, neighbours) !=
-        std::tie(own_.replica, own_.view, own_.is_open, own_.delivered, own_.neighbours)) {
+    if (has_changed) {
         mark_urgent(delivered);
-        for (auto& [id, sent] : links_) {
-            sent.is_urgent = sent.is_urgent || is_open != own_.is_open;
-        }
-        own_ = {shared_.self, own_.serial + 1, view, is_open, delivered, std::move(neighbours)};
-        ++changes_;
+        own_ = {shared_.self, own_.serial + 1, view, is_open, delivered, std::move(own_.neighbours)};
+        has_news_ = true;
     }
 }
 
 void progress_exchange::tick(net::monotonic_time now, const crdt::version_vector& delivered, bool is_open,
                              protocol_output& out) {
     update_own(delivered, is_open);
+    while (has_news_ && !informed_.empty()) {
+        schedule(*informed_.begin());
+    }
+    has_news_ = false;
     const net::nanoseconds pause = round_pause(shared_.links.size());
-    for (const auto& [id, link] : shared_.links) {
+    while (!agenda_.empty() && agenda_.begin()->first <= now) {
+        const link_id id = agenda_.begin()->second;
+        const causal_link& link = shared_.links.at(id);
         sent_reports& sent = links_[id];
-        // The first report announces that this node takes part. A peer that does not answer gets no further ones.
-        const bool is_first = sent.changes == 0;
-        if (!is_first && (!link.report || (sent.changes == changes_ && !sent.owes_relays))) {
-            continue;
-        }
-        if (const auto due = sent.is_urgent ? sent.earliest : std::max(sent.earliest, sent.paused_until);
-            now < due) {
-            shared_.wake_at(due);
-            continue;
-        }
+        const bool is_first = sent.earliest == net::monotonic_time();
         sent.earliest = net::later(now, shared_.options.report_interval);
         if (!is_first && link.backlog && link.backlog() > backlog_bytes_max) {
-            shared_.wake_at(sent.earliest);
+            schedule(id);
             continue;
         }
         send_reports(now, id, link, out);
+        agenda_.erase(agenda_.begin());
         sent.is_urgent = false;
         sent.paused_until = rounded_up(net::later(now, pause), pause / 8);
-        sent.changes = changes_;
-        sent.owes_relays = now < sent.relays_from;
-        if (sent.owes_relays) {
-            shared_.wake_at(sent.relays_from);
+        // The first report announces that this node takes part. A peer that does not answer gets no further ones.
+        if (now < sent.relays_from) {
+            schedule(id);
+        } else if (link.report) {
+            informed_.insert(id);
         }
+    }
+    if (!agenda_.empty()) {
+        shared_.wake_at(agenda_.begin()->first);
     }
 }
 

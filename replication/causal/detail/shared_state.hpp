@@ -17,6 +17,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -73,6 +74,8 @@ struct shared_state {
     const causal_options options;
     crdt::replica_id self;
     std::map<link_id, causal_link> links;
+    /// The peers of `links`.
+    std::multiset<crdt::replica_id> linked;
     causal_counters counters;
     std::map<std::string_view, protocol_output::log_record> records;
     net::monotonic_time next_tick = net::no_deadline;
