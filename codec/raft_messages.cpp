@@ -76,7 +76,7 @@ raft_survey raft_survey::read(std::span<const std::byte> payload, const limits& 
             .has_damaged_files = flat.has_damaged_files()};
 }
 
-frame encode(const raft_steps& message, const limits& bounds) {
+frame encode(const raft_steps& message, const limits& bounds, lane on) {
     check_steps(message);
     std::size_t bytes = 0;
     std::vector<flat_entry> entries;
@@ -89,6 +89,7 @@ frame encode(const raft_steps& message, const limits& bounds) {
     message_builder out(raft_steps::kind, bounds,
                         sizeof(raft_step) * message.steps.size() + sizeof(flat_entry) * entries.size() +
                             bytes);
+    out.set_lane(on);
     flatbuffers::Offset<flatbuffers::Vector<std::uint8_t>> data = 0;
     if (bytes > 0) {
         std::uint8_t* first = nullptr;

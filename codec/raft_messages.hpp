@@ -181,7 +181,7 @@ struct raft_relay {
 /// encode() throws errc::limit_exceeded if the message is larger than limits::frame_bytes_max.
 [[nodiscard]] frame encode(const raft_hello& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_survey& message, const limits& bounds = {});
-[[nodiscard]] frame encode(const raft_steps& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const raft_steps& message, const limits& bounds = {}, lane on = lane::control);
 [[nodiscard]] frame encode(const raft_snapshot& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_snapshot_ack& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_relay& message, const limits& bounds = {}, lane on = lane::control);

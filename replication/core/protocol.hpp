@@ -52,6 +52,9 @@ struct link_peer {
     std::function<std::size_t()> backlog = {};
     /// Returns the link's round-trip time; zero until it is measured. The rules for `backlog` apply.
     std::function<net::nanoseconds()> round_trip = {};
+    /// Returns the size of the bulk frames of one kind that a control frame would overtake now. Takes linear time. The
+    /// rules for `backlog` apply.
+    std::function<std::size_t(codec::frame_kind)> bulk_backlog = {};
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 

@@ -35,8 +35,9 @@ constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
             peer.features,
             peer.capabilities,
             [&with] { return with.queued_control_bytes(); },
-            [&with] {
-                return with.round_trip();
+            [&with] { return with.round_trip(); },
+            [&with](codec::frame_kind kind) {
+                return with.queued_bulk_bytes(kind);
             }};
 }
 

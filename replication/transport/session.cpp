@@ -110,7 +110,18 @@ codec::frame session::queue::pop() {
     codec::frame first = std::move(frames.front());
     frames.pop_front();
     bytes -= first.bytes().size();
+    popped = first.kind();
     return first;
+}
+
+std::size_t session::queued_bulk_bytes(codec::frame_kind kind) const noexcept {
+    const std::size_t in_compressor =
+        compressor_.last_lane() == codec::lane::bulk ? compressor_.waiting_bytes() : 0;
+    std::size_t bytes = bulk_.popped == kind ? fragmented_rest_.size() + in_compressor : 0;
+    for (const codec::frame& each : bulk_.frames) {
+        bytes += each.kind() == kind ? each.bytes().size() : 0;
+    }
+    return bytes;
 }
 
 void session::end(const session_closed& why) {

@@ -127,6 +127,9 @@ public:
 
     [[nodiscard]] std::size_t queued_control_bytes() const noexcept { return control_.bytes; }
 
+    /// See link_peer::bulk_backlog.
+    [[nodiscard]] std::size_t queued_bulk_bytes(codec::frame_kind kind) const noexcept;
+
     /// Number of queued bytes in both lanes, before compression. Bytes that were passed to the transport do not count.
     [[nodiscard]] std::size_t queued_bytes() const noexcept {
         return control_.bytes + bulk_.bytes + compressor_.waiting_bytes() + fragmented_rest_.size();
@@ -191,6 +194,8 @@ private:
         std::deque<codec::frame> frames;
         std::size_t bytes = 0;
         std::uint64_t window = 0;
+        /// The kind of the last frame that pop() has returned. A part of it may still be unsent.
+        codec::frame_kind popped{};
 
         void push(codec::frame frame);
         [[nodiscard]] codec::frame pop();

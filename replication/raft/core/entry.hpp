@@ -57,6 +57,11 @@ struct entry {
     entry_kind kind = entry_kind::no_op;
     shared_bytes data;
 
+    /// Data above this size is too slow to be sent ahead of a heartbeat, or as a probe.
+    static constexpr std::size_t large_bytes = 32UL * 1024;
+
+    [[nodiscard]] bool is_large() const noexcept { return data.size() > large_bytes; }
+
     /// The size that counts towards limits, in bytes. It is the size of the data plus a fixed overhead.
     [[nodiscard]] std::size_t cost() const noexcept { return sizeof(entry) + data.size(); }
 };

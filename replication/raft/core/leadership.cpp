@@ -267,7 +267,13 @@ bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::mo
         const std::size_t bytes_wanted = to.state() == replication_state::probing
                                              ? std::min<std::size_t>(options_.append_bytes_max, 4096)
                                              : options_.append_bytes_max;
-        const index_range sent = log_.prefix({to.next(), log_.last()}, bytes_wanted);
+        index_range sent = log_.prefix({to.next(), log_.last()}, bytes_wanted);
+        if (to.state() == replication_state::probing && log_.at(sent.last).is_large()) {
+            if (sent.last == to.next()) {
+                break; // the next heartbeat serves as the probe
+            }
+            sent.last = sent.last.previous();
+        }
         request.entries = log_.copy(sent);
         to.sent_commit = std::max(to.sent_commit, std::min(log_.committed(), sent.last));
         to.sent(sent.last, log_.cost(sent));
@@ -279,7 +285,9 @@ bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::mo
 
 void leadership::send_heartbeat(replica_progress& to, std::uint64_t round) {
     // After a failed snapshot transfer, there may be no entry to send, so the heartbeat serves as the probe.
-    const bool is_probe = to.state() == replication_state::probing && to.next() > log_.last();
+    const bool is_probe =
+        to.state() == replication_state::probing &&
+        (to.next() > log_.last() || (to.next() > log_.base() && log_.at(to.next()).is_large()));
     const bool is_replicating = to.state() == replication_state::replicating;
     log_index previous = is_replicating || is_probe ? to.next().previous() : to.matched();
     if (previous < log_.base()) {

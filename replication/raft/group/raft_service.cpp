@@ -428,7 +428,7 @@ void raft_service::tick(net::monotonic_time now, protocol_output& out) {
         runner_->tick(now);
     }
     context_->cluster.tick();
-    context_->links.flush(out);
+    context_->links.flush(now, out);
 }
 
 bool raft_service::delays_stop() const noexcept {
@@ -436,7 +436,7 @@ bool raft_service::delays_stop() const noexcept {
 }
 
 net::monotonic_time raft_service::next_tick() const noexcept {
-    return is_running() ? runner_->next_tick() : net::no_deadline;
+    return is_running() ? std::min(runner_->next_tick(), context_->links.next_flush()) : net::no_deadline;
 }
 
 void service_options::validate() const {

@@ -45,6 +45,33 @@ BOOST_AUTO_TEST_CASE(raft_beside_bulk) {
     }
 }
 
+// async-raft issue 103: large entries caused elections. etcd-io/raft issue 72: they were also sent as probes.
+BOOST_AUTO_TEST_CASE(a_large_command_delays_no_heartbeat_and_is_sent_once) {
+    net::sim::random_source random(1, "command");
+    std::string large(400'000, ' ');
+    std::ranges::generate(large, [&] { return static_cast<char>(random.below(256)); });
+    for (const link_compression compression : {link_compression::none, link_compression::zlib}) {
+        service_lab here({.is_bootstrapped = false, .latency = 1ms, .bytes_per_second = 500'000});
+        here.at(1).node_settings.session.compression = compression;
+        here.restart(1);
+        here.all.run_for(2s);
+        here.bootstrap();
+        here.write(2, "tea");
+        here.all.run_for(100ms);
+        here.kill(3);
+        const term before = here.status(2).term;
+        const std::uint64_t bytes = here.all.counted().bytes;
+        here.offer(2, large);
+        here.written.push_back(large);
+        here.all.run_for(10ms);
+        here.write(2, "milk");
+        here.restart(3);
+        BOOST_TEST(here.has_converged());
+        BOOST_TEST((here.status(2).term == before));
+        BOOST_TEST(here.all.counted().bytes - bytes < 4 * large.size());
+    }
+}
+
 BOOST_AUTO_TEST_CASE(raft_far_apart) {
     service_lab here({.is_bootstrapped = false, .latency = 150ms});
     here.all.run_for(2s);

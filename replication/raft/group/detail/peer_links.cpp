@@ -3,8 +3,25 @@
 #include <phoenix/replication/raft/group/detail/wire.hpp>
 
 #include <algorithm>
+#include <chrono>
+#include <variant>
 
 namespace phoenix::replication::raft {
+
+namespace {
+
+/// A link does not signal that a frame has left, so held messages are checked at this interval.
+constexpr std::chrono::milliseconds held_check_interval(1);
+
+[[nodiscard]] bool has_large_entry(const message& sent) noexcept {
+    if (const auto* const request = std::get_if<append_request>(&sent.body)) {
+        return std::ranges::any_of(request->entries, &entry::is_large);
+    }
+    const auto* const offered = std::get_if<proposal>(&sent.body);
+    return offered != nullptr && offered->data.size() > entry::large_bytes;
+}
+
+} // namespace
 
 std::optional<node_id> peer_links::node_of(link_id link) const noexcept {
     const auto found = std::ranges::find(peers_, link, &peer::link);
@@ -106,15 +123,19 @@ void peer_links::send(node_id node, codec::frame frame) {
     }
 }
 
-void peer_links::flush(protocol_output& out) {
+void peer_links::flush(net::monotonic_time now, protocol_output& out) {
+    next_flush_ = net::no_deadline;
     for (peer& each : peers_) {
         const std::size_t first = out.frames.size();
         if (each.ours != own_) {
             each.ours = own_;
             out.send(each.link, codec::encode(own_));
         }
-        if (!each.messages.empty()) {
+        if (!each.messages.empty() || !each.held.empty()) {
             flush_messages(each, out);
+        }
+        if (!each.held.empty()) {
+            next_flush_ = net::later(now, held_check_interval);
         }
         for (codec::frame& frame : each.frames) {
             out.send(each.link, std::move(frame));
@@ -132,41 +153,72 @@ void peer_links::flush(protocol_output& out) {
 }
 
 void peer_links::flush_messages(peer& to, protocol_output& out) {
-    // A member sees no message until the whole frame has arrived. On a slow link, large frames would therefore make it
-    // time out and start an election.
-    constexpr std::size_t frame_bytes_wanted = 64UL * 1024;
-    std::size_t backlog = to.backlog ? to.backlog() : 0;
-    codec::raft_steps steps;
-    std::size_t bytes = 0;
-    for (const group_message& each : to.messages) {
-        const std::size_t size = bytes_of(each.content);
-        if (backlog > backlog_max && size > sizeof(codec::raft_step)) {
+    if (to.bulk_bytes > 0) {
+        to.bulk_bytes = to.bulk_backlog(codec::raft_steps::kind);
+    }
+    std::size_t backlog = (to.backlog ? to.backlog() : 0) + to.bulk_bytes + to.held_bytes;
+    std::vector<group_message> control;
+    if (to.bulk_bytes == 0) {
+        control.swap(to.held);
+        to.held_bytes = 0;
+    }
+    control.reserve(control.size() + to.messages.size());
+    for (group_message& each : to.messages) {
+        const message& sent = each.content;
+        const auto* const request = std::get_if<append_request>(&sent.body);
+        const bool is_large = to.bulk_backlog && has_large_entry(sent);
+        const bool is_ordered = request != nullptr || std::holds_alternative<proposal>(sent.body);
+        const bool is_delayed = is_large || (is_ordered && to.bulk_bytes > 0);
+        if (is_delayed && request != nullptr && request->round != 0) {
+            control.push_back(
+                {each.group, each.cluster_id, {sent.from, sent.to, sent.term, request->bare_heartbeat()}});
+        }
+        const std::size_t size = bytes_of(sent);
+        if (backlog > backlog_max && (is_delayed || size > sizeof(codec::raft_step))) {
             continue;
         }
         backlog += size;
+        (is_delayed ? to.held : control).push_back(std::move(each));
+        to.held_bytes += is_delayed ? size : 0;
+        if (is_large) {
+            send_steps(to.link, control, codec::lane::control, out);
+            send_steps(to.link, to.held, codec::lane::bulk, out);
+            to.bulk_bytes += std::exchange(to.held_bytes, 0);
+        }
+    }
+    to.messages.clear();
+    send_steps(to.link, control, codec::lane::control, out);
+}
+
+void peer_links::send_steps(link_id link, std::vector<group_message>& messages, codec::lane lane,
+                            protocol_output& out) {
+    // A member sees no message until the whole frame has arrived. On a slow link, large frames would therefore make it
+    // time out and start an election.
+    constexpr std::size_t frame_bytes_wanted = 64UL * 1024;
+    codec::raft_steps steps;
+    std::size_t bytes = 0;
+    for (const group_message& each : messages) {
+        const std::size_t size = bytes_of(each.content);
         if (bytes > 0 && bytes + size > frame_bytes_wanted) {
-            out.send(to.link, codec::encode(std::exchange(steps, {})));
+            out.send(link, codec::encode(std::exchange(steps, {}), {}, lane));
             bytes = 0;
         }
         add_step(steps, each.group, each.cluster_id, each.content);
         bytes += size;
     }
     if (bytes > 0) {
-        out.send(to.link, codec::encode(steps));
+        out.send(link, codec::encode(steps, {}, lane));
     }
-    to.messages.clear();
+    messages.clear();
 }
 
 // --- Routes.
 
 void peer_links::add_route(node_id self, node_id node, node_id via) {
     const codec::raft_hello* const greeting = greeting_of(node);
-    peer added = peers_[*direct_index_of(via)];
-    added.process = {node, 0};
+    const peer& relay = peers_[*direct_index_of(via)];
+    peer added{relay.link, {node, 0}, relay.backlog, relay.round_trip, {}};
     added.theirs = greeting != nullptr ? *greeting : codec::raft_hello();
-    added.ours = {};
-    added.messages.clear();
-    added.frames.clear();
     added.route = relayed_path{self, via};
     std::erase_if(peers_, [node](const peer& each) { return each.route && each.process.node == node; });
     peers_.push_back(std::move(added));

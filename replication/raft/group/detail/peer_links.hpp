@@ -5,6 +5,9 @@
 // flight, but many groups together could overload a link. So messages with entries are dropped while the link's backlog
 // is large; Raft sends them again.
 //
+// A large entry takes the bulk lane, where it delays no control frame. Later appends and proposals must not overtake it,
+// so they are held back until it has left. Meanwhile, the member gets heartbeats that name no entry.
+//
 // A route through another node (relay_routes.hpp) counts as a link, and is used in place of the direct ones.
 #pragma once
 
@@ -28,7 +31,7 @@ public:
         : request_tick_(std::move(request_tick)) {}
 
     void add(link_id link, const link_peer& to) {
-        peers_.push_back({link, to.replica, to.backlog, to.round_trip});
+        peers_.push_back({link, to.replica, to.backlog, to.round_trip, to.bulk_backlog});
     }
 
     void remove(link_id link) noexcept;
@@ -69,7 +72,9 @@ public:
     /// Sends a frame with the next flush(), if the node is linked.
     void send(node_id node, codec::frame frame);
 
-    void flush(protocol_output& out);
+    void flush(net::monotonic_time now, protocol_output& out);
+
+    [[nodiscard]] net::monotonic_time next_flush() const noexcept { return next_flush_; }
 
     // --- Routes.
 
@@ -115,10 +120,16 @@ private:
         crdt::replica_id process;
         std::function<std::size_t()> backlog;
         std::function<net::nanoseconds()> round_trip;
+        /// Unset for a route, since a relay does not keep the order of the two lanes.
+        std::function<std::size_t(codec::frame_kind)> bulk_backlog;
         codec::raft_hello theirs = {};
         /// The last greeting that was sent.
         codec::raft_hello ours = {};
         std::vector<group_message> messages = {};
+        /// The size of the messages in the bulk lane at the last flush. While there are any, others may be held back.
+        std::size_t bulk_bytes = 0;
+        std::vector<group_message> held = {};
+        std::size_t held_bytes = 0;
         std::vector<codec::frame> frames = {};
         /// Set for a route. `link` is then the link to the relay, which has an earlier entry of its own.
         std::optional<relayed_path> route = {};
@@ -128,11 +139,15 @@ private:
     [[nodiscard]] std::optional<std::size_t> index_of(node_id node) const noexcept;
     [[nodiscard]] std::optional<std::size_t> direct_index_of(node_id node) const noexcept;
     static void flush_messages(peer& to, protocol_output& out);
+    /// Clears `messages`.
+    static void send_steps(link_id link, std::vector<group_message>& messages, codec::lane lane,
+                           protocol_output& out);
 
     static constexpr std::size_t backlog_max = 16UL * 1024 * 1024;
 
     const std::function<void()> request_tick_;
     codec::raft_hello own_;
+    net::monotonic_time next_flush_ = net::no_deadline;
     /// Oldest first.
     std::vector<peer> peers_;
 };
