@@ -15,7 +15,7 @@ struct cache_options {
 
     /// On long links, leases grow to six round trips to the farthest peer, but not beyond this limit; 0 to 1 h. If the
     /// limit is not above `lease`, they are fixed. A new process waits this long before it owns keys.
-    net::nanoseconds lease_max = std::chrono::seconds(2);
+    net::nanoseconds lease_max = std::chrono::milliseconds(1800);
 
     /// The longest lease of this node's previous process, if its options allowed longer ones. A new process waits until
     /// such leases have ended.

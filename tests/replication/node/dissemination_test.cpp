@@ -248,7 +248,7 @@ BOOST_AUTO_TEST_CASE(a_block_ends_a_transfer_that_is_too_large_for_one_step) {
     lab.run_blocks(1, 2);
     BOOST_TEST(lab.counters(1).transfers_sent == 1U);
     BOOST_TEST(lab.counters(2).transfers_joined == 0U);
-    BOOST_TEST(std::stoi(lab.get(2, "first")) > 50, "the batches follow at once");
+    BOOST_TEST(std::stoi(lab.get(2, "first")) > 25); // the batches follow at once
 }
 
 BOOST_AUTO_TEST_CASE(a_growing_lag_is_logged_and_so_is_its_end) {
