@@ -52,6 +52,9 @@ struct link_peer {
     std::function<std::size_t()> backlog = {};
     /// Returns the link's round-trip time; zero until it is measured. The rules for `backlog` apply.
     std::function<net::nanoseconds()> round_trip = {};
+    /// Returns the size of the bulk frames of one kind that a control frame would overtake now. Takes linear time. The
+    /// rules for `backlog` apply.
+    std::function<std::size_t(codec::frame_kind)> bulk_backlog = {};
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 
@@ -177,6 +180,9 @@ public:
     /// True while this protocol still needs its links to finish its work. A stopping node waits up to a second for the
     /// protocol to finish.
     [[nodiscard]] virtual bool delays_stop() const noexcept { return false; }
+
+    /// True while a peer lags behind this protocol's data by more than delta_options::lag_max (node::is_throttled).
+    [[nodiscard]] virtual bool is_throttled() const noexcept { return false; }
 
     /// Called at each step of leaving. A protocol that keeps data should stop accepting more, and hand it over.
     virtual void set_leaving(leaving_step /*step*/) {}

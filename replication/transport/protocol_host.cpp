@@ -35,8 +35,9 @@ constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
             peer.features,
             peer.capabilities,
             [&with] { return with.queued_control_bytes(); },
-            [&with] {
-                return with.round_trip();
+            [&with] { return with.round_trip(); },
+            [&with](codec::frame_kind kind) {
+                return with.queued_bulk_bytes(kind);
             }};
 }
 
@@ -246,6 +247,10 @@ net::monotonic_time protocol_host::next_tick() const noexcept {
 
 bool protocol_host::delays_stop() const noexcept {
     return std::ranges::any_of(protocols_, [](const hosted& each) { return each.self->delays_stop(); });
+}
+
+bool protocol_host::is_throttled() const noexcept {
+    return std::ranges::any_of(protocols_, [](const hosted& each) { return each.self->is_throttled(); });
 }
 
 void protocol_host::set_leaving(leaving_step step) {

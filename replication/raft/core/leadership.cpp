@@ -1,6 +1,8 @@
 #include <phoenix/replication/raft/core/leadership.hpp>
 
 #include <algorithm>
+#include <bit>
+#include <chrono>
 #include <utility>
 
 namespace phoenix::replication::raft {
@@ -265,7 +267,13 @@ bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::mo
         const std::size_t bytes_wanted = to.state() == replication_state::probing
                                              ? std::min<std::size_t>(options_.append_bytes_max, 4096)
                                              : options_.append_bytes_max;
-        const index_range sent = log_.prefix({to.next(), log_.last()}, bytes_wanted);
+        index_range sent = log_.prefix({to.next(), log_.last()}, bytes_wanted);
+        if (to.state() == replication_state::probing && log_.at(sent.last).is_large()) {
+            if (sent.last == to.next()) {
+                break; // the next heartbeat serves as the probe
+            }
+            sent.last = sent.last.previous();
+        }
         request.entries = log_.copy(sent);
         to.sent_commit = std::max(to.sent_commit, std::min(log_.committed(), sent.last));
         to.sent(sent.last, log_.cost(sent));
@@ -277,7 +285,9 @@ bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::mo
 
 void leadership::send_heartbeat(replica_progress& to, std::uint64_t round) {
     // After a failed snapshot transfer, there may be no entry to send, so the heartbeat serves as the probe.
-    const bool is_probe = to.state() == replication_state::probing && to.next() > log_.last();
+    const bool is_probe =
+        to.state() == replication_state::probing &&
+        (to.next() > log_.last() || (to.next() > log_.base() && log_.at(to.next()).is_large()));
     const bool is_replicating = to.state() == replication_state::replicating;
     log_index previous = is_replicating || is_probe ? to.next().previous() : to.matched();
     if (previous < log_.base()) {
@@ -298,6 +308,9 @@ append_request leadership::request_after(const replica_progress& to, log_index p
     made.previous_term = *log_.term_at(previous);
     made.fingerprint = log_.fingerprint(previous);
     made.committed = log_.committed();
+    const auto timeout_ms =
+        static_cast<std::uint64_t>(options_.election_timeout / std::chrono::milliseconds(1));
+    made.timeout_bits = static_cast<std::uint8_t>(std::min(64 - std::countl_zero(timeout_ms), 31));
     return made;
 }
 

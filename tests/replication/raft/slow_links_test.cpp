@@ -1,6 +1,8 @@
 // Raft groups on links that are long, or full of other data.
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/raft/core/consensus.hpp>
+#include <phoenix/replication/raft/group/detail/wire.hpp>
 
 #include "service_lab.hpp"
 
@@ -43,6 +45,33 @@ BOOST_AUTO_TEST_CASE(raft_beside_bulk) {
     }
 }
 
+// async-raft issue 103: large entries caused elections. etcd-io/raft issue 72: they were also sent as probes.
+BOOST_AUTO_TEST_CASE(a_large_command_delays_no_heartbeat_and_is_sent_once) {
+    net::sim::random_source random(1, "command");
+    std::string large(400'000, ' ');
+    std::ranges::generate(large, [&] { return static_cast<char>(random.below(256)); });
+    for (const link_compression compression : {link_compression::none, link_compression::zlib}) {
+        service_lab here({.is_bootstrapped = false, .latency = 1ms, .bytes_per_second = 500'000});
+        here.at(1).node_settings.session.compression = compression;
+        here.restart(1);
+        here.all.run_for(2s);
+        here.bootstrap();
+        here.write(2, "tea");
+        here.all.run_for(100ms);
+        here.kill(3);
+        const term before = here.status(2).term;
+        const std::uint64_t bytes = here.all.counted().bytes;
+        here.offer(2, large);
+        here.written.push_back(large);
+        here.all.run_for(10ms);
+        here.write(2, "milk");
+        here.restart(3);
+        BOOST_TEST(here.has_converged());
+        BOOST_TEST((here.status(2).term == before));
+        BOOST_TEST(here.all.counted().bytes - bytes < 4 * large.size());
+    }
+}
+
 BOOST_AUTO_TEST_CASE(raft_far_apart) {
     service_lab here({.is_bootstrapped = false, .latency = 150ms});
     here.all.run_for(2s);
@@ -75,6 +104,40 @@ BOOST_AUTO_TEST_CASE(a_lease_does_not_grow_with_the_election_timeout) {
     here.all.run_for(200ms);
     BOOST_TEST(here.status(2).is_leader());
     BOOST_TEST(!here.await(2, here.group(2).catch_up(1ms)).is_ok());
+}
+
+BOOST_AUTO_TEST_CASE(a_distant_leader_without_a_quorum_overrules_no_log) {
+    const member_id one{1, 1};
+    const member_id two{2, 2};
+    const member_id three{3, 3};
+    const auto state_of = [&](term last) {
+        saved_state saved;
+        saved.vote.term = term(2);
+        saved.snapshot.index = saved.committed = log_index(5);
+        saved.snapshot.term = last;
+        saved.snapshot.members.voters = {member{one}, member{two}, member{three}};
+        return saved;
+    };
+    net::monotonic_time now{};
+    consensus leader(one, state_of(term(1)), {}, 1, now);
+    consensus follower(two, state_of(term(2)), {}, 2, now);
+    leader.set_round_trip(300ms);
+    leader.campaign(now);
+    leader.step(now, {three, one, term(3), vote_reply{true, true}});
+    leader.step(now, {three, one, term(3), vote_reply{false, true}});
+    for (output out; leader.leading() != nullptr; now += 50ms) {
+        leader.tick(now, out);
+        leader.written(now, out.write);
+        for (const message& each : out.messages) {
+            if (each.to == two) {
+                codec::raft_steps steps;
+                add_step(steps, 1, 1, each);
+                follower.step(now, step_reader(steps).next(1, 2));
+            }
+        }
+    }
+    BOOST_TEST_REQUIRE(follower.contradicted().has_value());
+    BOOST_TEST(!follower.contradicted()->is_confirmed);
 }
 
 BOOST_AUTO_TEST_SUITE_END()
