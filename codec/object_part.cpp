@@ -77,13 +77,17 @@ frame encode(const transfer_part& message, const limits& bounds) {
     const auto bytes = out.column(part.bytes);
     const auto key = out.column(part.key);
     return out.finish(wire::CreateTransferPart(out.flat(), message.transfer, message.sequence, part.type, key,
-                                               part.offset, part.total, bytes));
+                                               part.offset, part.total, bytes, message.slice,
+                                               message.has_more_slices));
 }
 
 transfer_part transfer_part::read(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::TransferPart>(kind, payload, bounds);
-    const transfer_part message{
-        .transfer = flat.transfer(), .part = read_part(flat), .sequence = flat.sequence()};
+    const transfer_part message{.transfer = flat.transfer(),
+                                .part = read_part(flat),
+                                .sequence = flat.sequence(),
+                                .slice = flat.slice(),
+                                .has_more_slices = flat.has_more_slices()};
     check_part("transfer_part", message.part, bounds);
     return message;
 }

@@ -48,6 +48,9 @@ struct transfer_part {
     object_part part = {};
     /// Position among the `transfer_objects` and `transfer_part` frames of the transfer, from 0.
     std::uint64_t sequence = 0;
+    /// If the object is sent in slices (crdt/slice.hpp), `part` belongs to the slice with this number, from 0.
+    std::uint64_t slice = 0;
+    bool has_more_slices = false;
 
     [[nodiscard]] static transfer_part read(std::span<const std::byte> payload, const limits& bounds);
 };

@@ -160,6 +160,10 @@ public:
             }
         }
         detail::dot_walk::step dots = cursor.next_dots(context_, dot_finder());
+        if (cursor.purpose == slice_purpose::transfer && cursor.is_done &&
+            cursor.dots.has_missed(context_, count_all_live())) {
+            cursor.dots.add_missed(context_, live(), dots);
+        }
         Derived part = part_with(std::move(dots.live));
         part.context_.join(dots.removed);
         return part;
@@ -279,6 +283,14 @@ private:
         std::vector<std::size_t> counts(context_.slot_count());
         store_.for_each_dot(detail::dot_counter{counts});
         return counts;
+    }
+
+    [[nodiscard]] std::size_t count_all_live() const {
+        std::size_t sum = 0;
+        for (const std::size_t each : count_live()) {
+            sum += each;
+        }
+        return sum;
     }
 
     /// Shrinks the context to its subset `part`, and drops the data of all dots outside `part`.
@@ -466,10 +478,7 @@ void causal<Derived, Store>::collect(const Derived& stable, const replica_id& he
         store_ = Store();
         return;
     }
-    std::size_t live = 0;
-    for (const std::size_t each : count_live()) {
-        live += each;
-    }
+    const std::size_t live = count_all_live();
     // Rebuilding the store frees the empty slots, but would take too long for a large store.
     constexpr std::size_t rebuilt_max = 1024;
     if (context_.drop_unused(stable.context_, stable.count_live(), here) && live <= rebuilt_max) {

@@ -228,7 +228,9 @@ public:
     {
         expiring part;
         part.value_ = value_.slice(cursor);
-        part.deadline_ = deadline_;
+        if (cursor.needs_small_members()) {
+            part.deadline_ = deadline_;
+        }
         if (cursor.purpose == slice_purpose::hash && cursor.is_done) {
             // The slices of a scan are empty, so their content omits the deadline.
             cursor.add_entry(deadline());

@@ -22,6 +22,7 @@ inline constexpr std::size_t unsliced_entries_max = 4096;
 enum class slice_purpose : std::uint8_t {
     /// Each slice is a delta, and contains nothing that the state lacks. The join of all slices contains the state as it
     /// was before the first. The state may change between slices, but the slices must end even if it keeps growing.
+    /// A node shows the slices only together.
     transfer,
     /// The slices together show all content (write_content() in lattice.hpp), which does not change meanwhile. States
     /// with equal content must agree on is_large(), on the number of slices, and on the content of each.
@@ -41,6 +42,12 @@ struct slice_cursor {
 
     /// Adjusts `count`, given the encoded size of the last slice. Hashes depend on this rule.
     void adapt(std::size_t bytes) noexcept;
+
+    /// True if a wrapper must copy its small members into the slice that it has just taken from its collection.
+    /// A transfer has them only in the last slice, so that the receiver can drop the others if it has their entries.
+    [[nodiscard]] bool needs_small_members() const noexcept {
+        return is_done || purpose != slice_purpose::transfer;
+    }
 
     /// Moves to the beginning of the next part, in a state that consists of several collections.
     void next_part();

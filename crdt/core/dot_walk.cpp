@@ -62,8 +62,19 @@ dot_walk::step dot_walk::next(const causal_context& context, std::size_t count, 
             note_removed(passed.common_with(context).without(made.live));
         }
     }
+    taken_.join(made.live);
     made.is_last = has_all_live_ && removed_.empty();
     return made;
+}
+
+bool dot_walk::has_missed(const causal_context& context, std::uint64_t live) const {
+    return !covered_.includes(context) || taken_.count() != live;
+}
+
+void dot_walk::add_missed(const causal_context& context, const causal_context& live, step& last) const {
+    last.live.join(live.without(taken_));
+    last.removed.join(taken_.without(live).common_with(context));
+    last.removed.join(context.without(covered_).without(live));
 }
 
 dot_walk::step dot_walk::next_live(const causal_context& context, std::size_t count, const finder& find) {

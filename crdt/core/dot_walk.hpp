@@ -2,8 +2,9 @@
 //
 // Live dots come first, in ascending order. This order does not depend on the layout of the store, and lets a receiver
 // extend its context at the end. Dots that the state gains meanwhile follow in further laps, since they may have
-// replaced dots that were not reached in time. Removed dots come last, so that no receiver loses an entry before it has
-// the replacement. They descend, so that the receiver closes the gaps in its context from the end.
+// replaced dots that were not reached in time. Removed dots come last. They descend, so that the receiver closes the
+// gaps in its context from the end. The last slice adds all changes that the others have missed, so the slices together
+// equal the state at that moment.
 #pragma once
 
 #include <phoenix/crdt/causal_context.hpp>
@@ -79,6 +80,12 @@ public:
     /// Returns about `count` live dots, or as many intervals of removed ones. `context` is that of the state.
     [[nodiscard]] step next(const causal_context& context, std::size_t count, const finder& find);
 
+    /// After the last step of next(): true if the steps have missed changes of the state, which has `live` live dots.
+    [[nodiscard]] bool has_missed(const causal_context& context, std::uint64_t live) const;
+
+    /// Adds these changes to the last step. `live` has all live dots of the state.
+    void add_missed(const causal_context& context, const causal_context& live, step& last) const;
+
     /// Returns exactly `count` live dots, except in the last step, which has fewer. The state must not change.
     [[nodiscard]] step next_live(const causal_context& context, std::size_t count, const finder& find);
 
@@ -108,6 +115,8 @@ private:
     std::uint64_t lap_dots_ = 0;
     /// The dots of all laps so far.
     causal_context covered_;
+    /// The dots that next() has returned as live.
+    causal_context taken_;
     /// The number of dots in the state's context at the last step.
     std::uint64_t known_dots_ = 0;
     std::uint64_t live_steps_ = 0;

@@ -708,8 +708,9 @@ inline raft_snapshot_ack some(random_frames& from) {
     const auto bytes = from.bytes(1 + from.below(100));
     const std::uint64_t offset = from.below(1000);
     const object_part part{from.number(), key, offset, offset + bytes.size() + from.below(1000), bytes};
-    return from.coin() ? encode(batch_part{from.some_head(), part})
-                       : encode(transfer_part{from.number(), part, from.number()});
+    return from.coin()
+               ? encode(batch_part{from.some_head(), part})
+               : encode(transfer_part{from.number(), part, from.number(), offset / 2, offset % 2 == 0});
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {

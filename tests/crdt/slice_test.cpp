@@ -94,6 +94,7 @@ BOOST_AUTO_TEST_CASE(an_overwritten_entry_is_never_missing_at_the_receiver) {
         fresh.join(part);
         lagging.join(part);
         BOOST_TEST(lagging.size() == entries);
+        BOOST_TEST((!at.is_done || fresh == mine));
         for (int i = 0; i < 20; ++i) {
             overwrite(mine, writes++);
         }
@@ -120,12 +121,10 @@ BOOST_AUTO_TEST_CASE(a_state_can_be_cleared_between_slices) {
     words mine = large_set();
     slice_cursor at(slice_purpose::transfer);
     words theirs = mine.slice(at);
-    const words removal = mine.clear(first_writer);
+    mine.clear(first_writer);
     while (!at.is_done) {
         theirs.join(mine.slice(at));
     }
-    BOOST_TEST((theirs.context() == mine.context()));
-    theirs.join(removal);
     BOOST_TEST((theirs == mine));
 }
 
@@ -166,13 +165,14 @@ BOOST_AUTO_TEST_CASE(one_small_slice_collects_as_much_as_the_whole_state) {
     BOOST_TEST((mine == large_set()));
 }
 
-BOOST_AUTO_TEST_CASE(every_slice_has_the_deadline) {
+BOOST_AUTO_TEST_CASE(only_the_last_slice_of_a_transfer_has_the_deadline) {
     expiring<words> mine;
     mine.change(first_writer, 0, [](words& set) { return set = large_set(); });
     mine.expire_at(first_writer, 7);
     BOOST_TEST(mine.is_large(slice_purpose::transfer));
     for (slice_cursor at(slice_purpose::transfer); !at.is_done; at.adapt(0)) {
-        BOOST_TEST(mine.slice(at).deadline() == 7U);
+        const std::uint64_t deadline = mine.slice(at).deadline();
+        BOOST_TEST((deadline == 7) == at.is_done);
     }
 }
 

@@ -356,19 +356,25 @@ bool redis_value::is_large(crdt::slice_purpose purpose) const {
 
 redis_value redis_value::slice(crdt::slice_cursor& cursor) const {
     redis_value part;
-    part.counted_ = counted_;
-    part.deadlines_ = deadlines_;
-    if (cursor.purpose == crdt::slice_purpose::collect) {
-        part.fields_counted_ = fields_counted_.slice(cursor);
-    } else if (cursor.part == 0) {
+    if (cursor.part == 0) {
         // Counters come first: the write that has reset one is then among the later slices.
         part.fields_counted_ = fields_counted_.slice(cursor);
-        if (!cursor.is_done) {
-            return part;
+        if (cursor.is_done) {
+            cursor.next_part();
         }
-        cursor.next_part();
     }
-    part.content_ = content_.slice(cursor);
+    if (cursor.part > 0) {
+        part.content_ = content_.slice(cursor);
+    }
+    if (cursor.needs_small_members()) {
+        part.counted_ = counted_;
+        part.deadlines_ = deadlines_;
+    }
+    if (cursor.purpose == crdt::slice_purpose::transfer && cursor.is_done &&
+        fields_counted_.all().size() <= crdt::unsliced_entries_max) {
+        // The counters may have changed since their slices.
+        part.fields_counted_ = fields_counted_;
+    }
     return part;
 }
 

@@ -395,6 +395,7 @@ void incoming_transfer::cancel(net::monotonic_time now, const peer_link& from) {
 
 void incoming_transfer::end(net::monotonic_time now, const batch_vector& covering) {
     uncovered_.cover_by(covering, now);
+    const crdt::reclaimer::scope deferring(context_.objects.reclaimer());
     target_.reset();
     incomplete_due_ = net::no_deadline;
 }

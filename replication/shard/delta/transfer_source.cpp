@@ -136,7 +136,8 @@ bool transfer_source::begin_slice(const stored_object& object, const codec::limi
     if (sliced_->is_checked) {
         sliced_->cursor.adapt(state.size());
     }
-    further_slices_ += std::exchange(sliced_->has_begun, true) ? 1U : 0U;
+    large_slice_ = sliced_->slices++;
+    further_slices_ += large_slice_ > 0 ? 1U : 0U;
     begin_parts(readable_.version_of(object.type()), object, state.split_off());
     if (sliced_->cursor.is_done) {
         sliced_.reset();
@@ -163,11 +164,14 @@ codec::frame transfer_source::next_part(const codec::limits& limits) {
     made.transfer = id_;
     made.part = {large_type_, key_bytes_of(*large_key_), large_sent_, large_bytes_.size(), part};
     made.sequence = messages_;
+    made.slice = large_slice_;
+    made.has_more_slices = sliced_.has_value();
     codec::frame encoded = codec::encode(made, limits);
     large_sent_ += part.size();
     if (large_sent_ == large_bytes_.size()) {
         large_key_.reset();
         large_bytes_ = {};
+        large_slice_ = 0;
     }
     return count(std::move(encoded));
 }

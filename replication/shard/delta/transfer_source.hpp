@@ -2,7 +2,7 @@
 // object is then sent in its current state, which contains all changes that the vector covers, and possibly later ones.
 // Writes never wait for the transfer: their changes are sent in batches. A peer that has completed an earlier
 // transfer from this process gets only the objects that have changed since then. A large collection is sent
-// as a series of slices (crdt/slice.hpp), each of which the receiver joins like an object. Not thread-safe.
+// as a series of slices (crdt/slice.hpp), which the receiver joins after the last one. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>
@@ -98,7 +98,7 @@ private:
         std::string key;
         crdt::slice_cursor cursor{crdt::slice_purpose::transfer};
         bool is_checked = false;
-        bool has_begun = false;
+        std::uint64_t slices = 0;
     };
 
     /// Appends the state of an object or slice to `states`. Returns false if it is left out instead.
@@ -138,6 +138,7 @@ private:
     crdt::byte_rope large_bytes_;
     std::size_t large_sent_ = 0;
     std::size_t large_index_ = 0;
+    std::uint64_t large_slice_ = 0;
     std::optional<sliced_object> sliced_;
 
     struct flight {

@@ -39,11 +39,11 @@ void transfer_target::expect_next(std::uint64_t sequence) const {
     }
 }
 
-void transfer_target::join(object_store& objects, std::uint64_t type, std::string_view key,
-                           const crdt::byte_source& state, std::vector<std::size_t>& changed) {
+template <class Join>
+void transfer_target::take_state(const object_store& objects, std::uint64_t type, std::string_view key,
+                                 std::vector<std::size_t>& changed, Join join) {
     try {
-        if (const auto index = objects.join_state(type, key, state);
-            index && (changed.empty() || changed.back() != *index)) {
+        if (const std::optional<std::size_t> index = join()) {
             changed.push_back(*index);
         }
     } catch (const std::system_error& e) {
@@ -60,10 +60,13 @@ std::uint64_t transfer_target::take(const codec::transfer_objects_view& message,
         throw_error(errc::protocol_violation,
                     "receiving a transfer: expected the next part of an object, found whole objects");
     }
+    drop_slices(objects);
     entry_prefetcher ahead(objects, message.entries());
     for (const codec::entry& each : message.entries()) {
         ahead.advance();
-        join(objects, each.type, key_text(each.key), each.delta, changed);
+        const std::string_view key = key_text(each.key);
+        take_state(objects, each.type, key, changed,
+                   [&] { return objects.join_state(each.type, key, each.delta); });
     }
     return ++messages_;
 }
@@ -74,11 +77,37 @@ std::uint64_t transfer_target::take(const codec::transfer_part& message, object_
     expect_next(message.sequence);
     if (part_.take(message.part, bytes_max, buffers)) {
         const part_assembly parts = std::exchange(part_, {});
-        join(objects, parts.type(), parts.key(), parts.whole(), changed);
-        const std::pair name(parts.type(), std::string(parts.key()));
-        further_slices_ += std::exchange(last_parted_, name) == name ? 1U : 0U;
+        take_state(objects, parts.type(), parts.key(), changed,
+                   [&] { return join_parts(objects, parts, message); });
+        further_slices_ += message.slice > 0 ? 1U : 0U;
     }
     return ++messages_;
+}
+
+std::optional<std::size_t> transfer_target::join_parts(object_store& objects, const part_assembly& parts,
+                                                       const codec::transfer_part& last) {
+    if (last.slice == 0) {
+        // The sender gives up an object that was erased, is corrupt, or has a slice that is too large.
+        drop_slices(objects);
+        if (!last.has_more_slices) {
+            return objects.join_state(parts.type(), parts.key(), parts.whole());
+        }
+        sliced_ = sliced_object{parts.type(), std::string(parts.key()), {objects, parts.type(), parts.key()}};
+    }
+    if (!sliced_ || sliced_->type != parts.type() || sliced_->key != parts.key() ||
+        sliced_->next_slice != last.slice) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected consecutive slices, found slice {} out of order", last.slice));
+    }
+    const crdt::reclaimer::scope deferring(objects.reclaimer());
+    sliced_->slices.add(objects, parts.whole());
+    ++sliced_->next_slice;
+    return last.has_more_slices ? std::nullopt : std::exchange(sliced_, std::nullopt)->slices.finish(objects);
+}
+
+void transfer_target::drop_slices(object_store& objects) noexcept {
+    const crdt::reclaimer::scope deferring(objects.reclaimer());
+    sliced_.reset();
 }
 
 std::uint64_t transfer_target::hold(codec::frame frame, std::size_t bytes_max) {

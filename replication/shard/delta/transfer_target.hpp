@@ -1,5 +1,6 @@
 // Joins the objects of one state transfer. Each object is joined as soon as it is complete, and is kept even if the
 // transfer is interrupted. This node adopts the sender's version vector only after the last object.
+// The slices of a large collection are joined together after the last one, and are dropped if that never comes.
 // The frames of an atomic transfer are instead held until its end. Not thread-safe.
 #pragma once
 
@@ -11,12 +12,13 @@
 #include <phoenix/replication/shard/delta/delta_status.hpp>
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/shard/store/slice_assembly.hpp>
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -70,10 +72,23 @@ public:
     std::uint64_t bytes = 0;
 
 private:
+    struct sliced_object {
+        std::uint64_t type;
+        std::string key;
+        slice_assembly slices;
+        std::uint64_t next_slice = 0;
+    };
+
     void expect_begun() const;
     void expect_next(std::uint64_t sequence) const;
-    void join(object_store& objects, std::uint64_t type, std::string_view key, const crdt::byte_source& state,
-              std::vector<std::size_t>& changed);
+    /// Calls `join`, which returns the index of the object if it has changed. Errors name the type and the key.
+    template <class Join>
+    void take_state(const object_store& objects, std::uint64_t type, std::string_view key,
+                    std::vector<std::size_t>& changed, Join join);
+    /// Handles the object or slice whose last part is `last`. Returns the index of the object if it has changed.
+    std::optional<std::size_t> join_parts(object_store& objects, const part_assembly& parts,
+                                          const codec::transfer_part& last);
+    void drop_slices(object_store& objects) noexcept;
 
     std::uint64_t id_;
     link_id from_;
@@ -88,8 +103,7 @@ private:
     /// Counts each slice, as codec::transfer_end does.
     std::uint64_t objects_ = 0;
     std::uint64_t further_slices_ = 0;
-    /// The type and key of the last object or slice that came in parts.
-    std::pair<std::uint64_t, std::string> last_parted_;
+    std::optional<sliced_object> sliced_;
     std::uint64_t objects_expected_ = 0;
 };
 

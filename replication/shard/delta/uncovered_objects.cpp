@@ -11,16 +11,12 @@ namespace phoenix::replication {
 
 std::vector<std::size_t>& uncovered_objects::changed_by(const peer_link& from) noexcept {
     has_new_objects_ = true;
-    passes_.clear();
     return from.has.leq(context_.joined.vector.entries()) ? unnumbered_ : indices_;
 }
 
 void uncovered_objects::add(const std::vector<std::size_t>& indices) {
     indices_.insert(indices_.end(), indices.begin(), indices.end());
     has_new_objects_ = has_new_objects_ || !indices.empty();
-    if (!indices.empty()) {
-        passes_.clear();
-    }
     // Removes duplicates: the same objects are added again whenever a peer repeats a malformed batch.
     if (indices_.size() > 2 * distinct_ + context_.options.batch_changes_max) {
         std::ranges::sort(indices_);
@@ -126,14 +122,10 @@ void uncovered_objects::update_limits() {
 void uncovered_objects::reset() {
     drop();
     unnumbered_.clear();
-    passes_.clear();
     last_batch_ = {};
 }
 
 void uncovered_objects::drop() {
-    if (!indices_.empty()) {
-        passes_.clear();
-    }
     indices_.clear();
     distinct_ = 0;
     covered_by_ = {};
@@ -164,50 +156,17 @@ void uncovered_objects::publish_some(std::vector<std::size_t>& indices) {
         const std::size_t index = indices.back();
         indices.pop_back();
         bytes += publish(index);
-        if (passes_.contains(index)) {
-            indices.push_back(index);
-            return;
-        }
     }
 }
 
 std::size_t uncovered_objects::publish(std::size_t index) {
     const stored_object* const found = context_.objects.table().find_at(index);
-    auto earlier = passes_.extract(index);
     if (found == nullptr) {
         return 0;
     }
-    if (!found->is_large(crdt::slice_purpose::transfer)) {
-        const std::optional<std::size_t> bytes = publish_state(index, *found);
-        context_.counters.objects_published += bytes ? 1 : 0;
-        return bytes.value_or(0);
-    }
-    pass rest = earlier && earlier.mapped().type == &found->type() ? std::move(earlier.mapped())
-                                                                   : pass{&found->type()};
-    // Each batch waits for a round trip, so it takes several slices. Together, they must stay acceptable to all members.
-    constexpr std::size_t slices_max = 4;
-    const std::uint64_t bytes_max = context_.options.filled(context_.lowest).object_bytes_max / slices_max;
-    std::size_t sum = 0;
-    for (std::size_t count = 0; count < slices_max && sum <= bytes_max && !rest.cursor.is_done; ++count) {
-        const std::optional<std::size_t> bytes = publish_state(index, *found->slice(rest.cursor));
-        if (!bytes) {
-            return sum;
-        }
-        rest.cursor.adapt(*bytes);
-        sum += *bytes;
-    }
-    if (rest.cursor.is_done) {
-        ++context_.counters.objects_published;
-    } else {
-        passes_.emplace(index, std::move(rest));
-    }
-    return sum;
-}
-
-std::optional<std::size_t> uncovered_objects::publish_state(std::size_t index, const stored_object& source) {
     const auto writers = context_.marks.writers_to_hand_over();
-    const std::unique_ptr<stored_object> part = writers ? source.part_of(*writers) : nullptr;
-    const stored_object& object = part ? *part : source;
+    const std::unique_ptr<stored_object> part = writers ? found->part_of(*writers) : nullptr;
+    const stored_object& object = part ? *part : *found;
     context_.counters.stale_handovers += writers ? 1 : 0;
     crdt::byte_writer state(crdt::large_strings::shared);
     context_.objects.write_state(object, state);
@@ -221,12 +180,13 @@ std::optional<std::size_t> uncovered_objects::publish_state(std::size_t index, c
                          {{"key", std::string(object.key())}, {"bytes", state.size()}});
         refused_at_ = refused_.empty() ? context_.objects.changes() : refused_at_;
         refused_.push_back(index);
-        return std::nullopt;
+        return 0;
     }
     context_.objects.publish(index, object);
     const crdt::replica_id& self = context_.objects.self();
     last_batch_ = {};
     last_batch_.advance(self, context_.joined.vector.at(self) + 1);
+    ++context_.counters.objects_published;
     return state.size();
 }
 

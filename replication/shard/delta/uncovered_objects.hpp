@@ -7,8 +7,6 @@
 // A transfer may bring new changes even though this node already has all batches that the sender has reported. Such
 // changes belong to no batch, so this node publishes them at once.
 //
-// A large collection is published in slices, over several batches.
-//
 // Publishing sends whole objects. If this node is stale (shard/progress/watermarks.hpp), they may contain data that the
 // others have removed and forgotten, and a batch cannot be taken back. So nothing is published until the node has a
 // peer, and knows whether it is stale.
@@ -24,8 +22,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
-#include <optional>
 #include <vector>
 
 namespace phoenix::replication {
@@ -84,29 +80,19 @@ public:
     [[nodiscard]] bool has_unnumbered() const;
 
 private:
-    struct pass {
-        const object_type* type;
-        crdt::slice_cursor cursor{crdt::slice_purpose::transfer};
-    };
-
     /// Returns the latest time for the next call.
     net::monotonic_time retry_refused(net::monotonic_time now);
     void publish_unnumbered();
     /// Removes objects from the end of `indices`, and publishes them. Stops after delta_options::batch_changes_max
     /// objects, or after about as many bytes as fit into the send window of a link.
     void publish_some(std::vector<std::size_t>& indices);
-    /// Publishes an object, or some slices of it; `passes_` then tells if more remain. Returns the number of bytes.
+    /// Publishes an object, unless its state is larger than a member accepts. Returns the number of bytes published.
     std::size_t publish(std::size_t index);
-    /// Publishes an object or a slice, unless it is larger than a member accepts. Returns the number of bytes.
-    std::optional<std::size_t> publish_state(std::size_t index, const stored_object& source);
     void drop();
     void check(bool is_receiving) const noexcept;
 
     delta_context& context_;
     std::vector<std::size_t> indices_;
-    /// The objects that were published in part, by index. They stay in their lists. A pass may miss later changes, so
-    /// all passes begin again when objects are added.
-    std::map<std::size_t, pass> passes_;
     /// The size of `indices_` when duplicates were last removed.
     std::size_t distinct_ = 0;
     /// True if objects have arrived since the last call of cover_by().

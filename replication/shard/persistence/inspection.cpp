@@ -15,6 +15,7 @@
 
 #include <algorithm>
 #include <span>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -71,14 +72,16 @@ public:
     std::vector<codec::frame> members;
     codec::transfer_begin begin;
     std::uint64_t messages = 0;
-    std::uint64_t count = 0; ///< includes `further_slices`
-    std::uint64_t further_slices = 0;
+    std::uint64_t count = 0; ///< includes `leading_slices`
+    /// The slices that do not complete an object.
+    std::uint64_t leading_slices = 0;
     bool is_intact = false;
 
 private:
     /// Adds an object once all of its parts have been read.
     void add_part(codec::transfer_part message, bool keeps) {
-        if (message.part.offset == 0) {
+        const bool follows = std::exchange(last_part_, message.sequence) + 1 == message.sequence;
+        if (message.part.offset == 0 || !follows) {
             object_ = {};
         }
         if (message.part.offset != 0 && object_.empty()) {
@@ -88,13 +91,17 @@ private:
             return;
         }
         const part_assembly whole = std::exchange(object_, {});
+        if (message.slice != 0 &&
+            next_slice_ != std::tuple(whole.type(), std::string(whole.key()), message.slice)) {
+            return; // an earlier slice is damaged, so the node will drop the whole collection
+        }
+        next_slice_ = {whole.type(), std::string(whole.key()), message.slice + 1};
         ++count;
-        const std::pair name(whole.type(), std::string(whole.key()));
-        further_slices += std::exchange(last_parted_, name) == name ? 1U : 0U;
+        leading_slices += message.has_more_slices ? 1U : 0U;
         const std::size_t most = codec::part_bytes_max(whole.key().size(), any_limits());
         const std::span<const std::byte> all = whole.bytes();
         for (std::size_t at = 0; keeps && at < all.size(); at += most) {
-            codec::transfer_part made;
+            codec::transfer_part made = message;
             made.transfer = id_;
             made.sequence = messages++;
             made.part = {whole.type(), std::as_bytes(std::span(whole.key())), at, all.size(),
@@ -105,7 +112,9 @@ private:
 
     std::uint64_t id_;
     part_assembly object_;
-    std::pair<std::uint64_t, std::string> last_parted_;
+    std::uint64_t last_part_ = 0;
+    /// The type, key and number of the slice that would continue the last one.
+    std::tuple<std::uint64_t, std::string, std::uint64_t> next_slice_;
     bool has_ended_ = false;
 };
 
@@ -205,7 +214,7 @@ private:
     if (found.snapshot) {
         const snapshot_frames frames =
             co_await read_frames(snapshot_path(directory, found.snapshot->id), *found.snapshot, false);
-        found.objects = frames.count - frames.further_slices;
+        found.objects = frames.count - frames.leading_slices;
         found.is_snapshot_intact = frames.is_intact;
     }
     co_return found;

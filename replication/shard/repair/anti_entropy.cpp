@@ -98,6 +98,7 @@ void anti_entropy::link_down(net::monotonic_time /*now*/, link_id link) noexcept
     admin_links_.erase(link);
     admin_states_.dequeue(link);
     active_.erase(link);
+    const crdt::reclaimer::scope deferring(objects_.reclaimer());
     links_.erase(link);
 }
 

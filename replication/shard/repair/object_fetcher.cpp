@@ -138,7 +138,8 @@ void object_fetcher::expect_requested(const codec::object_copy& copy) {
 
 void object_fetcher::begin_slices(const codec::object_copy& copy) {
     expect_requested(copy);
-    arrival_ = arrival{copy.type, std::string(key_text(copy.key)), copy.hash};
+    arrival_ = arrival{
+        copy.type, std::string(key_text(copy.key)), copy.hash, {objects_, copy.type, key_text(copy.key)}};
     const std::optional<std::size_t> known = index_.find(field_element(wanted_.front().key_hash));
     if (known && objects_.at(*known).type().id() == copy.type) {
         arrival_->is_corrupt = index_.is_corrupt(*known);
@@ -172,8 +173,9 @@ std::vector<difference> object_fetcher::join_slice() {
             const std::vector<std::byte> slice = read_slice();
             if (copy.replacement != nullptr) {
                 objects_.stage(*copy.replacement, copy.type, slice);
-            } else if (objects_.join_state(copy.type, copy.key, slice)) {
-                copy.has_changed = true;
+            } else {
+                copy.slices.add(objects_, slice);
+                copy.has_changed = copy.offset == parts_.size() && copy.slices.finish(objects_).has_value();
             }
         } catch (const std::system_error& e) {
             const std::string reason = describe_invalid(objects_.types(), copy.type, copy.key, e);

@@ -16,6 +16,7 @@
 #include <phoenix/codec/repair_messages.hpp>
 #include <phoenix/replication/shard/repair/state_index.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/shard/store/slice_assembly.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -93,6 +94,8 @@ private:
         std::uint64_t type;
         std::string key;
         std::uint64_t hash;
+        /// Takes the slices if they are to be joined.
+        slice_assembly slices;
         bool is_corrupt = false;
         bool had_content = false;
         bool has_changed = false;

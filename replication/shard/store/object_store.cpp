@@ -242,10 +242,30 @@ std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::s
     return restore(std::move(copy));
 }
 
-bool object_store::stage(stored_object& copy, std::uint64_t id, std::span<const std::byte> slice) const {
+bool object_store::stage(stored_object& copy, std::uint64_t id, const crdt::byte_source& slice,
+                         const stored_object* known) const {
     const latest_version latest(copy.type(), id, slice, versions_);
-    // Without a delta for the effect, each join would replace the state of an object that is in no store.
-    return copy.join_if_new(latest.bytes, copy.type().create_delta().get());
+    const std::unique_ptr<stored_object> part = copy.type().create(copy.key());
+    if (!part->join_if_new(latest.bytes, nullptr) || (known != nullptr && known->contains(*part)) ||
+        copy.contains(*part)) {
+        return false;
+    }
+    copy.absorb(*part, nullptr);
+    return true;
+}
+
+std::optional<std::size_t> object_store::join_staged(std::uint64_t id, std::unique_ptr<stored_object> copy) {
+    const crdt::reclaimer::scope deferring(reclaimer_);
+    // The parameter would outlive that scope.
+    const std::unique_ptr<stored_object> staged = std::move(copy);
+    note_version(staged->type(), id);
+    return notify_elsewhere(change_from_bytes(staged->type(), staged->key(), [&](stored_object& object) {
+        if (object.contains(*staged)) {
+            return false;
+        }
+        object.absorb(*staged, delta_of(object));
+        return true;
+    }));
 }
 
 std::size_t object_store::restore(std::unique_ptr<stored_object> copy) {

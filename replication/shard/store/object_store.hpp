@@ -135,8 +135,12 @@ public:
     std::size_t restore(std::unique_ptr<stored_object> copy);
 
     /// Joins a slice, in the version with the id `type`, into an object outside the store. Returns true if the slice
-    /// had anything new. Throws crdt::decode_error.
-    bool stage(stored_object& copy, std::uint64_t type, std::span<const std::byte> slice) const;
+    /// had anything new. Ignores a slice that `known`, an unpacked object, contains. Throws crdt::decode_error.
+    bool stage(stored_object& copy, std::uint64_t type, const crdt::byte_source& slice,
+               const stored_object* known = nullptr) const;
+
+    /// Like join_state(), for an object that stage() has filled with slices in the version with the id `type`.
+    std::optional<std::size_t> join_staged(std::uint64_t type, std::unique_ptr<stored_object> copy);
 
     /// Drops an object's tombstones, and other data that only lagging nodes need. Readers see no difference, and this
     /// does not count as a change. `stable` is the object's state (stored_object::write_state) at an earlier moment.

@@ -78,6 +78,8 @@ private:
     // clang-format off
     void join(std::span<const std::byte>, object_delta*) override { refuse(); }
     bool join_if_new(const crdt::byte_source&, object_delta*) override { refuse(); }
+    [[nodiscard]] bool contains(const stored_object&) const override { refuse(); }
+    void absorb(stored_object&, object_delta*) override { refuse(); }
     void restore(stored_object&, const crdt::replica_id*) override { refuse(); }
     void compact(std::span<const std::byte>) override { refuse(); }
     void compact() override { refuse(); }

@@ -61,6 +61,13 @@ public:
     /// Joins a state unless all of it is known already. Returns true if it was joined.
     virtual bool join_if_new(const crdt::byte_source& state, object_delta* effect) = 0;
 
+    /// True if joining `other`, an unpacked object of the same type, would change nothing.
+    [[nodiscard]] virtual bool contains(const stored_object& other) const = 0;
+
+    /// Joins `other`, an unpacked object of the same type, which is then only fit for destruction. If only its state is
+    /// large, and `effect` is null, the time does not depend on its size.
+    virtual void absorb(stored_object& other, object_delta* effect) = 0;
+
     /// Takes the state of `copy`, an unpacked object of the same type, and joins the pending changes, which stay pending.
     /// Later writes by `writer`, if that is not null, never reuse a dot or a counter total of the replaced state.
     virtual void restore(stored_object& copy, const crdt::replica_id* writer) = 0;

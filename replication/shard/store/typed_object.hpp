@@ -136,6 +136,25 @@ public:
         return true;
     }
 
+    [[nodiscard, gnu::cold]] bool contains(const stored_object& other) const override {
+        return from(other).state_.leq(state_);
+    }
+
+    [[gnu::cold]] void absorb(stored_object& other, object_delta* effect) override {
+        T& theirs = static_cast<typed_object&>(other).state_;
+        constexpr crdt::slice_purpose purpose = crdt::slice_purpose::transfer;
+        // Without start(), replace() would lose the numbers that collect() has left in the state.
+        const bool is_replaceable = crdt::removable<T> || !crdt::collectable<T> || changed() == 0;
+        if (effect != nullptr) {
+            join_state(std::move(theirs), effect);
+        } else if (crdt::sliceable<T> && is_replaceable && other.is_large(purpose) && !is_large(purpose)) {
+            theirs.join(state_);
+            replace(std::move(theirs));
+        } else {
+            state_.join(theirs);
+        }
+    }
+
     [[gnu::cold]] void restore(stored_object& copy,
                                [[maybe_unused]] const crdt::replica_id* writer) override {
         T& restored = static_cast<typed_object&>(copy).state_;

@@ -404,6 +404,50 @@ BOOST_AUTO_TEST_CASE(trap_chunk_forgets_removes) {
     BOOST_TEST(bench.set(1, "large").empty());
 }
 
+BOOST_AUTO_TEST_CASE(trap_slices_revive_an_expired_set) {
+    using basket = crdt::expiring<text_set>;
+    type_registry types;
+    types.add<text_set>("set");
+    types.add<basket>("basket");
+    for (const bool source_dies : {false, true}) {
+        lab bench(2, small_buffers(), types);
+        const auto write = [&](std::uint64_t time, const std::string& element) {
+            bench.objects(0).change<basket>("large", [&](basket& state, const crdt::replica_id& here) {
+                basket delta =
+                    state.change(here, time, [&](text_set& set) { return set.add(here, element); });
+                delta.join(state.expire_at(here, time + 5));
+                return delta;
+            });
+        };
+        const auto shown = [&](std::size_t node) {
+            return bench.objects(node).read<basket>("large").at(10).size();
+        };
+        bench.connect(0, 1);
+        write(0, "expired");
+        bench.settle();
+        bench.disconnect(0, 1);
+        for (int i = 0; i < 5000; ++i) {
+            write(10, std::to_string(i));
+        }
+        flush_buffer(bench, 0);
+        bench.connect(0, 1);
+        bench.hold(0, 1);
+        for (int frame = 0; frame < (source_dies ? 25 : 200); ++frame) {
+            bench.pass(1ms);
+            bench.let_through(0, 1, 1);
+            BOOST_TEST_REQUIRE((shown(1) == 0 || shown(1) == 5000));
+        }
+        if (source_dies) {
+            BOOST_TEST(bench.sent(1, 0, frame_kind::transfer_ack).size() > 10U);
+            bench.restart(0);
+            bench.connect(0, 1);
+            bench.settle();
+        }
+        BOOST_TEST(shown(0) == (source_dies ? 0U : 5000U));
+        BOOST_TEST(shown(1) == shown(0));
+    }
+}
+
 BOOST_AUTO_TEST_CASE(writes_during_a_transfer_arrive) {
     delta_options options = small_buffers();
     options.transfer_window_bytes = 1;

@@ -171,6 +171,50 @@ BOOST_AUTO_TEST_CASE(a_large_set_travels_in_slices_and_is_repeated_after_an_inte
     BOOST_TEST(target.status({}).objects == 2U);
 }
 
+BOOST_AUTO_TEST_CASE(an_abandoned_series_of_slices_is_dropped_and_one_with_a_gap_is_refused) {
+    object_store copy(lab_types(), {2, 20});
+    transfer_target target(1, link_id{}, {});
+    target.begin({});
+    text_set theirs;
+    std::uint64_t sequence = 0;
+    const auto send = [&](std::string_view key, std::uint64_t slice, bool has_more) {
+        const std::vector<std::byte> state = crdt::encode(theirs.add({1, 1}, std::to_string(sequence)));
+        const codec::object_part part{lab_types().at<text_set>().id(), key_bytes_of(key), 0, state.size(),
+                                      state};
+        std::vector<std::size_t> changed;
+        sequence = target.take(codec::transfer_part{1, part, sequence, slice, has_more}, copy, 8000, changed);
+    };
+    send("erased", 0, true);
+    send("basket", 0, true);
+    BOOST_CHECK_THROW(send("erased", 1, false), std::system_error);
+    BOOST_CHECK_THROW(send("basket", 2, false), std::system_error);
+    send("basket", 1, false);
+    BOOST_TEST((copy.size() == 1 && copy.read<text_set>("basket").size() == 2));
+    BOOST_CHECK_THROW(send("basket", 2, false), std::system_error);
+}
+
+BOOST_AUTO_TEST_CASE(gathered_slices_are_moved_into_a_small_copy_and_omit_the_entries_of_a_large_one) {
+    part_lab node;
+    node.add("basket", "tea");
+    text_set theirs;
+    for (int i = 0; i < 5000; ++i) {
+        theirs.add({2, 1}, std::to_string(i));
+    }
+    for (const char* const added : {"rum", "salt"}) {
+        theirs.add({2, 1}, added);
+        slice_assembly slices(node.objects, lab_types().at<text_set>().id(), "basket");
+        for (crdt::slice_cursor at(crdt::slice_purpose::transfer); !at.is_done; at.adapt(0)) {
+            slices.add(node.objects, crdt::encode(theirs.slice(at)));
+        }
+        BOOST_TEST(slices.finish(node.objects).has_value());
+        BOOST_TEST(node.objects.read<text_set>("basket").size() == theirs.size() + 1);
+        BOOST_TEST(node.objects.reclaimer().empty(), "no second large table was built");
+    }
+    crdt::byte_writer pending;
+    node.objects.at(0).write_pending(pending);
+    BOOST_TEST(crdt::decode<text_set>(pending.bytes()).size() == 1U);
+}
+
 BOOST_AUTO_TEST_CASE(a_transfer_is_requested_from_one_peer_at_a_time) {
     transfer_lab nodes;
     peer_link& other = nodes.target.link(3);
@@ -237,25 +281,6 @@ BOOST_AUTO_TEST_CASE(an_object_is_published_if_its_batch_does_not_arrive_in_time
     node.uncovered.serve(node.due, false, false);
     BOOST_TEST(node.objects.pending() == 1U);
     BOOST_TEST(node.counters.objects_published == 1U);
-}
-
-BOOST_AUTO_TEST_CASE(a_large_set_is_published_over_several_batches) {
-    uncovered_lab node;
-    for (int i = 0; i < 5000; ++i) {
-        node.add("basket", std::to_string(i));
-    }
-    text_set published;
-    for (int batch = 0; batch < 10 && !node.uncovered.is_empty(); ++batch) {
-        node.close();
-        node.uncovered.serve(node.due, false, false);
-        crdt::byte_writer pending;
-        node.objects.at(0).write_pending(pending);
-        const auto delta = crdt::decode<text_set>(pending.bytes());
-        BOOST_TEST(delta.size() <= 2048U);
-        published.join(delta);
-    }
-    BOOST_TEST((published == node.objects.read<text_set>("basket")));
-    BOOST_TEST((node.uncovered.is_empty() && node.counters.objects_published == 1));
 }
 
 BOOST_AUTO_TEST_CASE(objects_are_published_one_batch_at_a_time) {

@@ -84,6 +84,16 @@ directory_report inspect(const std::string& directory) {
 }
 
 /// Writes the snapshot with the id 1.
+snapshot_head write_store(const std::string& directory, const object_store& objects,
+                          codec::compression algorithm) {
+    const snapshot_head head{.id = 1, .next_record = 1, .owner = {0, 1, 7}};
+    const snapshot_gate gate = []() -> net::task<batch_vector> {
+        co_return batch_vector();
+    };
+    net::loop loop;
+    return loop.run(write_snapshot(snapshot_path(directory, 1), head, {}, objects, {}, algorithm, gate));
+}
+
 snapshot_head write_counters(const std::string& directory, std::size_t count,
                              codec::compression algorithm = codec::compression::zlib) {
     type_registry types;
@@ -93,12 +103,7 @@ snapshot_head write_counters(const std::string& directory, std::size_t count,
         objects.change<crdt::grow_counter>("counter " + std::to_string(index),
                                            [](auto& counter, auto& self) { return counter.increment(self); });
     }
-    const snapshot_head head{.id = 1, .next_record = 1, .owner = {0, 1, 7}};
-    const snapshot_gate gate = []() -> net::task<batch_vector> {
-        co_return batch_vector();
-    };
-    net::loop loop;
-    return loop.run(write_snapshot(snapshot_path(directory, 1), head, {}, objects, {}, algorithm, gate));
+    return write_store(directory, objects, algorithm);
 }
 
 [[nodiscard]] std::string file_content(const std::string& path) {
@@ -354,6 +359,29 @@ BOOST_AUTO_TEST_CASE(a_repair_keeps_the_objects_behind_a_damaged_part_of_a_snaps
     BOOST_TEST(after.objects > count / 2);
     BOOST_TEST(after.objects < count);
     BOOST_TEST(count_hits(folder, 1) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_repair_drops_the_whole_collection_whose_slice_is_damaged) {
+    using names = crdt::or_set<std::string>;
+    type_registry types;
+    types.add<names>("set");
+    object_store objects(types, {1, 7});
+    for (int index = 0; index < 10'000; ++index) {
+        objects.edit<names>(index < 5000 ? "damaged" : "intact",
+                            [&](auto set) { set.add(std::string(30, 'x') + std::to_string(index)); });
+    }
+    const net::testing::temporary_folder here;
+    const std::string folder = make_folder(here, "node");
+    const snapshot_head head = write_store(folder, objects, codec::compression::none);
+    damage(snapshot_path(folder, 1), snapshot_head_bytes + head.bytes / 4);
+    net::loop loop;
+    BOOST_TEST(loop.run(repair_directory(folder)).objects == 1U);
+    const snapshot_head repaired = inspect(folder).snapshot.value();
+    object_store loaded(types, {1, 8});
+    format_catalog formats;
+    BOOST_TEST(
+        loop.run(read_snapshot(snapshot_path(folder, repaired.id), repaired, loaded, formats)).is_complete);
+    BOOST_TEST((loaded.size() == 1 && loaded.read<names>("intact").size() == 5000));
 }
 
 BOOST_AUTO_TEST_CASE(a_repair_sets_a_segment_aside_if_nothing_in_it_can_be_read) {

@@ -248,6 +248,7 @@ BOOST_AUTO_TEST_CASE(a_missing_large_set_comes_in_slices_but_not_before_its_batc
     here.fetch(object_fetcher::purpose::receive, here.theirs.changes() - 1);
     BOOST_TEST((here.mine.changes() == 0 && !here.fetcher.is_busy()));
     BOOST_TEST(here.fetch(object_fetcher::purpose::receive, here.theirs.changes()) > 10);
+    BOOST_TEST(here.mine.changes() == 1U);
     BOOST_TEST((here.mine.read<text_set>("basket") == here.theirs.read<text_set>("basket")));
 }
 
