@@ -380,6 +380,28 @@ BOOST_AUTO_TEST_CASE(late_additions_to_a_deleted_key_expire_at_its_deadline) {
 
 // --- Deletion of expired keys.
 
+BOOST_AUTO_TEST_CASE(a_peer_leaves_a_mass_of_expired_keys_to_the_peer_that_is_deleting_them) {
+    two_peers cluster;
+    for (int i = 0; i < 2000; ++i) {
+        cluster.a({"SET", std::to_string(i), "v", "PX", "1"});
+    }
+    // In this minute, the peers' turns come after 0.5 s and 1 s.
+    constexpr unix_milliseconds eight_minutes = 480'000;
+    cluster.pass(eight_minutes - cluster.a.clock.time % eight_minutes);
+    cluster.settle();
+    BOOST_TEST(cluster.both({"DBSIZE"}) == zero);
+    BOOST_TEST((!cluster.a.keys.sweep() && !cluster.b.keys.sweep()));
+    for (int step = 0; step < 3; ++step) {
+        cluster.pass(600);
+        BOOST_TEST(cluster.a.keys.sweep());
+        cluster.exchange();
+        BOOST_TEST(!cluster.b.keys.sweep());
+    }
+    BOOST_TEST(cluster.b.objects.pending() == 0U);
+    cluster.sweep(cluster.b);
+    BOOST_TEST(cluster.b.keys.deleted() == 2000U);
+}
+
 BOOST_AUTO_TEST_CASE(expired_keys_are_deleted_after_all_peers_have_received_all_earlier_changes) {
     two_peers cluster;
     for (int i = 0; i < 2000; ++i) {

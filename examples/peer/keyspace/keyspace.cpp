@@ -97,7 +97,9 @@ bool keyspace::remove(std::string_view key) {
 
 void keyspace::changed_remotely(const replication::stored_object& object) noexcept {
     try {
+        const std::size_t before = expired_.size();
         note_object(object);
+        swept_elsewhere_ += object.is_removed() && expired_.size() < before ? 1U : 0U;
     } catch (const std::bad_alloc&) {
         // The key was changed, but the counts are not up to date. The next change of the key corrects them.
     }
@@ -197,6 +199,10 @@ std::size_t keyspace::hide_expired(std::size_t most) {
 unix_milliseconds keyspace::sweep_limit() {
     const unix_milliseconds now = clock_.now();
     const unix_milliseconds settled = clock_.stable_time();
+    if (std::exchange(swept_elsewhere_, 0) >= sweep_size / 4) {
+        // Another peer is deleting more keys than fit into its turn. This peer waits for a new turn.
+        swept_until_ = sweep_until_ = 0;
+    }
     if (sweep_until_ <= swept_until_ && settled > swept_until_) {
         // Peers sweep at staggered times. Most of them receive the first peer's deletions before their own turn, and
         // need not delete the same keys again. The order of the peers changes each minute.

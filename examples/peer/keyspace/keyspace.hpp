@@ -160,8 +160,8 @@ public:
     [[nodiscard]] redis_value::type type_at(std::size_t index) const;
 
 private:
-    /// Maximum number of expired keys that a command removes from the counts. Removing them takes about a millisecond.
-    static constexpr std::size_t hidden_at_once = 4096;
+    /// Maximum number of expired keys that a command removes from the counts. Removing them takes a few milliseconds.
+    static constexpr std::size_t hidden_at_once = 2048;
 
     /// The properties of a value that the counts and indexes depend on.
     struct summary {
@@ -262,6 +262,8 @@ private:
     unix_milliseconds swept_until_ = 0;
     unix_milliseconds sweep_until_ = 0;
     unix_milliseconds sweep_at_ = 0;
+    /// The number of expired keys that other peers have deleted since the last sweep().
+    std::size_t swept_elsewhere_ = 0;
 };
 
 } // namespace resp
