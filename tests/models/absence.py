@@ -7,7 +7,7 @@ into two sides again and again. In the end, no removed element may have returned
 may be lost only if no majority had it, and if a majority has excluded its author. The run passes if no random schedule
 fails with all rules, and if some schedule fails without each rule. A passing run is not a proof.
 
-Simplifications: a side synchronizes in one step, so barriers are not modelled (see forgetting.py), and disks lose nothing.
+Simplifications: a side synchronizes in one step, so barriers are not modelled (see garbage_collection.py), and disks lose nothing.
 """
 import random
 import sys

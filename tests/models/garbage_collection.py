@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A model of the rules by which nodes forget removals and fold the counter shares of former incarnations.
-Usage: forgetting.py [SCHEDULES [FIRST_SEED]]
+Usage: garbage_collection.py [SCHEDULES [FIRST_SEED]]
 
 The modelled code is in crdt/core/share_table.hpp, replication/shard/gc and replication/cluster. Three or four
 nodes replicate one add-wins set and one counter. A node can restart empty. It can also be cut off and taken off the
@@ -21,6 +21,7 @@ Known gaps of the implementation. The model has rules that prevent the following
 Simplifications:
 - The library's pinned objects (replication/shard/gc/tombstone_collector.hpp) are not modelled. They are unrelated to the gap `pin`.
 - Logs are unbounded, all nodes see the same list, nodes have no disks, and a counter has one lane.
+  shard_moves.py adds disks, and lists that nodes learn late.
 - Two nodes that lack each other's watermarks exchange batches here. In the library, they use state transfers.
 - A node that lacks a watermark of the receiver sends no transfer here. In the library, a stale node sends a filtered one.
 - A fold checks only the sum of its sources for changes. With the amounts used here, a reset and a late increment never
@@ -100,6 +101,7 @@ class Node:
     def is_covered(self): return not self.incoming and covers(self.vector, self.leftovers)
     def adopt(self, marks): self.watermarks += [m for m in marks if m not in self.watermarks and covers(self.vector, m)]
     def barrier(self, **notes): return Record(vector=self.vector, answers={}, passed=False, **notes)
+    def barriers(self): return self.round, self.fold
 
 class World:
     """The cluster. STEPS names the methods that a schedule calls; their arguments are node indexes."""
@@ -217,11 +219,13 @@ class World:
     def cut(self, p, q):
         if self.transfers.pop((p, q), None): self.nodes[q].incoming = None
 
-    def load(self, p, q):
-        """Runs a whole transfer. If `q` is stale and `p` has all of `q`'s batches, `q` first drops its state."""
+    def reload(self, p, q):
+        """Drops the state of `q` if it is stale and `p` has all of its batches."""
         source, node = self.nodes[p], self.nodes[q]
         if self.meet(p, q) and self.refuses(node, source) and covers(source.vector, node.vector): self.renew(q)
-        for step in self.request, self.read, self.read, self.meet: step(p, q)
+    def load(self, p, q):
+        """Runs a whole transfer."""
+        for step in self.reload, self.request, self.read, self.read, self.meet: step(p, q)
 
     # Membership. There is always at least one listed node that has finished loading and is not excused.
     def can_spare(self, p): return any(n.index not in self.unlisted | {p} and not (n.loading or n.excused) for n in self.nodes)
@@ -248,16 +252,17 @@ class World:
     # Barriers. A node starts or answers a barrier only if all changes to the node's objects are in batches it has.
     def answer(self, p, q):
         asker, peer = self.nodes[p], self.nodes[q]
-        for barrier in filter(None, (asker.round, asker.fold) if self.meet(p, q) and peer.is_covered() else ()):
+        for barrier in filter(None, asker.barriers() if self.meet(p, q) and peer.is_covered() else ()):
             if (joined := covers(peer.vector, barrier.vector)) or not self.on.answer_late:
                 barrier.answers.setdefault(peer.origin, Record(has=peer.vector)).joined = joined
                 self.has_passed(asker, barrier)
     def poll(self, p):
         for q in self.indexes: self.answer(p, q)
 
+    def members(self, node): return {*self.indexes} - self.unlisted
     def has_passed(self, node, barrier):
         """Returns true if the barrier has passed. A barrier stays passed, even if the members change."""
-        answers = [barrier.answers.get((q, node.incarnations.get(q, 1))) for q in {*self.indexes} - self.unlisted - {node.index}]
+        answers = [barrier.answers.get((q, node.incarnations.get(q, 1))) for q in self.members(node) - {node.index}]
         barrier.passed |= node.index not in self.unlisted and all(a and a.joined and covers(node.vector, a.has) for a in answers)
         return barrier.passed
 
@@ -272,7 +277,8 @@ class World:
             node.adopt([current.vector])
             node.round = None
             for key, noted in current.noted.items():
-                if covers(current.vector, noted.needs) or not self.on.pin: self.erase(node, key, noted.entries)
+                if covers(current.vector, noted.needs) or not self.pins(node): self.erase(node, key, noted.entries)
+    def pins(self, node): return self.on.pin
     def erase(self, node, key, noted):
         state = node.objects[key]
         if key == 'set':
@@ -285,11 +291,12 @@ class World:
         entries = {name: entry for name, entry in state.entries.items() if name not in gone}
         node.objects[key] = state._replace(entries=entries, needs=state.needs if entries else {})
 
+    def may_fold(self, node, name): return is_former(name, node.origin)
     def fold(self, p):
         """Prepares a fold, repeats its barrier, or completes it. Each incarnation folds at most once."""
         node, members = self.nodes[p], (self.list_changes, [self.nodes[p].incarnations.get(q, 1) for q in self.indexes])
         if node.has_folded or not node.is_covered() or self.on.fold_waits and self.unlisted - self.dismissed: return
-        former = {name: share for name, share in node.objects['counter'].entries.items() if is_former(name, node.origin)}
+        former = {name: share for name, share in node.objects['counter'].entries.items() if self.may_fold(node, name)}
         if not node.fold:
             if self.prepare(node, former): node.fold = node.barrier(members=members)
         elif self.on.fold_barrier and not self.has_passed(node, node.fold): return
@@ -300,7 +307,7 @@ class World:
         """Writes the total of the folded share, like share_table::prepare_fold(). Returns true if it wrote anything."""
         if sum(1 if rest(share) else 2 * (name[2] and not is_reset(share)) for name, share in former.items()) < 2: return False
         state, name, total = node.objects['counter'], (*node.origin, True), sum(map(rest, former.values()))
-        self.sources[name] = {origin: number for origin, number in node.vector.items() if is_former(origin, node.origin)}
+        self.sources[name] = {origin: number for origin, number in node.vector.items() if self.may_fold(node, origin)}
         self.write(node, 'counter', {name: (total, 0, NO_START)} if total else floors(former), state.needs)
         return True
 
@@ -313,7 +320,7 @@ class World:
             return self.write(node, 'counter', floors({name: prepared}), state.needs)
         entries = floors({n: share for n, share in former.items() if self.on.close_prepared or rest(share)})
         entries[name] = (0 if self.on.bare_start else total, 0, 0)
-        items = {i for i in state.added if is_former(self.writers[i], node.origin)}
+        items = {i for i in state.added if self.may_fold(node, self.writers[i])}
         self.write(node, 'counter', entries, state.needs, items, state.removed & items)
         self.folded |= items
         for origin, log in self.log.items():    # No barrier can wait for the resets of a dead or dismissed process.
@@ -366,9 +373,9 @@ STORIES = [story for _, story in SWITCHES.values()] + [
     'add 0, increment 0, sync, request 1 0, copy 1 0, remove 1, reset 1, FORGET 0, add 0, increment 0, load 1 0',
     'SHARES, FOLD 0, increment 0, REBOOT 0 2, FOLD 0, reset 2, FORGET 2', 'SHARES, increment 0, REBOOT 0 1, FOLD 0, reset 2']
 
-def parse(story):
+def parse(story, phrases=PHRASES):
     for name, *arguments in map(str.split, story.split(', ')):
-        yield from parse(PHRASES[name].format(*arguments)) if name in PHRASES else [(name, *map(int, arguments))]
+        yield from parse(phrases[name].format(*arguments), phrases) if name in phrases else [(name, *map(int, arguments))]
 
 def schedule(seed):
     """Returns a seed's cluster size and steps: up to three `STORIES`, with random omissions, swaps and insertions."""
@@ -389,7 +396,7 @@ def run(size, steps, without=()):
     for name, *arguments in steps: getattr(world, name)(*arguments)
     return world.check()
 
-def shrink(size, steps, without):
+def shrink(size, steps, without, run=run):
     """Returns the text of a failing schedule without its needless steps."""
     for width in 8, 4, 2, 1, 2, 1, 1:
         for i in reversed(range(len(steps))):
