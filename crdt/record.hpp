@@ -352,17 +352,10 @@ public:
         return found;
     }
 
-    [[nodiscard]] bool is_large(slice_purpose purpose) const {
-        bool found = false;
-        over_each([&]<std::size_t Index>(auto field) {
-            if constexpr (sliceable<typename decltype(field)::member_type>) {
-                found = found || (fields_.*field.member).is_large(purpose);
-            }
-        });
-        return found;
-    }
+    [[nodiscard]] bool is_large(slice_purpose purpose) const { return has_large_field(0, purpose); }
 
-    /// Passes over one field after the other. The slice for collection has all fields.
+    /// Passes over one field after the other. The slice for collection has all fields. A transfer ends with the last
+    /// large field, and repeats the small ones in that slice, so that they are from the same moment.
     [[nodiscard, gnu::cold]] record slice(slice_cursor& cursor) const {
         // `cursor.part` combines the position of the field with the part within that field.
         constexpr std::size_t radix = types::size + 1;
@@ -380,6 +373,14 @@ public:
         });
         if (!cursor.is_done) {
             cursor.part = cursor.part * radix + current;
+        } else if (cursor.purpose == slice_purpose::transfer &&
+                   !has_large_field(current + 1, cursor.purpose)) {
+            over_each([&]<std::size_t Index>(auto field) {
+                if (!is_large_field(fields_.*field.member, cursor.purpose)) {
+                    (part.fields_.*field.member).join(fields_.*field.member);
+                }
+            });
+            part.unknown_ = unknown_;
         } else if (!has_all && current + 1 < types::size) {
             cursor.next_part();
             cursor.part = current + 1;
@@ -429,6 +430,23 @@ private:
             const auto all = Struct::fields();
             (..., visit.template operator()<Index>(std::get<Index>(all)));
         }(std::make_index_sequence<types::size>());
+    }
+
+    template <class Field>
+    [[nodiscard]] static bool is_large_field(const Field& value, slice_purpose purpose) {
+        if constexpr (sliceable<Field>) {
+            return value.is_large(purpose);
+        }
+        return false;
+    }
+
+    /// Ignores the fields before the position `first`.
+    [[nodiscard]] bool has_large_field(std::size_t first, slice_purpose purpose) const {
+        bool found = false;
+        over_each([&]<std::size_t Index>(auto field) {
+            found = found || (Index >= first && is_large_field(fields_.*field.member, purpose));
+        });
+        return found;
     }
 
     template <class Member>

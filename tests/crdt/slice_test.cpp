@@ -203,6 +203,23 @@ BOOST_AUTO_TEST_CASE(the_slices_of_a_record_contain_all_fields_although_they_cha
     BOOST_TEST((at.is_done && outline->prices.size() == 1 && prices.tombstones() == 0));
 }
 
+BOOST_AUTO_TEST_CASE(the_small_fields_of_a_record_are_as_new_as_its_large_set) {
+    record<shop> mine;
+    mine.update(&shop::few, [](words& set) { return set = large_set(); });
+    int writes = 0;
+    record<shop> copy;
+    for (slice_cursor at(slice_purpose::transfer); !at.is_done; at.adapt(0)) {
+        const auto add = [key = "new " + std::to_string(++writes)](auto& set) {
+            return set.add(first_writer, key);
+        };
+        mine.update(&shop::tickets, add);
+        mine.update(&shop::few, add);
+        mine.update(&shop::guests, add);
+        copy.join(mine.slice(at));
+    }
+    BOOST_TEST((copy == mine));
+}
+
 BOOST_AUTO_TEST_CASE(a_scan_ends_although_the_table_grows_faster_than_it_advances) {
     grow_set<std::string> mine;
     slice_cursor at(slice_purpose::transfer);

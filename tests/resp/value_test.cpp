@@ -446,18 +446,23 @@ BOOST_AUTO_TEST_CASE(the_slices_of_a_large_value_contain_all_of_its_parts) {
 }
 
 BOOST_AUTO_TEST_CASE(the_slices_contain_the_reset_of_a_counter_that_was_overwritten_between_them) {
-    redis_value mine;
-    (void)hincrby(mine, bob, "visits", 7);
-    for (int i = 0; i < 40; ++i) {
-        (void)hset(mine, bob, std::to_string(i), "tea");
+    for (const int counters : {0, 5000}) {
+        redis_value mine;
+        (void)hincrby(mine, bob, "visits", 7);
+        for (int i = 0; i < counters; ++i) {
+            (void)hincrby(mine, bob, std::to_string(i), 1);
+        }
+        for (int i = 0; i < 40; ++i) {
+            (void)hset(mine, bob, std::to_string(i), "tea");
+        }
+        crdt::slice_cursor at(crdt::slice_purpose::transfer);
+        redis_value theirs = mine.slice(at);
+        (void)hset(mine, bob, "visits", "8");
+        while (!at.is_done) {
+            theirs.join(mine.slice(at));
+        }
+        BOOST_TEST((theirs == mine));
     }
-    crdt::slice_cursor at(crdt::slice_purpose::transfer);
-    redis_value theirs = mine.slice(at);
-    (void)hset(mine, bob, "visits", "8");
-    while (!at.is_done) {
-        theirs.join(mine.slice(at));
-    }
-    BOOST_TEST((theirs == mine));
 }
 
 BOOST_AUTO_TEST_CASE(many_counted_fields_are_collected_without_a_copy_and_freed_in_steps) {

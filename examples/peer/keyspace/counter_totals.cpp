@@ -276,6 +276,12 @@ void field_counters::join(const field_counters& theirs) {
     }
 }
 
+void field_counters::join(const field_counters& theirs, std::string_view field) {
+    if (const counter_totals* const counter = theirs.find(field)) {
+        change(field, [&](counter_totals& mine) { mine.join(*counter); });
+    }
+}
+
 field_counters field_counters::delta_and_merge(const field_counters& theirs) {
     field_counters fresh;
     if (&theirs == this) {

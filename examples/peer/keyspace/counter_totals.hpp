@@ -178,6 +178,8 @@ public:
     void reset_all(field_counters& delta);
 
     void join(const field_counters& theirs);
+    /// Joins only the counter of one field.
+    void join(const field_counters& theirs, std::string_view field);
     [[nodiscard]] field_counters delta_and_merge(const field_counters& theirs);
     [[nodiscard]] digest_type digest(std::uint64_t seed) const;
     [[nodiscard]] field_counters delta_since(const digest_type& theirs) const;

@@ -370,10 +370,15 @@ redis_value redis_value::slice(crdt::slice_cursor& cursor) const {
         part.counted_ = counted_;
         part.deadlines_ = deadlines_;
     }
-    if (cursor.purpose == crdt::slice_purpose::transfer && cursor.is_done &&
-        fields_counted_.all().size() <= crdt::unsliced_entries_max) {
-        // The counters may have changed since their slices.
-        part.fields_counted_ = fields_counted_;
+    if (cursor.purpose == crdt::slice_purpose::transfer && !fields_counted_.is_bottom()) {
+        // The counters may have changed since their slices. If they are many, each register brings at least its own.
+        if (fields_counted_.all().size() > crdt::unsliced_entries_max) {
+            for (const auto& [name, text] : part.content_.at(&slots::hash)) {
+                part.fields_counted_.join(fields_counted_, name);
+            }
+        } else if (cursor.is_done) {
+            part.fields_counted_ = fields_counted_;
+        }
     }
     return part;
 }

@@ -352,7 +352,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         completed_[from.peer.node] = {from.peer, message.since};
         finish_sync(now, from, std::nullopt);
         // The peer reports its batches before it sends objects, so its vector covers all changes that have arrived.
-        end(now, target->is_atomic() ? has : from.has);
+        end(now, target->is_atomic() && !has.empty() ? has : from.has);
         ++context_.counters.transfers_joined;
         context_.out.log(net::log_level::info, "transfer_received",
                          fmt::format("received a state transfer from node {}", from.peer.node),

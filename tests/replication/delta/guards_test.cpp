@@ -854,6 +854,16 @@ BOOST_AUTO_TEST_CASE(a_node_sends_at_most_the_window_of_its_peer_at_once) {
     BOOST_TEST(sent <= 2000U);
 }
 
+BOOST_AUTO_TEST_CASE(an_atomic_transfer_may_bring_objects_without_any_batches) {
+    open_transfer one;
+    BOOST_TEST(!one.bench.refusal(
+        0, 1, codec::encode(codec::transfer_begin{.transfer = one.id, .is_atomic = true})));
+    BOOST_TEST(!one.object(0, "basket"));
+    BOOST_TEST(!one.bench.refusal(0, 1, codec::encode(codec::transfer_end{one.id, 1, 1})));
+    one.bench.pass(10ms);
+    BOOST_TEST(one.bench.objects(1).read<text_set>("basket").contains("tea"));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::testing
