@@ -261,4 +261,14 @@ std::uint64_t hash_bytes(std::span<const std::byte> data) noexcept {
     return XXH3_64bits(data.data(), data.size());
 }
 
+std::vector<std::byte> byte_writer::take() noexcept {
+    buffer_.resize(bytes().size());
+    size_ = 0;
+    return std::exchange(buffer_, {});
+}
+
+void byte_writer::reserve(std::size_t size) {
+    buffer_.reserve(size);
+}
+
 } // namespace phoenix::crdt

@@ -269,14 +269,7 @@ private:
     }
 
     /// Adds the dots of removed large tables to the context of a delta.
-    [[gnu::cold]] void add_detached(const detail::dot_changes& changes, causal_context& removed) const {
-        if (detail::nested_keys(store_) == 0) {
-            // Repeating all earlier removals closes the gaps between the dots, so the delta has few intervals.
-            removed.join(context_.without(live()));
-        } else {
-            changes.copy_detached(removed, context_);
-        }
-    }
+    [[gnu::cold]] void add_detached(const detail::dot_changes& changes, causal_context& removed) const;
 
     /// Returns the number of live dots in each slot of the context.
     [[nodiscard]] std::vector<std::size_t> count_live() const {
@@ -492,7 +485,7 @@ template <class Derived, detail::dot_store Store>
 void causal<Derived, Store>::keep_only(std::span<const replica_id> writers) {
     causal_context others;
     live().for_each_interval([&](const replica_id& replica, std::uint64_t first, std::uint64_t last) {
-        if (!std::ranges::binary_search(writers, replica)) {
+        if (!std::binary_search(writers.begin(), writers.end(), replica)) {
             others.insert(replica, first, last);
         }
     });
@@ -558,6 +551,16 @@ void causal<Derived, Store>::write_content(byte_writer& out) const {
         kept.write_live(out);
     } else {
         write_live(out);
+    }
+}
+
+template <class Derived, detail::dot_store Store>
+void causal<Derived, Store>::add_detached(const detail::dot_changes& changes, causal_context& removed) const {
+    if (detail::nested_keys(store_) == 0) {
+        // Repeating all earlier removals closes the gaps between the dots, so the delta has few intervals.
+        removed.join(context_.without(live()));
+    } else {
+        changes.copy_detached(removed, context_);
     }
 }
 

@@ -138,7 +138,7 @@ public:
     }
 
     void keep_only(std::span<const replica_id> writers) {
-        if (value_ && !std::ranges::binary_search(writers, stamp_.by)) {
+        if (value_ && !std::binary_search(writers.begin(), writers.end(), stamp_.by)) {
             *this = lww_register();
         }
     }

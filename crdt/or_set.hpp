@@ -119,7 +119,7 @@ public:
         for (const auto* each : this->inner_.sorted()) {
             std::vector<dot> by;
             each->store.for_each_dot([&](detail::compact_dot d) { by.push_back(context.expand(d)); });
-            std::ranges::sort(by);
+            std::sort(by.begin(), by.end());
             facts.add(explanation::verdict::stands, value_text(each->key), {}, std::move(by));
         }
     }

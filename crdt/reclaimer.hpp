@@ -34,11 +34,7 @@ public:
     /// The deleter of reclaimed_ptr.
     template <class Table>
     struct deleter {
-        [[gnu::noinline]] void operator()(Table* table) const noexcept {
-            if (!table->is_large() || !defer({table, free_step<Table>})) {
-                delete table;
-            }
-        }
+        [[gnu::noinline]] void operator()(Table* table) const noexcept;
     };
 
     reclaimer() = default;
@@ -90,6 +86,13 @@ using reclaimed_ptr = std::unique_ptr<Table, reclaimer::deleter<Table>>;
 template <class Table, class... Arguments>
 [[nodiscard]] reclaimed_ptr<Table> make_reclaimed(Arguments&&... arguments) {
     return reclaimed_ptr<Table>(new Table(std::forward<Arguments>(arguments)...));
+}
+
+template <class Table>
+void reclaimer::deleter<Table>::operator()(Table* table) const noexcept {
+    if (!table->is_large() || !defer({table, free_step<Table>})) {
+        delete table;
+    }
 }
 
 } // namespace phoenix::crdt

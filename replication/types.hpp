@@ -24,6 +24,7 @@
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/register.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
 
 #include <cstddef>
@@ -228,6 +229,15 @@ extern template void type_registry::add<counter>(durability);
 extern template void type_registry::add<set<std::string>>(durability);
 extern template void type_registry::add<value<std::string>>(durability);
 extern template void type_registry::add<map<std::string, std::string>>(durability);
+extern template void typed_object<crdt::expiring<counter>>::add_effect(std::unique_ptr<pending_state>,
+                                                                       object_delta&);
+extern template void
+typed_object<crdt::expiring<set<std::string>>>::add_effect(std::unique_ptr<pending_state>, object_delta&);
+extern template void object_store::replace_deadline<crdt::expiring<counter>>(object_store&, std::string_view,
+                                                                             std::uint64_t);
+extern template void object_store::replace_deadline<crdt::expiring<set<std::string>>>(object_store&,
+                                                                                      std::string_view,
+                                                                                      std::uint64_t);
 
 } // namespace phoenix::replication
 
@@ -241,5 +251,11 @@ extern template void expiring<replication::set<std::string>>::join(const expirin
 extern template void expiring<replication::set<std::string>>::start_anew(const replica_id&, expiring&);
 extern template expiring<replication::set<std::string>>
 expiring<replication::set<std::string>>::expire_at(const replica_id&, std::uint64_t);
+extern template void
+causal<replication::set<std::string>, or_set_store<std::string>>::add_detached(const detail::dot_changes&,
+                                                                               causal_context&) const;
+extern template struct reclaimer::deleter<detail::entry_table<std::string, detail::dot_set>::tables>;
+extern template struct reclaimer::deleter<detail::dot_index>;
+extern template void detail::causal_edit::finish_broken(const or_set_store<std::string>&);
 
 } // namespace phoenix::crdt

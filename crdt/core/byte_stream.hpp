@@ -126,16 +126,12 @@ public:
     }
 
     /// Precondition: is_flat().
-    [[nodiscard]] std::vector<std::byte> take() noexcept {
-        buffer_.resize(bytes().size());
-        size_ = 0;
-        return std::exchange(buffer_, {});
-    }
+    [[nodiscard]] std::vector<std::byte> take() noexcept;
 
     /// Removes and returns everything after the first `size` bytes. Precondition: is_flat() was true at that size.
     [[nodiscard]] byte_rope split_off(std::size_t size = 0);
 
-    void reserve(std::size_t size) { buffer_.reserve(size); }
+    void reserve(std::size_t size);
 
     [[nodiscard]] std::size_t capacity() const noexcept { return buffer_.capacity(); }
 

@@ -51,16 +51,7 @@ public:
     /// dot from the delta's context; otherwise, receivers would treat the write as removed. The edit may already have
     /// removed dots from the state. These dots are added to the delta's context, so that receivers remove them too.
     template <class Store>
-    void finish_broken(const Store& delta_store) {
-        const compact_dot minted(delta_here_, last_minted_);
-        bool is_in_delta = last_minted_ == 0;
-        delta_store.for_each_dot([&](compact_dot each) { is_in_delta = is_in_delta || each == minted; });
-        if (!is_in_delta) {
-            delta_context_.remove_max(minted);
-        }
-        tell_removed(mine.removed);
-        mine.copy_detached(delta_context_, context_);
-    }
+    void finish_broken(const Store& delta_store);
 
     [[nodiscard]] replica_slot here() const noexcept { return here_; }
 
@@ -85,5 +76,17 @@ private:
     replica_slot delta_here_;
     std::uint64_t last_minted_ = 0;
 };
+
+template <class Store>
+void causal_edit::finish_broken(const Store& delta_store) {
+    const compact_dot minted(delta_here_, last_minted_);
+    bool is_in_delta = last_minted_ == 0;
+    delta_store.for_each_dot([&](compact_dot each) { is_in_delta = is_in_delta || each == minted; });
+    if (!is_in_delta) {
+        delta_context_.remove_max(minted);
+    }
+    tell_removed(mine.removed);
+    mine.copy_detached(delta_context_, context_);
+}
 
 } // namespace phoenix::crdt::detail

@@ -8,6 +8,15 @@
 
 namespace phoenix::crdt::detail {
 
+dot_index::dot_index() noexcept = default;
+dot_index::dot_index(dot_index&& other) noexcept = default;
+dot_index& dot_index::operator=(dot_index&& other) noexcept = default;
+dot_index::~dot_index() = default;
+
+bool dot_index::free_some() noexcept {
+    return pages_.free_some() || chapters_.free_some();
+}
+
 void sort_indices(index_list& indices) {
     std::ranges::sort(indices);
     indices.truncate(std::ranges::unique(indices).begin());

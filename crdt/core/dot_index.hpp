@@ -29,16 +29,17 @@ void sort_indices(index_list& indices);
 
 class dot_index {
 public:
-    dot_index() = default;
+    // The special members are defined out of line, because their code is slow to compile.
+    dot_index() noexcept;
 
     dot_index(const dot_index&) = delete;
     dot_index& operator=(const dot_index&) = delete;
 
     // `recent_page_` and `recent_used_` stay valid after a move, because pages and chapters keep their addresses.
-    dot_index(dot_index&&) noexcept = default;
-    dot_index& operator=(dot_index&&) noexcept = default;
+    dot_index(dot_index&& other) noexcept;
+    dot_index& operator=(dot_index&& other) noexcept;
 
-    ~dot_index() = default;
+    ~dot_index();
 
     [[nodiscard]] std::uint32_t find(compact_dot d) const noexcept;
 
@@ -87,7 +88,7 @@ public:
 
     [[nodiscard]] bool is_large() const noexcept { return pages_.size() > freed_at_once; }
 
-    bool free_some() noexcept { return pages_.free_some() || chapters_.free_some(); }
+    bool free_some() noexcept;
 
 private:
     static constexpr std::uint64_t page_bits = 5;

@@ -165,4 +165,16 @@ causal_context dot_walk::take_removed(std::size_t count) {
     return taken;
 }
 
+void dot_collector::operator()(compact_dot each) {
+    single.push_back(each);
+}
+
+void dot_search::operator()(compact_dot each) {
+    ++other_dots;
+    if (first <= each && each <= last) {
+        found.push_back(each);
+        narrow();
+    }
+}
+
 } // namespace phoenix::crdt::detail

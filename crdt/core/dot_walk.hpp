@@ -35,7 +35,7 @@ struct dot_collector {
     causal_context found = {};
     std::vector<compact_dot> single = {};
 
-    void operator()(compact_dot each) { single.push_back(each); }
+    void operator()(compact_dot each);
 
     void add_all(const dot_index& dots);
 };
@@ -51,13 +51,7 @@ struct dot_search {
     std::size_t large_tables = 0;
     std::size_t other_dots = 0;
 
-    void operator()(compact_dot each) {
-        ++other_dots;
-        if (first <= each && each <= last) {
-            found.push_back(each);
-            narrow();
-        }
-    }
+    void operator()(compact_dot each);
 
     void add_all(const dot_index& dots);
 

@@ -101,26 +101,18 @@ public:
     /// node closes a link whose backlog exceeds a limit (protocol::bulk_window). So a protocol must limit the number of
     /// its unacknowledged frames. A frame that is larger than link_peer::capabilities.frame_bytes_max is not sent: the
     /// node logs an error instead.
-    void send(link_id link, codec::frame frame) { frames.push_back({link, std::move(frame)}); }
+    void send(link_id link, codec::frame frame);
 
     /// Closes a link because the peer is too slow, or because it violated the protocol. The node then calls
     /// protocol::link_down().
-    void fail(link_id link, std::string why, bool is_violation = false) {
-        failed.push_back({link, std::move(why), is_violation});
-    }
+    void fail(link_id link, std::string why, bool is_violation = false);
 
     void log(net::log_level level, std::string_view key, std::string text,
-             std::vector<log_field> fields = {}) {
-        records.push_back({level, key, std::move(text), std::move(fields)});
-    }
+             std::vector<log_field> fields = {});
 
     [[nodiscard]] bool empty() const noexcept { return frames.empty() && failed.empty() && records.empty(); }
 
-    void clear() noexcept {
-        frames.clear();
-        failed.clear();
-        records.clear();
-    }
+    void clear() noexcept;
 
     friend void swap(protocol_output& one, protocol_output& other) noexcept {
         one.frames.swap(other.frames);

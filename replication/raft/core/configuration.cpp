@@ -139,4 +139,8 @@ configuration configuration::read(crdt::byte_reader& in) {
     return made;
 }
 
+bool configuration::contains(const std::vector<member>& among, const member_id& id) noexcept {
+    return std::ranges::find(among, id, &member::id) != among.end();
+}
+
 } // namespace phoenix::replication::raft

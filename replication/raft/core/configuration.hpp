@@ -99,9 +99,7 @@ struct configuration {
     [[nodiscard]] static configuration read(crdt::byte_reader& in);
 
 private:
-    [[nodiscard]] static bool contains(const std::vector<member>& among, const member_id& id) noexcept {
-        return std::ranges::find(among, id, &member::id) != among.end();
-    }
+    [[nodiscard]] static bool contains(const std::vector<member>& among, const member_id& id) noexcept;
 
     template <class NumberOf>
     [[nodiscard]] static std::uint64_t reached_by(const std::vector<member>& among, NumberOf& number_of) {

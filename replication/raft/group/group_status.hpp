@@ -3,7 +3,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/raft/core/configuration.hpp>
-#include <phoenix/replication/raft/core/message.hpp>
+#include <phoenix/replication/raft/core/states.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -450,11 +450,7 @@ private:
     [[nodiscard]] static std::uint64_t deadline_of(const stored_object& object) { return object.deadline(); }
 
     template <class T>
-    static void replace_deadline(object_store& objects, std::string_view key, std::uint64_t deadline) {
-        objects.change<T>(key, [deadline](T& state, const crdt::replica_id& here) {
-            return state.expire_at(here, deadline);
-        });
-    }
+    static void replace_deadline(object_store& objects, std::string_view key, std::uint64_t deadline);
 
     using writer = void (stored_object::*)(crdt::byte_writer& out) const;
 
@@ -548,5 +544,11 @@ private:
     delta_observer* delta_observer_ = nullptr;
     store_watcher* watcher_ = nullptr;
 };
+
+template <class T>
+void object_store::replace_deadline(object_store& objects, std::string_view key, std::uint64_t deadline) {
+    objects.change<T>(
+        key, [deadline](T& state, const crdt::replica_id& here) { return state.expire_at(here, deadline); });
+}
 
 } // namespace phoenix::replication

@@ -396,14 +396,7 @@ private:
     }
 
     [[gnu::cold, gnu::noinline]] void add_effect(std::unique_ptr<pending_state> earlier,
-                                                 object_delta& effect) {
-        const std::unique_ptr<pending_state> latest = std::exchange(pending_, std::move(earlier));
-        if (latest != nullptr) {
-            // Update the pending delta first, so that other nodes get the change even if updating `effect` throws.
-            pending().join(latest->state);
-            static_cast<typed_delta<T>&>(effect).delta.join(latest->state);
-        }
-    }
+                                                 object_delta& effect);
 
     [[nodiscard]] T& pending() {
         if (pending_ == nullptr) {
@@ -423,6 +416,16 @@ private:
     std::unique_ptr<pending_state> pending_;
     T state_;
 };
+
+template <crdt::delta_crdt T>
+void typed_object<T>::add_effect(std::unique_ptr<pending_state> earlier, object_delta& effect) {
+    const std::unique_ptr<pending_state> latest = std::exchange(pending_, std::move(earlier));
+    if (latest != nullptr) {
+        // Update the pending delta first, so that other nodes get the change even if updating `effect` throws.
+        pending().join(latest->state);
+        static_cast<typed_delta<T>&>(effect).delta.join(latest->state);
+    }
+}
 
 /// The state of an object in either form, for work that visits many objects and should leave them packed. Valid until
 /// the object changes or the turn of the loop ends.

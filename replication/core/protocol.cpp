@@ -1,0 +1,26 @@
+#include <phoenix/replication/core/protocol.hpp>
+
+#include <utility>
+
+namespace phoenix::replication {
+
+void protocol_output::send(link_id link, codec::frame frame) {
+    frames.push_back({link, std::move(frame)});
+}
+
+void protocol_output::fail(link_id link, std::string why, bool is_violation) {
+    failed.push_back({link, std::move(why), is_violation});
+}
+
+void protocol_output::log(net::log_level level, std::string_view key, std::string text,
+                          std::vector<log_field> fields) {
+    records.push_back({level, key, std::move(text), std::move(fields)});
+}
+
+void protocol_output::clear() noexcept {
+    frames.clear();
+    failed.clear();
+    records.clear();
+}
+
+} // namespace phoenix::replication
