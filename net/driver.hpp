@@ -117,6 +117,10 @@ public:
 
     [[nodiscard]] virtual monotonic_time now() noexcept = 0;
     [[nodiscard]] virtual wall_time wall_now() noexcept = 0;
+
+    /// The CPU time of the calling thread, which takes a system call. In a simulation, all time counts.
+    [[nodiscard]] virtual nanoseconds thread_time() noexcept { return now().time_since_epoch(); }
+
     /// See loop::random() and loop::random_bytes().
     [[nodiscard]] virtual std::uint64_t random() noexcept = 0;
     virtual void random_bytes(std::span<std::byte> out) = 0;

@@ -29,6 +29,8 @@ public:
 
     [[nodiscard]] wall_time wall_now() noexcept override { return machine::wall_now(); }
 
+    [[nodiscard]] nanoseconds thread_time() noexcept override { return machine::thread_time(); }
+
     [[nodiscard]] std::uint64_t random() noexcept override { return machine_.random(); }
 
     void random_bytes(std::span<std::byte> out) override { machine::random_bytes(out); }

@@ -5,9 +5,9 @@
 //       share.resume();
 //   }
 //
-// The share is a millisecond, or the time that the loop's other work takes in a turn, if that is longer. With a fixed
-// share, a node that is busy with its own clients would fall further and further behind. The backlogs of other sessions
-// do not count as other work, or the sessions would keep raising each other's shares.
+// The share is a millisecond, or 3/4 of the CPU time of the loop's other work in a turn, if that is longer. With a fixed
+// share, a node that is busy with its own clients would fall further and further behind. With an equal one, the work
+// that the frames cause later would keep raising it. So would the backlogs of other sessions, which do not count.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
@@ -39,12 +39,16 @@ public:
         const net::nanoseconds spent = other_work_time() - mark_;
         spent_by_all_ += spent;
         left_ -= spent;
-        return left_.count() <= 0;
+        if (left_.count() > 0) {
+            return false;
+        }
+        paused_at_ = other_cpu_time();
+        return true;
     }
 
     /// Must be called after the pause that spend() has asked for.
     void resume() noexcept {
-        other_work_ = {other_work_[1], other_work_[2], other_work_time() - mark_};
+        other_work_ = {other_work_[1], other_work_[2], other_cpu_time() - paused_at_};
         begin_turn();
     }
 
@@ -58,10 +62,15 @@ private:
         return loop_.backend().now() - spent_by_all_;
     }
 
+    /// The same without the time in which the thread was preempted. Slower to read.
+    [[nodiscard]] net::nanoseconds other_cpu_time() noexcept {
+        return loop_.backend().thread_time() - spent_by_all_;
+    }
+
     void begin_turn() noexcept {
         turn_ = loop_.statistics().turns;
         mark_ = other_work_time();
-        left_ = std::max(share_min, std::ranges::min(other_work_));
+        left_ = std::max(share_min, std::ranges::min(other_work_) * 3 / 4);
     }
 
     net::loop& loop_;
@@ -71,7 +80,9 @@ private:
     /// The value of other_work_time() at the beginning of the share.
     net::monotonic_time mark_{};
     net::nanoseconds left_{0};
-    /// The other work during the last three pauses. The shortest counts, since the thread may have been preempted.
+    /// The value of other_cpu_time() when the share was used up.
+    net::nanoseconds paused_at_{0};
+    /// The other work during the last three pauses. The shortest counts, so that one long turn does not cause another.
     std::array<net::nanoseconds, 3> other_work_{};
 };
 

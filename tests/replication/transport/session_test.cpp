@@ -331,7 +331,7 @@ BOOST_AUTO_TEST_CASE(control_frames_and_bulk_frames_reach_the_receiver) {
     run_simulated(&receive);
 }
 
-BOOST_AUTO_TEST_CASE(a_backlog_takes_a_millisecond_of_each_turn_or_as_long_as_the_other_work) {
+BOOST_AUTO_TEST_CASE(a_backlog_takes_a_millisecond_of_each_turn_or_nearly_as_long_as_the_other_work) {
     const auto most_in_a_turn = [](net::nanoseconds other_work) {
         std::size_t most = 0;
         net::sim::world all(1);
@@ -340,8 +340,8 @@ BOOST_AUTO_TEST_CASE(a_backlog_takes_a_millisecond_of_each_turn_or_as_long_as_th
         return most;
     };
     BOOST_TEST(most_in_a_turn(10us) <= 20U);
-    BOOST_TEST(most_in_a_turn(10ms) >= 100U);
-    BOOST_TEST(most_in_a_turn(10ms) <= 110U);
+    BOOST_TEST(most_in_a_turn(10ms) >= 75U);
+    BOOST_TEST(most_in_a_turn(10ms) <= 85U);
 }
 
 BOOST_AUTO_TEST_CASE(pings_are_answered_and_measure_the_round_trip) {
