@@ -2,6 +2,8 @@
 
 Two peers run under Valgrind's callgrind, and a client talks to one of them. With INCR and WAIT, each write has a batch
 and an ack of its own. The count covers both processes, without the kernel, their start and their end.
+It also leaves out the passes over all objects that timers start: comparisons, the search for garbage, and the memory census.
+Callgrind slows the peers down so much that a pass would outweigh the requests of whichever load it meets.
 """
 
 import itertools
@@ -36,9 +38,9 @@ def instructions_per_request(program):
     with Cluster(program) as cluster:
         ports = free_ports(2)
         for index, port in enumerate(ports):
-            # Callgrind slows the peers down so much that periodic comparisons would outweigh the requests.
             peer = cluster.add(index + 1, port, [ports[1 - index]], "asio", options=("--repair-interval", 0))
-            peer.command[:0] = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={cluster.folder}/counts-{index}"]
+            peer.command[:0] = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={cluster.folder}/counts-{index}",
+                                "--toggle-collect=*::garbage_collector::tick(*)", "--collect-atstart=yes"]
         processes = [str(peer.process.pid) for peer in cluster.start()]
         with cluster.peers[0].client() as client:
             for dump, (name, warming, rounds, requests, make) in enumerate(loads(), 1):
