@@ -67,7 +67,7 @@ frame encode(const placement_request& message, const limits& bounds) {
     const auto argument = out.column(message.argument);
     return out.finish(wire::CreatePlacementRequest(out.flat(), message.space,
                                                    static_cast<std::uint8_t>(message.action), message.target,
-                                                   key, argument, message.copies));
+                                                   key, argument, message.copies, message.is_durable));
 }
 
 placement_request placement_request::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -79,7 +79,8 @@ placement_request placement_request::read(std::span<const std::byte> payload, co
         .target = flat.target(),
         .key = std::string(text(bytes(flat.key()))),
         .argument = owned(bytes(flat.argument())),
-        .copies = flat.copies()};
+        .copies = flat.copies(),
+        .is_durable = flat.is_durable()};
     check_placement(message, bounds);
     return message;
 }

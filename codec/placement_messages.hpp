@@ -35,7 +35,8 @@ struct placement_copy {
     bool serves = false;
     /// The incarnation in which the replica writes.
     std::uint64_t incarnation = 0;
-    /// Not 0 if the sender wants a channel to the receiver's replica. The sender never uses a number twice.
+    /// Not 0 if the sender wants a channel to the receiver's replica. The sender never uses a number twice. With
+    /// the stage `absent`, this repeats the receiver's offer, and so confirms that the sender had no replica after it.
     std::uint64_t offer = 0;
 
     friend bool operator==(const placement_copy&, const placement_copy&) = default;
@@ -97,6 +98,8 @@ struct placement_request {
     std::vector<std::byte> argument = {};
     /// The number of assigned replicas that must acknowledge the request.
     std::uint32_t copies = 0;
+    /// True if a replica counts only once the write is on its disk.
+    bool is_durable = false;
 
     [[nodiscard]] static placement_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const placement_request&, const placement_request&) = default;

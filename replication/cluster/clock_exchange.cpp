@@ -262,7 +262,9 @@ void clock_exchange::apply(net::monotonic_time now, const clock_poll& poll, cons
 
 void clock_exchange::step(net::monotonic_time now, microseconds amount) {
     clock_.step(now, amount);
-    listener_->time_stepped(amount);
+    for (clock_listener* const each : listeners_) {
+        each->time_stepped(amount);
+    }
     dissent_.ahead -= amount;
     if (dissent_.restored) {
         *dissent_.restored -= amount;
@@ -286,9 +288,19 @@ void clock_exchange::update_trust(net::monotonic_time now, const clock_poll& pol
         gain_ = {};
     }
     const time_trust trust = may_lag_ ? time_trust::may_lag : time_trust::confirmed;
-    if (listener_->time_judged(is_provisional() || disputed_since_ ? time_trust::provisional : trust,
-                               is_provisional() && floor_ ? std::optional(floor_->at(now)) : std::nullopt)) {
-        judge_due_ = now;
+    trust_ = is_provisional() || disputed_since_ ? time_trust::provisional : trust;
+    floor_us_ = is_provisional() && floor_ ? std::optional(floor_->at(now)) : std::nullopt;
+    for (clock_listener* const each : listeners_) {
+        if (each->time_judged(*trust_, floor_us_)) {
+            judge_due_ = now;
+        }
+    }
+}
+
+void clock_exchange::add_listener(clock_listener& listener) {
+    listeners_.push_back(&listener);
+    if (trust_ && listener.time_judged(*trust_, floor_us_)) {
+        judge_due_ = {};
     }
 }
 

@@ -1,7 +1,7 @@
 // The protocol that keeps the cluster time: it reads the clocks of the members, and adjusts the clock of this node.
 //
 //   clock_exchange clocks(frames, now, {wall_us, named_nodes});
-//   clocks.connect(cluster, listener);
+//   clocks.connect(cluster);
 //   clocks.restore(now, saved);                       // if the disk has a record
 //   clocks.at(now);                                   // microseconds since 1970
 //
@@ -65,11 +65,13 @@ public:
 
     clock_exchange(const codec::limits& frames, net::monotonic_time now, surroundings around);
 
-    /// Must be called first. Both arguments must exist for as long as the exchange is used.
-    void connect(const membership& cluster, clock_listener& listener) noexcept {
-        cluster_ = &cluster;
-        listener_ = &listener;
-    }
+    /// Must be called first. `cluster` must exist for as long as the exchange is used.
+    void connect(const membership& cluster) noexcept { cluster_ = &cluster; }
+
+    /// Tells the listener the last verdict, if there is one, and all later ones.
+    void add_listener(clock_listener& listener);
+
+    void remove_listener(clock_listener& listener) noexcept { std::erase(listeners_, &listener); }
 
     /// Returns the cluster time, in microseconds since 1970.
     [[nodiscard]] std::uint64_t at(net::monotonic_time now) const noexcept { return clock_.at(now); }
@@ -158,7 +160,10 @@ private:
     void send_due_frames(net::monotonic_time now, protocol_output& out);
 
     const membership* cluster_ = nullptr;
-    clock_listener* listener_ = nullptr;
+    std::vector<clock_listener*> listeners_;
+    /// The last arguments of clock_listener::time_judged().
+    std::optional<time_trust> trust_;
+    std::optional<std::uint64_t> floor_us_;
     const codec::limits frames_;
     const surroundings around_;
     cluster_clock clock_;

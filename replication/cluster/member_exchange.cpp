@@ -234,7 +234,7 @@ void member_exchange::serve(link_id link, link_state& to, protocol_output& out) 
     if (to.changes_sent != members_.changes().count()) {
         send_changes(link, to, out);
     }
-    if (to.formats_sent != members_.formats().changes()) {
+    if (members_.is_cluster() && to.formats_sent != members_.formats().changes()) {
         send_formats(link, to, out);
     }
 }

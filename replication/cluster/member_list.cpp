@@ -71,6 +71,12 @@ bool member_list::merge(const codec::member& row) {
     codec::member& known = index->second;
     const codec::member before = known;
     join(known, row);
+    if (!is_cluster() && row.incarnation != before.incarnation) {
+        // The removal of a node's earlier copy must not affect a later one.
+        const codec::member& later = row.incarnation > before.incarnation ? row : before;
+        known.listing = later.listing;
+        known.is_dismissed = later.is_dismissed;
+    }
     if (number_ != 0) {
         known.listing = is_new ? 0 : before.listing;
         known.is_dismissed = !is_new && before.is_dismissed;

@@ -33,6 +33,20 @@ public:
     /// `configured` contains all members' ids. If it is empty, every known node is a member until it is forgotten.
     member_list(node_id self, std::vector<node_id> configured);
 
+    /// Returns a list for the nodes that may have a copy of a placed shard. It shares the formats of `cluster`, which
+    /// must outlive it.
+    [[nodiscard]] static member_list of_shard(member_list& cluster) {
+        member_list made(cluster.self(), {});
+        made.cluster_ = &cluster;
+        return made;
+    }
+
+    /// False for the list of a placed shard.
+    [[nodiscard]] bool is_cluster() const noexcept { return cluster_ == nullptr; }
+
+    /// The list of the whole cluster, which may be this one.
+    [[nodiscard]] const member_list& cluster() const noexcept { return is_cluster() ? *this : *cluster_; }
+
     /// Joins a row. Returns true if it contained anything new.
     bool merge(const codec::member& row);
 
@@ -112,9 +126,9 @@ public:
     /// False if some listed nodes run releases that hash equal objects of this declared format differently.
     [[nodiscard]] bool hash_alike(std::string_view format) const;
 
-    [[nodiscard]] format_catalog& formats() noexcept { return formats_; }
+    [[nodiscard]] format_catalog& formats() noexcept { return is_cluster() ? formats_ : cluster_->formats_; }
 
-    [[nodiscard]] const format_catalog& formats() const noexcept { return formats_; }
+    [[nodiscard]] const format_catalog& formats() const noexcept { return cluster().formats_; }
 
     [[nodiscard]] const std::map<node_id, codec::member>& rows() const noexcept { return rows_; }
 
@@ -135,6 +149,7 @@ private:
     void check() const noexcept;
 
     node_id self_;
+    member_list* cluster_ = nullptr;
     /// Ascending.
     std::vector<node_id> configured_;
     std::map<node_id, codec::member> rows_;

@@ -13,7 +13,7 @@ inline constexpr std::uint64_t number_max = std::uint64_t{1} << 62;
 inline constexpr std::uint64_t usual_incarnation_max = 4'200'000'000'000'000;
 
 /// Returns the highest incarnation that a node may have at a time, in microseconds since 1970. The limit grows, so that
-/// a node can exceed any incarnation that its peers have accepted. It stays below 2^52, as placement requires.
+/// a node can exceed any incarnation that its peers have accepted.
 [[nodiscard]] constexpr std::uint64_t incarnation_max_at(std::uint64_t time_us) noexcept {
     return usual_incarnation_max + std::min(time_us, usual_incarnation_max) / 16;
 }

@@ -114,6 +114,9 @@ public:
 
     void clear() noexcept;
 
+    /// Appends the content of `other`, and clears it.
+    void take_from(protocol_output& other);
+
     friend void swap(protocol_output& one, protocol_output& other) noexcept {
         one.frames.swap(other.frames);
         one.failed.swap(other.failed);
@@ -181,6 +184,9 @@ public:
 
     /// Returns the reason why other nodes still depend on this protocol of a leaving node; empty if they do not.
     [[nodiscard]] virtual std::string leaving_obstacle() const { return {}; }
+
+    /// Called when the node is about to be destroyed. Its parts (node_context) are still valid, and its tasks have ended.
+    virtual void detach() noexcept {}
 
     void set_host(std::function<void()> request_tick) noexcept { request_tick_ = std::move(request_tick); }
 

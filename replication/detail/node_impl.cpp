@@ -220,6 +220,7 @@ net::task<> node_impl::recover() {
 }
 
 net::task<> node_impl::serve(net::scope& children, node_impl* self) {
+    self->tasks_ = &children;
     children.spawn(self->synchronize());
     self->shard_.start(children);
     children.spawn(self->rpc_.service()->run());
@@ -756,17 +757,17 @@ digest256 repair_key_of(const std::string& cluster, const std::string& secret) {
 }
 
 placement::domain_settings node_impl::domain_settings_of(const node_options& options) {
-    const auto key = repair_key_of(options.cluster, options.secret);
-    placement::domain_settings made{&loop_, types_, options.store, shard_.delta().options(), options.repair};
-    made.repair_key.assign(key.begin(), key.end());
-    made.census = &shard_.census();
-    made.cluster_time = [this] {
-        return cluster_time();
-    };
-    made.is_fenced = [this] {
-        return is_fenced();
-    };
-    return made;
+    return {.loop = &loop_,
+            .types = types_,
+            .shard = shard_options_of(options),
+            .members = &list_,
+            .clocks = &clocks_,
+            .census = &shard_.census(),
+            .is_fenced = std::bind_front(&node_impl::is_fenced, this),
+            .has_unsent_frames = std::bind_front(&node_impl::has_unsent_frames, this),
+            .spawn = [this](net::task<> work) {
+                tasks_->spawn(std::move(work));
+            }};
 }
 
 cluster_lag node_impl::lag() {

@@ -266,6 +266,8 @@ private:
     std::vector<telemetry::registration> collectors_;
     net::event_timer next_tick_{loop_, work_};
     net::event stop_requested_;
+    /// The scope of serve(); valid during each tick.
+    net::scope* tasks_ = nullptr;
     /// The share of each buffer. The `used` fields stay 0: status() fills them in.
     memory_status memory_;
     identity_watch identity_{shard_.delta().options().acks.repeat_interval};

@@ -1,38 +1,27 @@
-// The settings that a node shares with a protocol that hosts further replication domains.
+// The parts and settings of a node that the shards of its keyspaces need.
 #pragma once
 
-#include <phoenix/replication/shard/delta/delta_options.hpp>
-#include <phoenix/replication/shard/repair/repair_options.hpp>
-#include <phoenix/replication/shard/store/object_store.hpp>
-#include <phoenix/replication/shard/store/type_registry.hpp>
+#include <phoenix/replication/shard/shard.hpp>
 
-#include <cstddef>
-#include <cstdint>
 #include <functional>
-#include <vector>
-
-namespace phoenix::net {
-class loop;
-}
-
-namespace phoenix::replication {
-class memory_census;
-}
 
 namespace phoenix::replication::placement {
 
 struct domain_settings {
     net::loop* loop = nullptr;
     type_registry types = {};
-    store_options store = {};
-    delta_options delta = {};
-    repair_options repair = {};
-    /// The key for the hashes of anti-entropy.
-    std::vector<std::byte> repair_key = {};
-    /// These three refer to the node. A protocol outlives its node, so use them only during calls from the node.
-    std::function<std::uint64_t()> cluster_time = {};
-    std::function<bool()> is_fenced = {};
+    /// The options of the shard with the ordinary objects.
+    replication::detail::shard_options shard = {};
+
+    // --- These refer to the node, and are valid until protocol::detach().
+
+    member_list* members = nullptr;
+    clock_exchange* clocks = nullptr;
     memory_census* census = nullptr;
+    std::function<bool()> is_fenced = {};
+    std::function<bool()> has_unsent_frames = {};
+    /// Starts a task that is cancelled only after the node has handed its data over. Call it only during a tick.
+    std::function<void(net::task<>)> spawn = {};
 };
 
 } // namespace phoenix::replication::placement

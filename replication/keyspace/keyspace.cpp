@@ -16,12 +16,8 @@ namespace {
 /// Returns the number of replicas that must acknowledge a request. It is 0 if the node that carries it out is enough.
 [[nodiscard]] std::uint32_t copies_for(consistency_level wanted, const space_options& space) {
     const std::string expected = "using keyspace '" + space.name + "': expected a level ";
-    if (wanted.is_durable()) {
-        throw_error(errc::invalid_options,
-                    expected + "that is not durable, since placed objects are not on disk");
-    }
     if (wanted.is_met_by(true, 0, space.factor) && !wanted.is_met_by(false, space.factor, space.factor)) {
-        return 0;
+        return wanted.is_durable() ? 1 : 0;
     }
     for (std::uint32_t copies = 1; copies <= space.factor; ++copies) {
         if (wanted.is_met_by(true, copies - 1, space.factor)) {
@@ -54,6 +50,7 @@ result<acknowledgements> result_in(const codec::placement_reply& reply, std::uin
 submit_write(detail::space_machine& space, detail::request_client& client, codec::placement_request& request,
              consistency_level wanted, net::nanoseconds timeout) {
     request.copies = copies_for(wanted, space.options());
+    request.is_durable = wanted.is_durable();
     const codec::placement_reply reply = co_await client.call(space, request, timeout);
     result<acknowledgements> written = result_in(reply, request.copies, space.shared().self.node);
     space_counters& counted = space.counters();
@@ -90,6 +87,10 @@ net::task<result<keyspace::bytes>> keyspace::read_object(const object_type& type
     codec::placement_request request{.action = codec::placement_action::read,
                                      .target = space_.shared().common_version(type),
                                      .key = std::move(key)};
+    if (wanted.is_durable()) {
+        throw_error(errc::invalid_options,
+                    "reading: expected a level without durable(), which is for writes");
+    }
     request.copies = copies_for(wanted, options());
     codec::placement_reply reply = co_await client_.call(space_, request, timeout);
     const result<acknowledgements> fresh = result_in(reply, request.copies, space_.shared().self.node);
@@ -108,8 +109,8 @@ const type_registry& keyspace::types() const {
 }
 
 const object_store* keyspace::find_store(std::uint32_t shard) const {
-    const detail::group_domain* const domain = space_.shard(shard).domain();
-    return domain != nullptr ? &domain->objects() : nullptr;
+    detail::shard_copy* const copy = space_.shard(shard).copy();
+    return copy != nullptr ? &copy->data().objects() : nullptr;
 }
 
 const space_options& keyspace::options() const noexcept {

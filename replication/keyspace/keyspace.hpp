@@ -91,7 +91,7 @@ public:
 
     /// Applies an operation to the object of type T with this key, on one node. Waits until the write meets a level, or
     /// until `timeout` has passed. If the task is cancelled, the outcome is unknown. The task throws
-    /// errc::invalid_options if the level is durable, or needs more nodes than space_options::factor.
+    /// errc::invalid_options if the level needs more nodes than space_options::factor.
     ///
     /// The value names the replicas that have acknowledged the write. The errors are errc::level_not_met (unconfirmed),
     /// `unavailable`, `memory_full` or `invalid_request` (rejected), and `interrupted` (unknown).

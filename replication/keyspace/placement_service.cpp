@@ -56,6 +56,9 @@ struct placement_service::parts {
 placement_service::placement_service(const placement_options& options) : parts_(std::make_unique<parts>()) {
     options.validate();
     parts_->shared.options = options;
+    parts_->shared.request_tick = [this] {
+        request_tick();
+    };
 }
 
 placement_service::~placement_service() = default;
@@ -85,7 +88,7 @@ void placement_service::attach(const node_context& node) {
     if (others_ != nullptr) {
         throw_error(errc::invalid_options, "adding a placement_service: expected one that no node has used");
     }
-    detail::group_domain::options_for(node.domains.delta, parts_->shared.options).validate();
+    detail::shard_copy::options_for(node.domains.shard.delta, parts_->shared.options).validate();
     parts_->shared.node = node.domains;
     node_self_ = &node.self;
     others_ = &node.members;
@@ -97,6 +100,12 @@ void placement_service::attach(const node_context& node) {
             detail::space_machine& space = parts_->announced(request.space);
             space.accept(parts_->shared.node.loop->now(), served, std::move(request));
         });
+}
+
+void placement_service::detach() noexcept {
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.detach();
+    }
 }
 
 void placement_service::observe_node(net::monotonic_time now) {
@@ -116,28 +125,20 @@ void placement_service::observe_node(net::monotonic_time now) {
     shared.members = std::move(members);
     shared.has_started = shared.has_started || others_->phase() == codec::node_phase::open;
     shared.is_leaving = parts_->leaving != leaving_step::none;
-    shared.is_retiring = others_->phase() == codec::node_phase::stopping || shared.node.is_fenced() ||
-                         parts_->leaving == leaving_step::done;
-    shared.key_bytes_max = list.lowest_limits(shared.node.delta.frames).key_bytes_max;
+    shared.is_stopping = others_->phase() == codec::node_phase::stopping;
+    shared.is_retiring =
+        shared.is_stopping || shared.node.is_fenced() || parts_->leaving == leaving_step::done;
     shared.member_types.clear();
     for (const auto& [node, row] : list.rows()) {
         if (list.is_listed(node) || node == list.self()) {
             shared.member_types.insert(row.types.begin(), row.types.end());
         }
     }
-    shared.members_without.clear();
-    for (const std::uint64_t type : shared.node.types.ids()) {
-        shared.members_without[type] = list.find_without(type);
-    }
     shared.pending_types.clear();
-    shared.mixed_types.clear();
     for (const auto& type : shared.node.types.all()) {
         const std::string format = format_catalog::name_of_type(type->name());
         if (list.formats().is_pending(format)) {
             shared.pending_types.insert(type->id());
-        }
-        if (!list.hash_alike(format)) {
-            shared.mixed_types.insert(type->id());
         }
     }
     for (auto& [id, space] : parts_->spaces) {
@@ -163,7 +164,7 @@ void placement_service::link_down(net::monotonic_time now, link_id link) noexcep
 }
 
 void placement_service::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
-    const codec::limits& bounds = parts_->shared.node.delta.frames;
+    const codec::limits& bounds = parts_->shared.node.shard.delta.frames;
     if (frame.kind() == codec::frame_kind::placement_copies) {
         const auto message = codec::decode<codec::placement_copies>(frame, bounds);
         // During a rolling upgrade, a peer may announce a keyspace that this node lacks.
@@ -186,10 +187,7 @@ void placement_service::tick(net::monotonic_time now, protocol_output& out) {
     }
     // The announcements are in `out` already. They must precede the shards' frames: a peer interprets each report by
     // the role that this node has announced last.
-    std::ranges::move(shared.out.frames, std::back_inserter(out.frames));
-    std::ranges::move(shared.out.failed, std::back_inserter(out.failed));
-    std::ranges::move(shared.out.records, std::back_inserter(out.records));
-    shared.out.clear();
+    out.take_from(shared.out);
 }
 
 net::monotonic_time placement_service::next_tick() const noexcept {
@@ -203,11 +201,11 @@ net::monotonic_time placement_service::next_tick() const noexcept {
 std::uint64_t placement_service::bulk_window() const noexcept {
     const detail::service_state& shared = parts_->shared;
     const std::uint64_t channel =
-        detail::group_domain::options_for(shared.node.delta, shared.options).bulk_window();
+        detail::shard_copy::options_for(shared.node.shard.delta, shared.options).bulk_window();
     // The lane holds this node's requests, and its replies to the peer's requests.
     const std::uint64_t requests =
         std::min<std::uint64_t>(shared.options.requests_max, std::uint64_t{1} << 32);
-    std::uint64_t bytes = 2 * requests * shared.node.delta.frames.frame_bytes_max;
+    std::uint64_t bytes = 2 * requests * shared.node.shard.delta.frames.frame_bytes_max;
     for (const auto& [id, space] : parts_->spaces) {
         bytes += space.machine.options().shards * channel;
     }
@@ -215,8 +213,10 @@ std::uint64_t placement_service::bulk_window() const noexcept {
 }
 
 bool placement_service::delays_stop() const noexcept {
-    return std::ranges::any_of(parts_->spaces,
-                               [](const auto& each) { return each.second.machine.delays_stop(); });
+    const bool is_unaware = others_->phase() == codec::node_phase::stopping && !parts_->shared.is_stopping;
+    return is_unaware || std::ranges::any_of(parts_->spaces, [](const auto& each) {
+               return each.second.machine.delays_stop();
+           });
 }
 
 bool placement_service::is_throttled() const noexcept {

@@ -5,7 +5,6 @@
 #pragma once
 
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/keyspace/domain_settings.hpp>
 #include <phoenix/replication/keyspace/keyspace.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
@@ -34,6 +33,7 @@ private:
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void attach(const node_context& node) override;
+    void detach() noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;

@@ -15,7 +15,8 @@ namespace phoenix::replication::detail {
 
 shard::shard(const context& given, const crdt::replica_id& self, const shard_options& options)
     : loop_(given.loop), members_(given.members), clocks_(given.clocks), work_(given.work), host_(given.host),
-      objects_(given.types, self, options.store), delta_(objects_, members_.list(), options.delta),
+      name_(options.name), objects_(given.types, self, options.store),
+      delta_(objects_, members_.list(), options.delta),
       repair_(objects_, progress(), options.repair, options.delta.frames, options.repair_key,
               options.client_bytes_max / 2),
       durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
@@ -49,6 +50,15 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
 
 shard::~shard() {
     objects_.remove_observer(*this);
+}
+
+void shard::log(net::log_level level, std::string_view key, const std::string& text,
+                std::initializer_list<net::log_field> fields) const {
+    if (name_.empty()) {
+        return loop_.log(level, node_component, key, text, fields);
+    }
+    loop_.log(level == net::log_level::info ? net::log_level::debug : level, node_component, key,
+              name_ + ": " + text, fields);
 }
 
 // --- Running.
@@ -144,8 +154,7 @@ void shard::log_skipped_types(const crdt::replica_id& sender) {
     for (const std::uint64_t type : objects_.skipped_types()) {
         if (!std::ranges::binary_search(announced, type)) {
             const object_type* const known = objects_.types().find(type);
-            loop_.log(
-                net::log_level::warning, node_component, "type_skipped",
+            log(net::log_level::warning, "type_skipped",
                 fmt::format("skipped data from node {}{}: give this node the types and limits of its peers",
                             to_string(sender),
                             known != nullptr ? " of type " + quote_key(known->name()) +
@@ -157,7 +166,8 @@ void shard::log_skipped_types(const crdt::replica_id& sender) {
 }
 
 void shard::members_changed() {
-    const member_list& members = members_.list();
+    // A placed shard can move to any member.
+    const member_list& members = members_.list().cluster();
     objects_.select_versions([&](std::uint64_t type) { return members.find_without(type); },
                              [&](const object_type& type) {
                                  return members.formats().is_pending(
@@ -210,6 +220,13 @@ void shard::advance_life() {
     if (life_.next() == net::no_deadline && life_.phase() == codec::node_phase::open) {
         return;
     }
+    if (is_loading() && !host_.may_finish_loading()) {
+        is_held_back_ = true;
+        return life_.hold();
+    }
+    if (std::exchange(is_held_back_, false)) {
+        life_.begin(loop_.now());
+    }
     if (life_.awaits_leftovers() && delta_.try_publish_leftovers(loop_.now())) {
         life_.leftovers_published();
         delta_.request_acks();
@@ -231,31 +248,32 @@ void shard::advance_life() {
         return life_.is_over() ? end_stopping() : end_loading();
     }
     if (life_.is_blocked() && !was_blocked) {
-        loop_.log(net::log_level::warning, node_component, "loading_blocked",
-                  "this node keeps loading, because " + obstacle,
-                  {{"node", self().node}, {"reason", obstacle}});
+        log(net::log_level::warning, "loading_blocked", "this node keeps loading, because " + obstacle,
+            {{"node", self().node}, {"reason", obstacle}});
     }
 }
 
 void shard::end_loading() {
     members_.list().formats().use();
-    clocks_.judge(loop_.now());
+    if (members_.list().is_cluster()) {
+        clocks_.judge(loop_.now());
+    }
     has_loaded_.set();
     std::string missing = host_.missing_peers();
     for (const auto& [node, fault] : life_.skipped_peers()) {
-        loop_.log(net::log_level::warning, node_component, "loading_stalled",
-                  fmt::format("loading ends without node {}, which is linked but {}: it may have more data, "
-                              "so check its log",
-                              node, fault),
-                  {{"node", self().node}, {"peer", node}, {"reason", std::string(fault)}});
+        log(net::log_level::warning, "loading_stalled",
+            fmt::format("loading ends without node {}, which is linked but {}: it may have more data, "
+                        "so check its log",
+                        node, fault),
+            {{"node", self().node}, {"peer", node}, {"reason", std::string(fault)}});
         missing += (missing.empty() ? "node " : ", node ") + std::to_string(node);
     }
     const bool is_complete = missing.empty();
-    loop_.log(is_complete ? net::log_level::info : net::log_level::warning, node_component, "caught_up",
-              is_complete ? "this node has caught up with its peers"
-                          : "this node has finished loading without these peers, which may have more data: " +
-                                missing,
-              {{"node", self().node}, {"complete", is_complete}, {"missing", missing}});
+    log(is_complete ? net::log_level::info : net::log_level::warning, "caught_up",
+        is_complete
+            ? "this node has caught up with its peers"
+            : "this node has finished loading without these peers, which may have more data: " + missing,
+        {{"node", self().node}, {"complete", is_complete}, {"missing", missing}});
 }
 
 void shard::begin_stop() {
@@ -266,30 +284,28 @@ void shard::begin_stop() {
     life_.stop(loop_.now(), has_leftovers);
     has_loaded_.set();
     work_.set();
-    loop_.log(net::log_level::info, node_component, "stopping",
-              "stopping once a peer has everything that this node has", {{"node", self().node}});
+    log(net::log_level::info, "stopping", "stopping once a peer has everything that this node has",
+        {{"node", self().node}});
 }
 
 void shard::end_stopping() {
     if (const std::uint64_t left = life_.undelivered()) {
-        loop_.log(
-            disk_ ? net::log_level::info : net::log_level::warning, node_component, "undelivered",
+        log(disk_ ? net::log_level::info : net::log_level::warning, "undelivered",
             fmt::format("stopping with {}{} of changes that no linked peer has: {}", left,
                         left == 1 ? " batch" : " batches",
                         disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
             {{"node", self().node}, {"batches", left}});
     }
     if (delta_.has_unsendable_changes() || delta_.has_unpublished_state()) {
-        loop_.log(
-            net::log_level::warning, node_component, "undelivered_too_large",
+        log(net::log_level::warning, "undelivered_too_large",
             "stopping with changes that are larger than a member accepts: they may be lost with this node",
             {{"node", self().node}});
     }
     if (delta_.has_truncated_changes()) {
-        loop_.log(net::log_level::warning, node_component, "undelivered_version",
-                  "stopping with changes that the previous version of their type cannot express: they may be "
-                  "lost with this node",
-                  {{"node", self().node}});
+        log(net::log_level::warning, "undelivered_version",
+            "stopping with changes that the previous version of their type cannot express: they may be "
+            "lost with this node",
+            {{"node", self().node}});
     }
     is_over_.set();
 }
@@ -342,11 +358,11 @@ void shard::begin_handover(node_id to) {
     delta_.close_batch(loop_.now());
     delta_.request_acks();
     work_.set();
-    loop_.log(net::log_level::warning, node_component, "stale",
-              fmt::format("node {} has collected removals that this node has missed: this node hands over "
-                          "its changes, and then {}",
-                          to, is_fenced_ ? "must be restarted with an id of its own" : "loads again"),
-              {{"node", self().node}, {"peer", to}});
+    log(net::log_level::warning, "stale",
+        fmt::format("node {} has collected removals that this node has missed: this node hands over "
+                    "its changes, and then {}",
+                    to, is_fenced_ ? "must be restarted with an id of its own" : "loads again"),
+        {{"node", self().node}, {"peer", to}});
 }
 
 void shard::reload() {
@@ -359,10 +375,10 @@ void shard::reload() {
     objects_.set_reloading(false);
     ++reloads_;
     work_.set();
-    loop_.log(net::log_level::info, node_component, "reloading",
-              fmt::format("a peer has all changes of this node: loading again in incarnation {}",
-                          self().incarnation),
-              {{"node", self().node}, {"incarnation", self().incarnation}});
+    log(net::log_level::info, "reloading",
+        fmt::format("a peer has all changes of this node: loading again in incarnation {}",
+                    self().incarnation),
+        {{"node", self().node}, {"incarnation", self().incarnation}});
 }
 
 // --- Identity and admission of writes.
@@ -410,7 +426,8 @@ void shard::publish_capabilities() {
                     .key_bytes_max = accepted.key_bytes_max,
                     .types = objects_.types().ids(),
                     .skipped = objects_.skipped_types(),
-                    .marks = members_.list().formats().marks()});
+                    .marks = members_.list().is_cluster() ? members_.list().formats().marks()
+                                                          : std::vector<std::uint64_t>()});
 }
 
 void shard::freeze() noexcept {
@@ -450,6 +467,27 @@ void shard::accept_writes() noexcept {
     if (!is_fenced_ && !is_stopping()) {
         objects_.thaw();
     }
+}
+
+acknowledgements shard::depart(departure_state& state) {
+    // After a reload, the batches are those of the peers.
+    if (!state.owed || state.poll.self != self()) {
+        state = {};
+        state.owed = refuse_writes();
+        if (!state.owed) {
+            return {};
+        }
+        state.barrier = barriers_.ask();
+    }
+    static_cast<void>(reads_.count(state.poll));
+    reads_.ask_linked(state.poll);
+    return quorum_.count(false, [&](const known_peer& peer) {
+        // A failed disk does not hold barriers up for ever.
+        const bool is_saved =
+            !durable_.is_durable_at(peer.replica, {}) || durable_.is_durable_at(peer.replica, *state.owed);
+        return state.poll.answers.contains(peer.replica) &&
+               barriers_.answer_of(peer.replica.node) >= state.barrier && is_saved;
+    });
 }
 
 // --- Waiting for other replicas and for the disk.

@@ -53,6 +53,8 @@ struct shard_options {
     gc_options gc;
     life_cycle_options life;
     trace_options tracing;
+    /// The name of a placed shard in the log; empty for the ordinary objects.
+    std::string name = {};
 };
 
 /// The owner of a shard's links and identity.
@@ -62,12 +64,19 @@ public:
 
     /// Returns the peers that the shard waits for when it loads or stops.
     [[nodiscard]] virtual named_peers expected_peers() const = 0;
+
     /// Names the expected peers that are not linked, with the reasons; empty if there are none.
-    [[nodiscard]] virtual std::string missing_peers() const = 0;
+    [[nodiscard]] virtual std::string missing_peers() const { return {}; }
+
     /// True if the host may be dialling another node.
-    [[nodiscard]] virtual bool expects_peers() const = 0;
+    [[nodiscard]] virtual bool expects_peers() const { return false; }
+
     /// Returns the reason why the shard must not finish loading without a peer that has loaded; empty if it may.
-    [[nodiscard]] virtual std::string loading_obstacle() const = 0;
+    [[nodiscard]] virtual std::string loading_obstacle() const { return {}; }
+
+    /// While this is false, the shard keeps loading. It then asks its peers anew which batches they have.
+    [[nodiscard]] virtual bool may_finish_loading() const { return true; }
+
     /// True if some outgoing frames have not been handed to the kernel yet.
     [[nodiscard]] virtual bool has_unsent_frames() const noexcept = 0;
     /// Closes all links, and calls shard::begin_incarnation() with a later incarnation.
@@ -162,6 +171,17 @@ public:
     [[nodiscard]] std::optional<batch_vector> refuse_writes();
     void accept_writes() noexcept;
 
+    /// The progress of depart().
+    struct departure_state {
+        std::optional<batch_vector> owed;
+        std::uint64_t barrier = 0;
+        read_tracker::poll poll;
+    };
+
+    /// Refuses writes, and returns the members that have taken this replica's data over. Such a member has answered a
+    /// later probe, and has the data and the member list, on its disk if it has one. Call it again after each tick.
+    [[nodiscard]] acknowledgements depart(departure_state& state);
+
     // --- These implement the functions of `node` that have the same names.
 
     [[nodiscard]] write_mark mark();
@@ -233,6 +253,9 @@ private:
         return objects_.pending() >= delta_.options().batch_objects_max;
     }
 
+    /// A node has many placed shards, which load and stop routinely. So for these, the level `info` becomes `debug`.
+    void log(net::log_level level, std::string_view key, const std::string& text,
+             std::initializer_list<net::log_field> fields) const;
     void freeze() noexcept;
     void advance_life();
     void end_loading();
@@ -256,6 +279,7 @@ private:
     clock_exchange& clocks_;
     net::event& work_;
     shard_host& host_;
+    const std::string name_;
     object_store objects_;
     replicator delta_;
     shard_clock time_{objects_, delta_.acks(), clocks_};
@@ -288,6 +312,8 @@ private:
     /// tick of their own.
     bool is_collecting_ = false;
     bool is_fenced_ = false;
+    /// True while loading is suspended because of shard_host::may_finish_loading().
+    bool is_held_back_ = false;
     /// True between refuse_writes() and accept_writes().
     bool refuses_writes_ = false;
 };

@@ -46,6 +46,7 @@ constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
 protocol_host::~protocol_host() {
     for (const hosted& each : protocols_) {
         each.self->set_host({});
+        each.self->detach();
     }
 }
 

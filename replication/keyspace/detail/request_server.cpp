@@ -1,10 +1,11 @@
 #include <phoenix/replication/keyspace/detail/request_server.hpp>
 
+#include <phoenix/replication/core/identity.hpp>
+
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <exception>
-#include <limits>
 #include <utility>
 
 namespace phoenix::replication::placement::detail {
@@ -31,14 +32,16 @@ net::monotonic_time request_server::serve(net::monotonic_time now) {
     });
     net::monotonic_time due = net::no_deadline;
     requests_.remove_if([&](open_request& each) {
-        codec::placement_reply reply = count(now, each);
+        codec::placement_reply reply = count(each);
         const bool is_met = reply.nodes.size() >= each.request.copies;
         const bool is_throttled = each.request.action != placement_action::read && shard_.is_throttled();
-        if ((!is_met || is_throttled) && each.deadline > now) {
+        if ((!is_met || is_throttled || each.awaits_disk) && each.deadline > now) {
             due = std::min(due, each.deadline);
             return false;
         }
-        if (is_met && each.request.action == placement_action::read) {
+        if (is_met && each.awaits_disk) {
+            reply = {.status = reply_status::failed, .error = "the write has not reached the disk in time"};
+        } else if (is_met && each.request.action == placement_action::read) {
             try {
                 reply.state = read(each.request);
             } catch (const std::exception& e) {
@@ -56,7 +59,7 @@ std::optional<codec::placement_reply> request_server::begin(open_request& open) 
     if (!shard_.serves()) {
         return codec::placement_reply{.status = reply_status::elsewhere, .error = "the shard is moving"};
     }
-    const object_store& objects = shard_.domain()->objects();
+    const object_store& objects = shard_.copy()->data().objects();
     if (request.action == placement_action::operate && objects.is_memory_full()) {
         return codec::placement_reply{
             .status = reply_status::full,
@@ -69,8 +72,9 @@ std::optional<codec::placement_reply> request_server::begin(open_request& open) 
         if (request.action == placement_action::read) {
             static_cast<void>(type_of(request));
         } else {
-            shard_.restart_handover();
             open.has_own_delta = write(request);
+            const auto& data = shard_.copy()->data();
+            open.awaits_disk = data.has_disk() && (objects.has_strict_changes() || data.is_disk_behind());
         }
         return std::nullopt;
     } catch (const std::exception& e) {
@@ -81,7 +85,7 @@ std::optional<codec::placement_reply> request_server::begin(open_request& open) 
 }
 
 bool request_server::write(const codec::placement_request& request) {
-    object_store& objects = shard_.domain()->objects();
+    object_store& objects = shard_.copy()->data().objects();
     if (request.action == placement_action::remove) {
         const stored_object* const found = objects.find_object(type_of(request), request.key);
         if (found == nullptr || found->is_removed()) {
@@ -110,44 +114,39 @@ const object_type& request_server::type_of(const codec::placement_request& reque
     return *type;
 }
 
-codec::placement_reply request_server::count(net::monotonic_time now, open_request& open) {
-    group_domain& domain = *shard_.domain();
-    replicator& delta = domain.delta();
-    const bool is_read = open.request.action == placement_action::read;
+codec::placement_reply request_server::count(open_request& open) {
+    replication::detail::shard& data = shard_.copy()->data();
+    const consistency_level count = consistency_level::nodes(open.request.copies);
+    const consistency_level wanted = open.request.is_durable ? count.durable() : count;
     const bool needs_peers = open.request.copies > (shard_.counts_here() ? 1U : 0U);
-    if (needs_peers && !is_read && !open.batches) {
-        const std::uint64_t last = delta.close_batch(now);
-        // A delta leaves out any effect that the object had already, so the write also relies on earlier batches.
-        open.batches = open.has_own_delta ? delta.joined() : delta.covered();
-        // No node ever reports the highest number, so a change that cannot be sent is never acknowledged.
-        open.batches->advance(
-            delta.self(), delta.has_withheld_changes() ? std::numeric_limits<std::uint64_t>::max() : last);
-        delta.request_acks();
-    }
-    const auto has_acknowledged = [&](link_id link, const shard_peer& peer) {
-        if (!needs_peers || !peer.is_loaded_replica() || !peer.channel) {
-            return false;
+    acknowledgements members{{shared_.self.node}, {}};
+    if (open.request.action == placement_action::read) {
+        if (needs_peers) {
+            members = data.reads().count(open.poll);
+            data.reads().ask_linked(open.poll);
         }
-        return is_read ? open.probe.has_caught_up(domain, link, peer)
-                       : open.batches && open.batches->leq(delta.acks().link(link).has);
-    };
-    codec::placement_reply reply;
-    for (const node_id node : shard_.replicas()) {
-        const bool counts =
-            node == shared_.self.node
-                ? shard_.counts_here()
-                : std::ranges::any_of(shard_.peers(), [&](const auto& each) {
-                      return each.second.node == node && has_acknowledged(each.first, each.second);
-                  });
-        (counts ? reply.nodes : reply.missing).push_back(node);
+    } else if (needs_peers || wanted.is_durable() || open.awaits_disk) {
+        constexpr consistency_level own_disk = consistency_level::local.durable();
+        if (!open.mark) {
+            open.mark = data.mark();
+            // A delta leaves out any effect that the object had already, so the write also relies on earlier batches.
+            open.relied_on = open.has_own_delta ? data.delta().joined() : data.delta().covered();
+            data.writes().request_sync(*open.mark, wanted);
+            data.writes().request_sync(*open.mark, open.awaits_disk ? own_disk : consistency_level::local);
+        }
+        members = data.writes().acknowledged(*open.mark, wanted, open.relied_on);
+        open.awaits_disk =
+            open.awaits_disk &&
+            !own_disk.is_met_by(data.writes().acknowledged(*open.mark, own_disk, open.relied_on));
     }
-    return reply;
+    const acknowledgements found = shard_.among_replicas(members);
+    return {.nodes = to_wire(found.nodes), .missing = to_wire(found.missing)};
 }
 
 std::vector<std::byte> request_server::read(const codec::placement_request& request) const {
     crdt::byte_writer state;
     if (const stored_object* const found =
-            shard_.domain()->objects().find_object(type_of(request), request.key)) {
+            shard_.copy()->data().objects().find_object(type_of(request), request.key)) {
         object_store::write_state(*found, request.target, state);
     }
     return {state.bytes().begin(), state.bytes().end()};
@@ -156,7 +155,7 @@ std::vector<std::byte> request_server::read(const codec::placement_request& requ
 void request_server::send(call_id call, codec::placement_reply reply) {
     constexpr std::size_t error_bytes_max = 256;
     reply.error.resize(std::min(
-        {reply.error.size(), error_bytes_max, std::size_t{shared_.node.delta.frames.text_bytes_max}}));
+        {reply.error.size(), error_bytes_max, std::size_t{shared_.node.shard.delta.frames.text_bytes_max}}));
     shared_.calls->reply(call, reply);
 }
 

@@ -31,10 +31,12 @@ private:
         bool has_begun = false;
         /// False if a write may have changed nothing. It then relies on an earlier write, which any node may have made.
         bool has_own_delta = false;
-        /// The batches that a replica needs to acknowledge a write; empty until the write is in a batch.
-        std::optional<batch_vector> batches = {};
-        /// The probes of a read.
-        vector_probe probe = {};
+        /// True until a write is on this node's disk, if its type asks for that, or if the disk is behind.
+        bool awaits_disk = false;
+        /// Empty until the write is in a batch.
+        std::optional<write_mark> mark = {};
+        batch_vector relied_on = {};
+        read_tracker::poll poll = {};
     };
 
     /// Checks a request, and applies it if it is a write. Returns a reply if the request has failed.
@@ -43,7 +45,7 @@ private:
     [[nodiscard]] bool write(const codec::placement_request& request);
     [[nodiscard]] const object_type& type_of(const codec::placement_request& request) const;
     /// Returns the replicas that have acknowledged the request so far.
-    [[nodiscard]] codec::placement_reply count(net::monotonic_time now, open_request& open);
+    [[nodiscard]] codec::placement_reply count(open_request& open);
     [[nodiscard]] std::vector<std::byte> read(const codec::placement_request& request) const;
     void send(call_id call, codec::placement_reply reply);
 

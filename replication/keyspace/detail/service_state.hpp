@@ -20,12 +20,6 @@
 namespace phoenix::replication::placement::detail {
 
 struct service_state {
-    /// Returns a member that does not know this version of a type; 0 if there is none.
-    [[nodiscard]] node_id find_without(std::uint64_t type) const noexcept {
-        const auto found = members_without.find(type);
-        return found != members_without.end() ? found->second : node_id();
-    }
-
     /// Returns the id of the previous version of the type until its upgrade is finalized; otherwise that of the latest.
     [[nodiscard]] std::uint64_t common_version(const object_type& type) const noexcept {
         return pending_types.contains(type.id()) ? type.previous_id() : type.id();
@@ -38,6 +32,7 @@ struct service_state {
     std::map<std::uint64_t, operation_body> operations;
     /// Null until the service is added to a node.
     std::shared_ptr<rpc_service> calls;
+    std::function<void()> request_tick;
     std::map<link_id, link_peer> links;
     /// Belongs to the node. The node exists as long as `links` is not empty.
     const failure_detector* detector = nullptr;
@@ -49,20 +44,17 @@ struct service_state {
     crdt::replica_id self;
     /// Ascending. This node is missing if it is not a member.
     std::vector<node_id> members;
-    std::map<std::uint64_t, node_id> members_without;
-    /// The ids of the types whose upgrades are not finalized, and of those that members hash differently.
+    /// The ids of the types whose upgrades are not finalized.
     std::set<std::uint64_t> pending_types;
-    std::set<std::uint64_t> mixed_types;
     /// The versions of types that at least one member knows.
     std::set<std::uint64_t> member_types;
-    /// The longest key that all members accept.
-    std::size_t key_bytes_max = 0;
     /// True once the node has caught up with its peers. Until then, its member list may be incomplete.
     bool has_started = false;
     /// True if the node is about to leave the member list. Its shards then move to other members.
     bool is_leaving = false;
     /// True if the node is stopping, was fenced, or has asked to be taken off the list. It then gives up its shards.
     bool is_retiring = false;
+    bool is_stopping = false;
 
     // --- Output, which the next tick passes on.
 
@@ -74,17 +66,24 @@ struct space_state {
     /// The number of replicas that consistency_level::majority needs.
     [[nodiscard]] std::size_t majority() const noexcept { return options.factor / 2 + 1; }
 
+    /// Returns a text such as "shard 3 of 'carts'".
+    [[nodiscard]] std::string name_of(std::uint32_t shard) const;
+    /// Queues a log record about a shard. Transfers are routine here, so the level `info` becomes `debug`.
+    void log(std::uint32_t shard, protocol_output::log_record record) const;
+
     service_state& shared;
     const space_options options;
     const std::uint64_t id;
+    /// Schedules a tick of a shard at the end of this turn.
+    const std::function<void(std::uint32_t)> wake;
     /// The nodes among which the replicas are chosen, ascending: the members, except those known to be leaving.
     std::vector<node_id> candidates = {};
     /// A hash of `candidates`; 0 before the first tick.
     std::uint64_t view = 0;
-    /// The other members that have not announced the same view as this node, ascending; and the number of them that
+    /// The other members that have not announced the same view as this node, ascending; and those of them that
     /// have announced no view at all.
     std::vector<node_id> awaited = {};
-    std::size_t unreachable = 0;
+    std::vector<node_id> unreachable = {};
     /// The number of shards that are receiving their first data; at most placement_options::moves_max.
     std::size_t moves = 0;
     space_counters counters = {};

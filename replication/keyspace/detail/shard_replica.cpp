@@ -7,7 +7,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <iterator>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -15,14 +14,6 @@
 namespace phoenix::replication::placement::detail {
 
 using codec::copy_stage;
-
-namespace {
-
-/// A new copy may lack the writes of this node's earlier copies, so it must not continue their dots and batch numbers.
-/// Its incarnation is the node's incarnation * copies_max + the number of the process's earlier copies.
-constexpr std::uint64_t copies_max = 1024;
-
-} // namespace
 
 // --- Input.
 
@@ -33,16 +24,20 @@ void shard_replica::reassign(net::monotonic_time now, bool was_alone) {
     const bool was_replica =
         std::exchange(is_replica_, shared.has_started && !shared.is_retiring &&
                                        std::ranges::binary_search(replicas_, shared.self.node));
-    if (domain_ != nullptr) {
-        domain_->apply_members();
+    if (copy_ == nullptr || copy_->data().is_stopping()) {
+        return;
     }
-    if (is_replica_) {
-        handover_.reset();
+    replication::detail::shard& data = copy_->data();
+    data.members_changed();
+    data.set_fenced(shared.node.is_fenced());
+    if (shared.is_stopping) {
+        return data.begin_stop();
     }
     // Writes may have met their level without this copy while it was not a replica, or while its node was unknown.
-    const bool is_stale = !was_replica || was_alone || (stage_ != copy_stage::loaded && replicas_ != before);
-    if (is_replica_ && domain_ != nullptr && is_stale) {
-        begin_loading(now, std::min(stage_, copy_stage::loading));
+    if (is_replica_ && (!was_replica || was_alone || (data.is_loading() && replicas_ != before))) {
+        load_deadline_ = net::later(now, shared.options.load_timeout);
+        data.suspend();
+        data.life().begin(now);
     }
 }
 
@@ -51,10 +46,10 @@ void shard_replica::link_up(link_id link) {
 }
 
 void shard_replica::link_down(net::monotonic_time now, link_id link) noexcept {
-    if (domain_ != nullptr) {
-        domain_->link_down(now, link);
+    if (copy_ != nullptr) {
+        copy_->close_channel(now, link);
     }
-    if (source_ == link) {
+    if (source_ && source_->link == link) {
         release_source();
     }
     peers_.erase(link);
@@ -62,23 +57,22 @@ void shard_replica::link_down(net::monotonic_time now, link_id link) noexcept {
 
 void shard_replica::receive(net::monotonic_time now, link_id link, const codec::placement_copy& theirs) {
     peers_.at(link).theirs = theirs;
+    needs_review_ = true;
     // The channel cannot wait for the next tick, since its first envelope may be the next frame.
-    if (domain_ != nullptr) {
-        update_channel(now, space_, *domain_, peers_, link);
+    if (copy_ != nullptr) {
+        update_channel(now, link);
     }
 }
 
 void shard_replica::receive(net::monotonic_time now, link_id link,
                             const codec::placement_envelope& envelope) {
-    const std::optional<codec::channel_address>& channel = peers_.at(link).channel;
-    if (!channel || channel->sender_offer != envelope.address.receiver_offer ||
-        channel->receiver_offer != envelope.address.sender_offer) {
+    if (copy_ == nullptr) {
         return;
     }
-    space_.counters.moved_bytes += stage_ == copy_stage::empty ? envelope.frames.size() : 0;
-    const bool was_incomplete = domain_->is_incomplete();
-    domain_->receive(now, link, envelope.frames);
-    if (domain_->is_incomplete() && !was_incomplete) {
+    space_.counters.moved_bytes += is_empty_ ? envelope.frames.size() : 0;
+    const bool was_incomplete = copy_->is_incomplete();
+    copy_->receive(now, link, envelope);
+    if (copy_->is_incomplete() && !was_incomplete) {
         log(net::log_level::error, "shard_incomplete",
             "this node cannot hold the shard, since it lacks a type or has too low limits: restart it with "
             "the types and limits of the other members");
@@ -88,107 +82,154 @@ void shard_replica::receive(net::monotonic_time now, link_id link,
 // --- Ticks.
 
 net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use, announcements& outgoing) {
-    const copy_stage before = stage_;
-    if (is_replica_ && domain_ == nullptr) {
+    // TODO(disk): not while the drop of an earlier copy is not durable.
+    if (is_replica_ && copy_ == nullptr) {
         create_copy(now);
     }
-    if (!is_replica_ || stage() != copy_stage::empty) {
-        release_source();
-    } else {
-        advance_empty(now);
-    }
-    net::monotonic_time due = net::no_deadline;
-    if (domain_ != nullptr) {
-        renew_if_disputed(now);
-        update_channels(now);
-        is_dispensable_ = !is_replica_ && is_handed_over(now) && !is_in_use;
-        if (is_replica_) {
-            advance_loading(now);
-        } else if (is_dispensable_ && copies_ < copies_max) {
-            drop_copy();
+    if (copy_ != nullptr) {
+        if (!std::exchange(is_running_, true)) {
+            space_.shared.node.spawn(shard_copy::run(copy_));
+        }
+        watch_identity(now);
+        needs_review_ = needs_review_ || !counts_here() || is_removal_due_ ||
+                        members_seen_ != copy_->members().changes().count();
+        if (needs_review_) {
+            advance(now, is_in_use);
         }
     }
-    if (domain_ != nullptr) {
-        due = serve_domain(now);
+    net::monotonic_time due = net::no_deadline;
+    if (copy_ != nullptr) {
+        const bool was_loading = copy_->data().is_loading();
+        due = copy_->tick(now);
+        if (was_loading && copy_->data().is_current()) {
+            is_restored_ = false;
+            suspect_absent_nodes();
+            ++space_.counters.loaded;
+        }
+        due = std::min({due, space_.shared.is_retiring ? net::no_deadline : identity_.renewal_due(),
+                        is_removal_due_ ? next_removal_ : net::no_deadline,
+                        was_loading && load_deadline_ > now ? load_deadline_ : net::no_deadline});
     }
-    announce(outgoing);
+    const bool has_changed = std::exchange(announced_, describe()) != describe();
+    if (std::exchange(needs_review_, has_changed) || has_changed) {
+        announce(outgoing);
+    }
     check();
-    if (stage_ != before) {
-        return now;
-    }
-    return is_replica_ && stage_ != copy_stage::loaded && load_deadline_ > now ? std::min(due, load_deadline_)
-                                                                               : due;
+    return has_changed ? now : due;
 }
+
+void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
+    if (is_replica_ && stage() == copy_stage::empty) {
+        advance_empty(now);
+    } else {
+        release_source();
+    }
+    update_members(now);
+    update_channels(now);
+    const service_state& shared = space_.shared;
+    if (is_replica_ || !shared.has_started || shared.is_retiring || (!is_empty_ && !has_loaded_peer())) {
+        if (std::exchange(departure_, std::nullopt)) {
+            copy_->data().accept_writes();
+        }
+    } else if (is_handed_over() && !is_in_use) {
+        drop_copy(now);
+    }
+}
+
+// --- Identity.
 
 void shard_replica::create_copy(net::monotonic_time now) {
-    const crdt::replica_id& self = space_.shared.self;
-    if (self.incarnation >= number_max / copies_max) {
-        throw_error(errc::limit_exceeded,
-                    fmt::format("expected an incarnation of this node below {}, found {}",
-                                number_max / copies_max, self.incarnation));
-    }
-    domain_ =
-        std::make_unique<group_domain>(space_.shared, space_.options.shards,
-                                       crdt::replica_id{self.node, self.incarnation * copies_max + copies_});
-    ++copies_;
-    begin_loading(now, copy_stage::empty);
+    const crdt::replica_id self{space_.shared.self.node, next_incarnation(0)};
+    copy_ = std::make_shared<shard_copy>(space_, number_, self, static_cast<shard_host&>(*this));
+    identity_ = identity_watch(ack_options().repeat_interval);
+    is_running_ = is_restored_ = false;
+    is_empty_ = true;
+    load_deadline_ = net::later(now, space_.shared.options.load_timeout);
 }
 
-void shard_replica::renew_if_disputed(net::monotonic_time now) {
-    if (const node_id peer = domain_->delta().acks().guard().take_disputer()) {
-        identity_.dispute(now, peer);
-    }
-    identity_.set_linked(now, !domain_->delta().links().empty());
-    if (identity_.renewal_due() > now || copies_ >= copies_max) {
+shard_copy& shard_replica::restore() {
+    create_copy(space_.shared.node.loop->now());
+    is_empty_ = false;
+    is_restored_ = true;
+    return *copy_;
+}
+
+std::uint64_t shard_replica::next_incarnation(std::uint64_t above) {
+    // A new copy may lack the writes of this node's earlier copies, so it must not continue their dots and batch numbers.
+    // The random part sets apart two processes that overtake the same incarnation.
+    net::loop& loop = *space_.shared.node.loop;
+    const std::uint64_t time = incarnation_at(space_.shared.node.clocks->at(loop.now()));
+    const std::uint64_t highest = std::max({above, incarnation_, space_.shared.self.incarnation});
+    const std::uint64_t spread_us = highest <= usual_incarnation_max ? 1'000'000 : 10'000;
+    return incarnation_ = time > highest ? time : highest + 1 + loop.random() % spread_us;
+}
+
+void shard_replica::watch_identity(net::monotonic_time now) {
+    replication::detail::shard& data = copy_->data();
+    // The node finds out whether another process runs with its id, and the earlier one retires.
+    if (space_.shared.is_retiring) {
         return;
     }
-    for (auto& [link, peer] : peers_) {
-        peer.offer = 0;
-        update_channel(now, space_, *domain_, peers_, link);
+    const node_id self = data.self().node;
+    const std::uint64_t highest =
+        std::max(data.guard().fenced_by(), data.is_loading() ? data.highest_incarnation(self)
+                                                             : copy_->members().rows().at(self).incarnation);
+    if (highest > incarnation_ && data.is_loading()) {
+        return overtake(highest);
     }
-    domain_->delta().begin_incarnation(now, space_.shared.self.incarnation * copies_max + copies_++);
-    identity_.renewed(now);
-    log(net::log_level::warning, "new_incarnation",
-        "peers have reported batches that this copy has not made, so it takes a new incarnation");
+    if (highest > incarnation_) {
+        identity_.hear_of(now, highest);
+    }
+    if (const node_id peer = data.guard().take_disputer()) {
+        identity_.dispute(now, peer);
+    }
+    identity_.set_linked(now, !copy_->channels().empty());
+    if (identity_.renewal_due() <= now) {
+        overtake(identity_.rival());
+        log(net::log_level::warning, "new_incarnation",
+            "peers have reported a later incarnation of this copy, or batches that it has not made, so it "
+            "takes a "
+            "new incarnation");
+    }
 }
 
-void shard_replica::drop_copy() {
-    log(net::log_level::debug, "shard_dropped", "the replicas have everything, so this node frees its copy");
-    for (auto& [link, peer] : peers_) {
-        peer.offer = 0;
-        peer.channel.reset();
-    }
-    handover_.reset();
-    domain_.reset();
-    stage_ = copy_stage::absent;
-    ++space_.counters.dropped;
+void shard_replica::overtake(std::uint64_t highest) {
+    const net::monotonic_time now = space_.shared.node.loop->now();
+    identity_.renewed(now);
+    copy_->data().begin_incarnation(next_incarnation(highest), [&] { close_channels(now); });
 }
 
 // --- Loading.
-
-void shard_replica::begin_loading(net::monotonic_time now, copy_stage first) {
-    stage_ = first;
-    load_deadline_ = net::later(now, space_.shared.options.load_timeout);
-    load_probe_ = {};
-}
 
 bool shard_replica::has_waited(net::monotonic_time now) const noexcept {
     return space_.awaited.empty() || load_deadline_ <= now;
 }
 
 void shard_replica::advance_empty(net::monotonic_time now) {
-    if (source_ && !peers_.at(*source_).has_data()) {
+    if (source_ && !peers_.at(source_->link).has_data()) {
         release_source();
     }
-    if (source_) {
+    if (!source_) {
+        const std::optional<link_id> best = choose_source();
+        is_empty_ = best || !has_waited(now);
+        if (best && space_.moves < space_.shared.options.moves_max) {
+            source_ = source{*best};
+            ++space_.moves;
+        }
         return;
     }
-    const std::optional<link_id> best = choose_source();
-    if (!best && has_waited(now)) {
-        stage_ = copy_stage::loading;
-    } else if (best && space_.moves < space_.shared.options.moves_max) {
-        source_ = best;
-        ++space_.moves;
+    const ack_exchange& progress = copy_->data().progress();
+    if (const auto channel = copy_->channels().find(source_->link); channel != copy_->channels().end()) {
+        const peer_link& peer = progress.links().at(channel->second.id);
+        if (!peer.has_acked || peer.has_more) {
+            source_->has.reset();
+        } else if (!source_->has || !source_->has->leq(peer.has)) {
+            source_->has = peer.has;
+        }
+    }
+    if (source_->has && source_->has->leq(progress.joined())) {
+        release_source();
+        is_empty_ = false;
     }
 }
 
@@ -211,127 +252,219 @@ void shard_replica::release_source() noexcept {
     }
 }
 
-void shard_replica::advance_loading(net::monotonic_time now) {
-    if (source_ && load_probe_.has_caught_up(*domain_, *source_, peers_.at(*source_))) {
-        release_source();
-        stage_ = copy_stage::loading;
-        load_probe_ = {};
-        return;
+named_peers shard_replica::expected_peers() const {
+    named_peers named;
+    for (const auto& [link, channel] : copy_->channels()) {
+        named.push_back({channel.peer.node, true});
     }
-    if (stage() != copy_stage::loading) {
-        return;
+    return named;
+}
+
+bool shard_replica::may_finish_loading() const {
+    // A peer with an older member list still acknowledges writes without this copy.
+    if (stage() != copy_stage::loading || !space_.shared.has_started ||
+        !has_waited(space_.shared.node.loop->now())) {
+        return false;
     }
-    if (!has_waited(now)) {
-        // A peer with an older member list still acknowledges writes without this copy, so earlier answers are stale.
-        load_probe_ = {};
-        return;
-    }
-    bool has_all = true;
     std::set<node_id> loaded;
     for (const auto& [link, peer] : peers_) {
-        has_all = (!peer.has_data() || load_probe_.has_caught_up(*domain_, link, peer)) && has_all;
+        if (peer.has_data() && !copy_->channels().contains(link)) {
+            return false;
+        }
         // Levels do not wait for former replicas, so their copies may lack an acknowledged write.
         if (peer.is_loaded_replica()) {
             loaded.insert(peer.node);
         }
     }
-    // The unreachable members must not be able to form a majority of the replicas.
-    if (has_all && (space_.unreachable < space_.majority() || loaded.size() >= space_.majority())) {
-        stage_ = copy_stage::loaded;
-        domain_->delta().acks().set_phase(codec::node_phase::open);
-        ++space_.counters.loaded;
-        log(net::log_level::debug, "shard_loaded", "this node has caught up with the other copies");
-    }
-}
-
-// --- Handing over.
-
-bool shard_replica::is_handed_over(net::monotonic_time now) {
-    replicator& delta = domain_->delta();
-    if (stage_ == copy_stage::empty || domain_->objects().size() == 0) {
+    // Like a node, a copy with data from its disk goes on without the peers that do not return.
+    if (is_restored_ && !copy_->data().delta().joined().empty()) {
         return true;
     }
-    if (!handover_) {
-        // Changes that arrived without their batches must be in batches first. A retiring node cannot wait for these.
-        if (space_.shared.is_retiring) {
-            delta.publish_leftovers(now);
-        } else if (!delta.is_covered()) {
-            return false;
-        }
-        delta.close_batch(now);
-        delta.request_acks();
-        handover_ = handover{delta.joined()};
+    // Otherwise, the unreachable members must not be able to form a majority of the replicas. If shards can have moved
+    // unnoticed, any member may have been a replica.
+    const member_list& cluster = *space_.shared.node.members;
+    const bool knows_copies = is_restored_ || (cluster.number() == 0 && !cluster.configured().empty());
+    const auto suspects = std::ranges::count_if(space_.unreachable, [&](node_id node) {
+        return !knows_copies || (copy_->members().rows().contains(node) && copy_->members().is_listed(node));
+    });
+    return std::cmp_less(suspects, space_.majority()) || loaded.size() >= space_.majority();
+}
+
+// --- Dropping.
+
+bool shard_replica::is_handed_over() {
+    replication::detail::shard& data = copy_->data();
+    // No other node relies on an empty copy.
+    if (is_empty_) {
+        return true;
     }
-    std::set<node_id> confirmed;
+    if (!departure_) {
+        departure_.emplace();
+    }
+    return among_replicas(data.depart(*departure_)).missing.empty() && !replicas_.empty();
+}
+
+void shard_replica::drop_copy(net::monotonic_time now) {
+    log(net::log_level::debug, "shard_dropped", "the replicas have everything, so this node frees its copy");
+    close_channels(now);
+    departure_.reset();
+    is_removal_due_ = false;
+    std::exchange(copy_, nullptr)->drop(); // TODO(disk)
+    ++space_.counters.dropped;
+}
+
+// --- Members.
+
+void shard_replica::update_members(net::monotonic_time now) {
+    const service_state& shared = space_.shared;
+    is_removal_due_ = false;
+    if (!shared.has_started || shared.is_retiring) {
+        return;
+    }
+    for (const node_id node : replicas_) {
+        copy_->add_member(node);
+    }
     for (const auto& [link, peer] : peers_) {
-        // The answer to the probe shows that the peer's last announcement is later than the start of the handover.
-        if (peer.is_loaded_replica() && handover_->probe.find(*domain_, link, peer) != nullptr &&
-            handover_->owed.leq(delta.acks().link(link).has)) {
-            confirmed.insert(peer.node);
+        if (peer.has_copy()) {
+            copy_->add_member(peer.node);
         }
     }
-    return !replicas_.empty() && std::ranges::includes(confirmed, replicas_) && !delta.has_withheld_changes();
-}
-
-bool shard_replica::is_handing_over() const noexcept {
-    return handover_ && std::ranges::any_of(domain_->delta().acks().links(), [this](const auto& each) {
-               return !handover_->owed.leq(each.second.has);
-           });
-}
-
-// --- Output.
-
-bool shard_replica::wants_channel(link_id link, const shard_peer& peer) const noexcept {
-    if (stage() < copy_stage::loading) {
-        return source_ == link;
+    members_seen_ = copy_->members().changes().count();
+    copy_->data().absences().set_in_minority(!shared.node.members->is_majority_without(space_.unreachable));
+    // A member that has left may have handed the shard to any node, so all nodes must have said which copies they have.
+    if (stage() < copy_stage::loading || !space_.awaited.empty() ||
+        !shared.node.members->is_listed(shared.self.node)) {
+        return;
     }
-    return peer.theirs.stage != copy_stage::absent &&
-           (is_replica_ || peer.theirs.is_holder || space_.shared.is_retiring);
+    const bool may_remove = next_removal_ <= now;
+    for (const auto& [node, row] : copy_->members().rows()) {
+        if (node == shared.self.node || row.is_dismissed || std::ranges::binary_search(replicas_, node)) {
+            continue;
+        }
+        const std::optional<departure> kind = find_departure(row);
+        if (!kind || (kind == departure::for_now && !copy_->members().is_listed(node))) {
+            continue;
+        }
+        is_removal_due_ = !may_remove;
+        if (may_remove) {
+            copy_->remove_member(node, *kind);
+            next_removal_ = net::later(now, std::chrono::seconds(1));
+        }
+    }
 }
+
+void shard_replica::suspect_absent_nodes() {
+    std::vector<node_id> absent = space_.unreachable;
+    for (const auto& [node, row] : space_.shared.node.members->rows()) {
+        if (row.listing % 2 != 0 && !row.is_dismissed) {
+            absent.push_back(node);
+        }
+    }
+    for (const node_id node : absent) {
+        if (!copy_->members().rows().contains(node)) {
+            copy_->remove_member(node, departure::for_now);
+        }
+    }
+}
+
+std::optional<departure> shard_replica::find_departure(const codec::member& row) {
+    const node_id node(row.node);
+    bool is_linked = false;
+    bool has_confirmed = true;
+    const std::pair version(row.incarnation, row.listing);
+    for (auto& [link, peer] : peers_) {
+        if (peer.node != node) {
+            continue;
+        }
+        // The row may describe a copy whose announcement is still under way, so only a later answer counts.
+        if (!peer.has_copy() && std::exchange(peer.asked_at, version) != version) {
+            peer.offer = ++space_.shared.last_offer;
+        }
+        is_linked = true;
+        has_confirmed = has_confirmed && !peer.has_copy() && peer.theirs.offer == peer.offer;
+    }
+    if (is_linked) {
+        return has_confirmed ? std::optional(departure::for_good) : std::nullopt;
+    }
+    const member_list& cluster = *space_.shared.node.members;
+    if (cluster.number() == 0 && !cluster.configured().empty()) {
+        return cluster.is_listed(node) ? std::nullopt : std::optional(departure::for_good);
+    }
+    // A node that a Raft-managed list does not mention may have joined since.
+    const auto known = cluster.rows().find(node);
+    if (known == cluster.rows().end() || known->second.listing % 2 == 0) {
+        return std::nullopt;
+    }
+    return known->second.is_dismissed ? departure::for_good : departure::for_now;
+}
+
+// --- Channels.
 
 void shard_replica::update_channels(net::monotonic_time now) {
     for (auto& [link, peer] : peers_) {
-        if (!wants_channel(link, peer)) {
+        if (peer.has_copy()) {
+            peer.asked_at.reset();
+        }
+        const bool is_wanted =
+            stage() < copy_stage::loading ? source_ && source_->link == link : peer.has_copy();
+        if (!is_wanted && !peer.asked_at) {
             peer.offer = 0;
         } else if (peer.offer == 0) {
             peer.offer = ++space_.shared.last_offer;
         }
-        update_channel(now, space_, *domain_, peers_, link);
+        update_channel(now, link);
     }
 }
 
-net::monotonic_time shard_replica::serve_domain(net::monotonic_time now) {
-    protocol_output& out = space_.shared.out;
-    protocol_output produced;
-    net::monotonic_time due = net::no_deadline;
+void shard_replica::update_channel(net::monotonic_time now, link_id link) {
+    shard_peer& peer = peers_.at(link);
+    const codec::channel_address address{space_.id, number_, peer.offer,
+                                         peer.has_copy() ? peer.theirs.offer : 0};
+    if (const auto open = copy_->channels().find(link);
+        open != copy_->channels().end() && open->second.address == address) {
+        return;
+    }
+    copy_->close_channel(now, link);
+    if (address.sender_offer == 0 || address.receiver_offer == 0) {
+        return;
+    }
+    // A copy outlives a reload of its node, so it can appear on the node's new link before the old link has closed.
+    const auto twin = std::ranges::find_if(copy_->channels(), [&](const auto& each) {
+        return each.second.peer == crdt::replica_id{peer.node, peer.theirs.incarnation};
+    });
+    if (twin != copy_->channels().end()) {
+        const link_id old = twin->first;
+        copy_->close_channel(now, old);
+        peers_.at(old).theirs = {};
+        space_.shared.out.fail(old, fmt::format("node {} has another link", peer.node));
+    }
     try {
-        due = domain_->tick(now, produced);
-        send_in_envelopes(space_.shared, peers_, produced, out);
+        copy_->open_channel(now, link, address, peer.theirs.incarnation);
     } catch (const std::exception& e) {
-        // Frames may be missing from any channel now.
-        for (const auto& [link, peer] : peers_) {
-            if (peer.channel) {
-                out.fail(link, e.what());
-            }
-        }
-        throw;
+        // The peer regards the channel as open, so the link must be closed.
+        peer.theirs = {};
+        space_.shared.out.fail(link, e.what(), true);
     }
-    out.failed.insert(out.failed.end(), produced.failed.begin(), produced.failed.end());
-    for (const protocol_output::log_record& each : produced.records) {
-        // Transfers are routine here, and each move would fill the log with them.
-        log(each.level == net::log_level::info ? net::log_level::debug : each.level, each.key, each.text);
-        std::ranges::copy(each.fields, std::back_inserter(out.records.back().fields));
+}
+
+void shard_replica::close_channels(net::monotonic_time now) noexcept {
+    for (auto& [link, peer] : peers_) {
+        peer.offer = 0;
+        peer.asked_at.reset();
+        copy_->close_channel(now, link);
     }
-    return due;
+    needs_review_ = true;
 }
 
 void shard_replica::announce(announcements& outgoing) {
-    codec::placement_copy own{.group = number_};
-    if (stage() != copy_stage::absent) {
-        own = {number_, stage_, is_replica_, serves(), domain_->objects().self().incarnation};
-    }
+    codec::placement_copy own = announced_;
     for (auto& [link, peer] : peers_) {
-        own.offer = peer.offer;
+        if (own.stage != copy_stage::absent) {
+            own.offer = peer.offer;
+        } else {
+            // TODO(disk): this answer, and is_needed() == false, must wait until the drop is durable.
+            own.offer = copy_ == nullptr && peer.has_copy() ? peer.theirs.offer : 0;
+        }
         if (own != peer.announced) {
             outgoing[link].push_back(own);
             peer.announced = own;
@@ -339,39 +472,71 @@ void shard_replica::announce(announcements& outgoing) {
     }
 }
 
-void shard_replica::log(net::log_level level, std::string_view key, const std::string& text) const {
-    const std::string& name = space_.options.name;
-    space_.shared.out.log(level, key, fmt::format("shard {} of '{}': {}", number_, name, text),
-                          {{"space", name}, {"shard", std::uint64_t{number_}}});
+void shard_replica::log(net::log_level level, std::string_view key, std::string text) const {
+    space_.log(number_, {level, key, std::move(text)});
 }
 
 // --- Status.
 
+copy_stage shard_replica::stage() const noexcept {
+    if (copy_ == nullptr || copy_->is_incomplete()) {
+        return copy_stage::absent;
+    }
+    if (is_empty_) {
+        return copy_stage::empty;
+    }
+    return copy_->data().progress().has_opened() ? copy_stage::loaded : copy_stage::loading;
+}
+
+codec::placement_copy shard_replica::describe() const noexcept {
+    if (stage() == copy_stage::absent) {
+        return {.group = number_};
+    }
+    return {number_, stage(), is_replica_, serves(), incarnation_};
+}
+
+acknowledgements shard_replica::among_replicas(const acknowledgements& members) const {
+    acknowledgements found;
+    for (const node_id node : replicas_) {
+        const auto keeps_shard = [&](const auto& each) {
+            return each.second.peer ==
+                       crdt::replica_id{node, copy_->data().progress().incarnation_of(node)} &&
+                   peers_.at(each.first).is_loaded_replica();
+        };
+        const bool is_self = node == space_.shared.self.node;
+        const bool counts = std::ranges::binary_search(members.nodes, node) &&
+                            (is_self ? counts_here() : std::ranges::any_of(copy_->channels(), keeps_shard));
+        (counts ? found.nodes : found.missing).push_back(node);
+        found.others += counts && !is_self ? 1 : 0;
+    }
+    return found;
+}
+
 bool shard_replica::serves() const noexcept {
-    return stage() == copy_stage::loaded && !space_.shared.is_retiring &&
-           (is_replica_ ||
-            std::ranges::none_of(peers_, [](const auto& each) { return each.second.is_loaded_replica(); }));
+    return stage() == copy_stage::loaded && !space_.shared.is_retiring && !departure_ &&
+           (is_replica_ || !has_loaded_peer());
+}
+
+bool shard_replica::has_loaded_peer() const noexcept {
+    return std::ranges::any_of(peers_, [](const auto& each) { return each.second.is_loaded_replica(); });
 }
 
 shard_status shard_replica::status() const {
-    shard_status now{.replicas = replicas_, .objects = domain_ != nullptr ? domain_->objects().size() : 0};
+    shard_status now{.replicas = replicas_, .objects = copy_ != nullptr ? copy_->data().objects().size() : 0};
     if (is_replica_) {
         now.role = counts_here() ? shard_role::holding : shard_role::loading;
-    } else if (domain_ != nullptr) {
+    } else if (copy_ != nullptr) {
         now.role = shard_role::leaving;
     }
     return now;
 }
 
 void shard_replica::check() const noexcept {
-    PHOENIX_ASSERT((domain_ == nullptr) == (stage_ == copy_stage::absent),
-                   "only an absent copy has no domain", number_, stage_);
-    PHOENIX_ASSERT(!source_ || stage_ == copy_stage::empty, "only an empty copy has a source", number_,
-                   stage_);
-    PHOENIX_ASSERT(!handover_ || (!is_replica_ && domain_ != nullptr), "only a former replica hands over",
-                   number_, stage_);
-    PHOENIX_ASSERT(stage_ != copy_stage::empty || domain_->delta().links().size() <= 1,
-                   "an empty copy is filled by a single peer", number_, domain_->delta().links().size());
+    PHOENIX_ASSERT(!source_ || (copy_ != nullptr && is_empty_), "only an empty copy has a source", number_);
+    PHOENIX_ASSERT(!departure_ || (!is_replica_ && copy_ != nullptr), "only a former replica hands over",
+                   number_);
+    PHOENIX_ASSERT(copy_ == nullptr || !is_empty_ || copy_->channels().size() <= 1,
+                   "an empty copy is filled by a single peer", number_, copy_->channels().size());
 }
 
 } // namespace phoenix::replication::placement::detail

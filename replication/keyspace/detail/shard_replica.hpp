@@ -1,19 +1,21 @@
-// One shard on one node: creates the node's copy, loads it, hands it over and drops it.
+// One shard on one node: creates the node's copy, hosts it, and drops it.
 //
 //   absent -> empty -> loading -> loaded            while this node is a replica
 //   any stage -> absent                             once it is not, and the replicas have everything
 //
-// An empty copy has a channel to a single source, so the shard is sent only once. A loading copy catches up with all
+// An empty copy has a channel to a single source, so the shard is sent only once. It then loads like any shard, from all
 // other copies. No step relies on the nodes having equal member lists. In particular, this node drops its copy only
 // after the replicas have confirmed that they keep the shard. A confirmation counts only if it was made after this node
-// gave up the shard. So two nodes never both drop a shard, each relying on the other's copy. Not thread-safe.
+// gave up the shard. So two nodes never both drop a shard, each relying on the other's copy.
+//
+// Collection and expiry wait for the copy's members: the replicas, and every node that any copy has had a channel to. A
+// member is removed once it confirms that it has no copy, or when it is removed from the cluster.
+// tests/models/shard_moves.py is a model of these rules. Use the class only on the loop's thread.
 #pragma once
 
-#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/cluster/identity_watch.hpp>
-#include <phoenix/replication/keyspace/detail/group_channels.hpp>
-#include <phoenix/replication/keyspace/detail/group_domain.hpp>
 #include <phoenix/replication/keyspace/detail/service_state.hpp>
+#include <phoenix/replication/keyspace/detail/shard_copy.hpp>
 
 #include <cstdint>
 #include <map>
@@ -24,10 +26,34 @@
 
 namespace phoenix::replication::placement::detail {
 
+using replication::detail::read_tracker;
+
+struct shard_peer {
+    node_id node = 0;
+    /// The last announcement in each direction.
+    codec::placement_copy theirs = {};
+    codec::placement_copy announced = {};
+    /// This node's offer of a channel (shard_copy.hpp); 0 for none. A peer without a copy answers by repeating it.
+    std::uint64_t offer = 0;
+    /// The incarnation and the listing of the peer among the copy's members when such an answer was asked for.
+    std::optional<std::pair<std::uint64_t, std::uint64_t>> asked_at = {};
+
+    [[nodiscard]] bool has_copy() const noexcept { return theirs.stage != codec::copy_stage::absent; }
+
+    [[nodiscard]] bool has_data() const noexcept { return theirs.stage >= codec::copy_stage::loading; }
+
+    [[nodiscard]] bool is_loaded_replica() const noexcept {
+        return theirs.stage == codec::copy_stage::loaded && theirs.is_holder;
+    }
+};
+
+/// An entry for each link.
+using shard_peers = std::map<link_id, shard_peer>;
+
 /// For each link, the announcements that have not been sent yet.
 using announcements = std::map<link_id, std::vector<codec::placement_copy>>;
 
-class shard_replica {
+class shard_replica final : private shard_host {
 public:
     shard_replica(space_state& space, std::uint32_t number) noexcept : space_(space), number_(number) {}
 
@@ -36,13 +62,20 @@ public:
     /// Chooses the replicas among space_state::candidates. If `was_alone`, the copy has loaded without knowing any
     /// other node.
     void reassign(net::monotonic_time now, bool was_alone);
+
+    /// Must be called when space_state::awaited or the links have changed.
+    void review() noexcept { needs_review_ = true; }
+
     void link_up(link_id link);
     void link_down(net::monotonic_time now, link_id link) noexcept;
     void receive(net::monotonic_time now, link_id link, const codec::placement_copy& theirs);
     void receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope);
 
-    /// Must be called after each write to the copy.
-    void restart_handover() noexcept { handover_.reset(); }
+    /// Creates the copy that the node's disk is about to fill. Call it before the first tick.
+    shard_copy& restore();
+
+    /// Destroys the copy, since its node is about to be destroyed.
+    void detach() noexcept { copy_.reset(); }
 
     /// Produces all output that is due, and returns the latest time for the next call. The copy is not dropped while
     /// it `is_in_use`.
@@ -50,8 +83,8 @@ public:
 
     // --- Status.
 
-    /// Null if this node has no copy.
-    [[nodiscard]] group_domain* domain() const noexcept { return domain_.get(); }
+    /// Null if this node has no copy. Valid until the next tick.
+    [[nodiscard]] shard_copy* copy() const noexcept { return copy_.get(); }
 
     [[nodiscard]] const shard_peers& peers() const noexcept { return peers_; }
 
@@ -63,12 +96,15 @@ public:
         return is_replica_ && stage() == codec::copy_stage::loaded;
     }
 
+    /// Restricts the acknowledgements of the copy's members to the replicas that have loaded, and will keep the shard.
+    [[nodiscard]] acknowledgements among_replicas(const acknowledgements& members) const;
+
     /// True if this node accepts requests. A former replica does so until a replica has loaded.
     [[nodiscard]] bool serves() const noexcept;
 
     /// True while another copy is further behind than delta_options::lag_max allows.
     [[nodiscard]] bool is_throttled() const noexcept {
-        return domain_ != nullptr && domain_->delta().has_lagging_peer() && !space_.shared.is_retiring;
+        return copy_ != nullptr && copy_->data().is_throttled();
     }
 
     /// True if the copy is empty, and has no source yet.
@@ -76,45 +112,72 @@ public:
         return stage() == codec::copy_stage::empty && !source_;
     }
 
-    /// True while a peer with a channel lacks batches that this node had when it gave up the shard.
-    [[nodiscard]] bool is_handing_over() const noexcept;
+    /// True while the node is stopping, and no other copy has everything that this one has.
+    [[nodiscard]] bool is_handing_over() const noexcept {
+        return copy_ != nullptr && copy_->data().is_stopping() && !copy_->data().life().is_over();
+    }
 
     /// True if this node is a replica, or has a copy that the replicas have not taken over.
     [[nodiscard]] bool is_needed() const noexcept {
-        return is_replica_ || (stage() != codec::copy_stage::absent && !is_dispensable_);
+        return is_replica_ || stage() != codec::copy_stage::absent;
     }
 
     [[nodiscard]] shard_status status() const;
 
 private:
-    struct handover {
-        /// The batches that the replicas must have. For later batches of other nodes, this copy never counted towards a
-        /// level.
-        batch_vector owed;
-        vector_probe probe = {};
+    /// The peer that fills an empty copy, and the batches that it first reported.
+    struct source {
+        link_id link;
+        std::optional<batch_vector> has = {};
     };
 
     /// Returns the stage that is announced. An incomplete copy is hidden, so that no node relies on it.
-    [[nodiscard]] codec::copy_stage stage() const noexcept {
-        return domain_ != nullptr && domain_->is_incomplete() ? codec::copy_stage::absent : stage_;
+    [[nodiscard]] codec::copy_stage stage() const noexcept;
+    [[nodiscard]] codec::placement_copy describe() const noexcept;
+
+    [[nodiscard]] bool has_loaded_peer() const noexcept;
+
+    // --- shard_host
+
+    [[nodiscard]] named_peers expected_peers() const override;
+    [[nodiscard]] bool may_finish_loading() const override;
+
+    [[nodiscard]] bool has_unsent_frames() const noexcept override {
+        return space_.shared.node.has_unsent_frames();
     }
 
+    void renew_incarnation() override { overtake(0); }
+
+    void overtake(std::uint64_t highest) override;
+
+    // --- The life of the copy.
+
     void create_copy(net::monotonic_time now);
-    void renew_if_disputed(net::monotonic_time now);
-    void drop_copy();
-    void begin_loading(net::monotonic_time now, codec::copy_stage first);
+    /// Takes the steps that depend on the peers. A replica that has loaded needs none while its peers are unchanged.
+    void advance(net::monotonic_time now, bool is_in_use);
+    [[nodiscard]] std::uint64_t next_incarnation(std::uint64_t above);
+    void watch_identity(net::monotonic_time now);
     /// True once all members have announced the same view as this node, or the load timeout has passed.
     [[nodiscard]] bool has_waited(net::monotonic_time now) const noexcept;
     void advance_empty(net::monotonic_time now);
     [[nodiscard]] std::optional<link_id> choose_source() const;
     void release_source() noexcept;
-    void advance_loading(net::monotonic_time now);
-    [[nodiscard]] bool is_handed_over(net::monotonic_time now);
-    [[nodiscard]] bool wants_channel(link_id link, const shard_peer& peer) const noexcept;
+    [[nodiscard]] bool is_handed_over();
+    void drop_copy(net::monotonic_time now);
+
+    // --- The copy's members and channels.
+
+    void update_members(net::monotonic_time now);
+    /// Records that the nodes which could not be asked during loading may return with a copy.
+    void suspect_absent_nodes();
+    /// Returns the way in which a member has left, if it has. May ask the member whether it has a copy.
+    [[nodiscard]] std::optional<departure> find_departure(const codec::member& row);
     void update_channels(net::monotonic_time now);
-    [[nodiscard]] net::monotonic_time serve_domain(net::monotonic_time now);
+    /// Opens or closes the channel on `link`, according to both offers.
+    void update_channel(net::monotonic_time now, link_id link);
+    void close_channels(net::monotonic_time now) noexcept;
     void announce(announcements& outgoing);
-    void log(net::log_level level, std::string_view key, const std::string& text) const;
+    void log(net::log_level level, std::string_view key, std::string text) const;
     void check() const noexcept;
 
     space_state& space_;
@@ -123,20 +186,29 @@ private:
     /// True if this node is among `replicas_`, has started, and is not retiring.
     bool is_replica_ = false;
     shard_peers peers_;
-    /// Null if and only if `stage_` is `absent`.
-    std::unique_ptr<group_domain> domain_;
-    codec::copy_stage stage_ = codec::copy_stage::absent;
-    /// The number of copies that this process has had.
-    std::uint64_t copies_ = 0;
+    /// The result of describe() at the last announce().
+    codec::placement_copy announced_;
+    bool needs_review_ = true;
+
+    /// Shared with its task, once `is_running_`.
+    std::shared_ptr<shard_copy> copy_;
+    bool is_running_ = false;
+    bool is_empty_ = false;
+    /// True from restore() until the copy has loaded.
+    bool is_restored_ = false;
+    /// The latest incarnation of any copy of this process.
+    std::uint64_t incarnation_ = 0;
     identity_watch identity_{ack_options().repeat_interval};
-    /// The peer that fills an empty copy.
-    std::optional<link_id> source_;
+    std::optional<source> source_;
     net::monotonic_time load_deadline_ = net::no_deadline;
-    vector_probe load_probe_;
-    /// Set only while this node is not a replica.
-    std::optional<handover> handover_;
-    /// True if the copy could have been dropped in the last tick.
-    bool is_dispensable_ = false;
+    /// Set while the copy refuses writes, because this node is about to drop it.
+    std::optional<replication::detail::shard::departure_state> departure_;
+
+    /// The number of changes of the copy's members at the last update_members().
+    std::uint64_t members_seen_ = 0;
+    /// Nodes with different member lists can undo each other's removals, so the next one waits until this time.
+    net::monotonic_time next_removal_{};
+    bool is_removal_due_ = false;
 };
 
 } // namespace phoenix::replication::placement::detail

@@ -24,8 +24,22 @@ constexpr net::monotonic_time at_once{};
 
 } // namespace
 
+std::string space_state::name_of(std::uint32_t shard) const {
+    return fmt::format("shard {} of '{}'", shard, options.name);
+}
+
+void space_state::log(std::uint32_t shard, protocol_output::log_record record) const {
+    record.level = record.level == net::log_level::info ? net::log_level::debug : record.level;
+    record.text = name_of(shard) + ": " + record.text;
+    record.fields.insert(record.fields.begin(), {{"space", options.name}, {"shard", std::uint64_t{shard}}});
+    shared.out.records.push_back(std::move(record));
+}
+
 space_machine::space_machine(service_state& shared, const space_options& options)
-    : space_{shared, options, space_id(options.name)} {
+    : space_{shared, options, space_id(options.name), [this](std::uint32_t shard) {
+                 schedule(shard, at_once);
+                 space_.shared.request_tick();
+             }} {
     for (std::uint32_t number = 0; number < options.shards; ++number) {
         slots_.emplace_back(space_, number);
     }
@@ -130,6 +144,12 @@ void space_machine::accept(net::monotonic_time now, const rpc_call& call, codec:
     slots_[shard].requests.accept(now, call, std::move(request));
 }
 
+void space_machine::detach() noexcept {
+    for (slot& each : slots_) {
+        each.shard.detach();
+    }
+}
+
 // --- Ticks.
 
 void space_machine::schedule(std::uint32_t shard, net::monotonic_time due) {
@@ -145,7 +165,7 @@ void space_machine::schedule(std::uint32_t shard, net::monotonic_time due) {
 
 void space_machine::take_census() {
     space_.awaited.clear();
-    space_.unreachable = 0;
+    space_.unreachable.clear();
     std::map<std::uint64_t, std::uint64_t> views;
     for (const auto& [link, peer] : links_) {
         // A fenced process has the earlier link, so the view of its successor prevails.
@@ -156,10 +176,13 @@ void space_machine::take_census() {
     for (const node_id node : shared().members) {
         if (node != shared().self.node && views[node] != space_.view) {
             space_.awaited.push_back(node);
-            space_.unreachable += views[node] == 0 ? 1 : 0;
+            if (views[node] == 0) {
+                space_.unreachable.push_back(node);
+            }
         }
     }
     for (std::uint32_t shard = 0; shard < slots_.size(); ++shard) {
+        slots_[shard].shard.review();
         schedule(shard, at_once);
     }
     is_census_due_ = false;

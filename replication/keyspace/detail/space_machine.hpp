@@ -1,4 +1,4 @@
-// One keyspace on one node, as a pure state machine: it passes input to the shards, ticks those that are due, and
+// One keyspace on one node. It passes input to the shards, ticks those that are due, and
 // announces this node's copies to the peers. Not thread-safe.
 #pragma once
 
@@ -33,6 +33,9 @@ public:
     void receive(net::monotonic_time now, link_id link, const codec::placement_copies& message);
     void receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope);
     void accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request);
+
+    /// Destroys the copies, since their node is about to be destroyed.
+    void detach() noexcept;
 
     /// Appends announcements to `out`. All other output goes to service_state::out.
     void tick(net::monotonic_time now, protocol_output& out);

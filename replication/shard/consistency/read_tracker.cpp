@@ -17,16 +17,7 @@ net::task<result<acknowledgements>> read_tracker::read_barrier(consistency_level
     const net::monotonic_time deadline = net::later(began, timeout);
     poll read;
     for (bool has_time = true;;) {
-        if (read.self != delta_.self()) {
-            read = poll();
-            read.self = delta_.self();
-        }
-        collect_answers(read);
-        const bool is_complete = !delta_.has_skipped_changes();
-        acknowledgements found =
-            members_.count(is_complete && delta_.acks().has_opened(), [&](const known_peer& peer) {
-                return is_complete && has_acknowledged(read, peer);
-            });
+        acknowledgements found = count(read);
         if (wanted.is_met_by(found) || !has_time || deadline <= loop_.now()) {
             waits_.add(wanted.is_met_by(found), loop_.now() - began);
             co_return wanted.check(std::move(found), outcome::rejected);
@@ -34,6 +25,18 @@ net::task<result<acknowledgements>> read_tracker::read_barrier(consistency_level
         ask(read, wanted);
         has_time = co_await ticked_.wait_until(deadline);
     }
+}
+
+acknowledgements read_tracker::count(poll& read) const {
+    if (read.self != delta_.self()) {
+        read = poll();
+        read.self = delta_.self();
+    }
+    collect_answers(read);
+    const bool is_complete = !delta_.has_skipped_changes();
+    return members_.count(is_complete && delta_.acks().has_opened(), [&](const known_peer& peer) {
+        return is_complete && has_acknowledged(read, peer);
+    });
 }
 
 void read_tracker::collect_answers(poll& read) const {
@@ -57,7 +60,7 @@ bool read_tracker::has_acknowledged(const poll& read, const known_peer& peer) co
     return read.barrier != 0 && peer.joined_us != 0 && barriers_.answer_of(peer.replica.node) >= read.barrier;
 }
 
-void read_tracker::ask(poll& read, consistency_level wanted) {
+void read_tracker::ask_linked(poll& read) {
     ack_exchange& acks = delta_.acks();
     for (const auto& [id, link] : acks.links()) {
         if (link.phase == codec::node_phase::open && !read.probes.contains(id)) {
@@ -65,6 +68,11 @@ void read_tracker::ask(poll& read, consistency_level wanted) {
             work_.set();
         }
     }
+}
+
+void read_tracker::ask(poll& read, consistency_level wanted) {
+    const ack_exchange& acks = delta_.acks();
+    ask_linked(read);
     if (read.barrier != 0) {
         return;
     }

@@ -28,20 +28,6 @@ namespace phoenix::replication::detail {
 
 class read_tracker {
 public:
-    /// The arguments must outlive the tracker. Setting `work` must cause a tick of the protocols.
-    read_tracker(net::loop& owner, replicator& sync, barriers& relayed, const quorum& members,
-                 net::event& work) noexcept
-        : loop_(owner), delta_(sync), barriers_(relayed), members_(members), work_(work) {}
-
-    [[nodiscard]] net::task<result<acknowledgements>> read_barrier(consistency_level wanted,
-                                                                   net::nanoseconds timeout);
-
-    [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }
-
-    /// Resumes the waiting coroutines. Call it after each tick.
-    void update() noexcept { ticked_.notify(); }
-
-private:
     /// The progress of one read.
     struct poll {
         /// The incarnation that asked. A reload starts another one, and drops the state that the answers refer to.
@@ -54,6 +40,24 @@ private:
         std::uint64_t barrier = 0;
     };
 
+    /// The arguments must outlive the tracker. Setting `work` must cause a tick of the protocols.
+    read_tracker(net::loop& owner, replicator& sync, barriers& relayed, const quorum& members,
+                 net::event& work) noexcept
+        : loop_(owner), delta_(sync), barriers_(relayed), members_(members), work_(work) {}
+
+    [[nodiscard]] net::task<result<acknowledgements>> read_barrier(consistency_level wanted,
+                                                                   net::nanoseconds timeout);
+
+    /// The steps of read_barrier(), for a caller that repeats them after each tick. Only linked members are asked.
+    [[nodiscard]] acknowledgements count(poll& read) const;
+    void ask_linked(poll& read);
+
+    [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }
+
+    /// Resumes the waiting coroutines. Call it after each tick.
+    void update() noexcept { ticked_.notify(); }
+
+private:
     void collect_answers(poll& read) const;
     [[nodiscard]] bool has_acknowledged(const poll& read, const known_peer& peer) const;
     void ask(poll& read, consistency_level wanted);

@@ -110,7 +110,7 @@ bool absence_monitor::measure_excess(net::monotonic_time now) {
 }
 
 bool absence_monitor::is_above_bound() {
-    const std::size_t pinned = census_.pinned_bytes();
+    const std::size_t pinned = census_.pinned_bytes() > 0 ? census_.pinned_bytes_of_node() : 0;
     if (context_.options.pinned_bytes_max != 0) {
         return pinned > context_.options.pinned_bytes_max;
     }
@@ -125,7 +125,8 @@ bool absence_monitor::is_above_bound() {
 
 bool absence_monitor::is_short_of_memory() const {
     const std::size_t limit = context_.memory_max;
-    return limit != 0 && census_.pinned_bytes() > limit / 64 && census_.used_bytes() > limit / 4 * 3;
+    return limit != 0 && census_.pinned_bytes() > 0 && census_.pinned_bytes_of_node() > limit / 64 &&
+           census_.used_bytes() > limit / 4 * 3;
 }
 
 void absence_monitor::judge(net::monotonic_time now, protocol_output& out) {
@@ -135,7 +136,8 @@ void absence_monitor::judge(net::monotonic_time now, protocol_output& out) {
 
     const bool has_waited = now - std::ranges::min(std::views::values(absent_)) >= options.absence_min;
     const bool may_exclude = options.on_absence == absence_policy::exclude;
-    const bool is_majority = context_.delta.acks().members().is_majority_without(absent());
+    const bool is_majority =
+        !is_in_minority_ && context_.delta.acks().members().is_majority_without(absent());
     needs_exclusion_ = may_exclude && is_majority && ((is_exceeded && has_waited) || is_short_of_memory());
     // A provisional time may be ahead, and make live objects look expired.
     if (!needs_exclusion_ || context_.objects.is_time_provisional()) {

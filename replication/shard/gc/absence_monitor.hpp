@@ -36,6 +36,10 @@ public:
     /// `named_nodes` returns the number of other nodes that the configured peers may stand for.
     void await_unknown_nodes(std::function<std::size_t()> named_nodes) noexcept;
 
+    /// The replicas of a placed shard exclude nobody while they are cut off from the majority of the cluster, which may
+    /// have given the shard to other nodes.
+    void set_in_minority(bool is_in_minority) noexcept { is_in_minority_ = is_in_minority; }
+
     /// Makes the next serve() look for absent members.
     void recheck() noexcept { check_due_ = {}; }
 
@@ -78,6 +82,7 @@ private:
     std::uint64_t request_ = 0;
     bool needs_exclusion_ = false;
     bool is_refusing_ = false;
+    bool is_in_minority_ = false;
 };
 
 } // namespace phoenix::replication

@@ -37,9 +37,16 @@ constexpr std::size_t size_unit_bytes = 16;
 memory_census::memory_census(gc_context& context) : context_(context) {}
 
 memory_census::~memory_census() {
+    std::erase(root_->shards_, this);
     while (!accounts_.empty()) {
         accounts_.back()->close();
     }
+}
+
+void memory_census::report_to(memory_census& node) {
+    at_root_.emplace(node, context_.objects);
+    node.shards_.push_back(this);
+    root_ = &node;
 }
 
 // --- The limit.
@@ -53,7 +60,8 @@ void memory_census::set_gauge(std::function<std::size_t()> gauge) {
 }
 
 std::size_t memory_census::used_bytes() const {
-    return has_gauge() ? gauge_() : tracked_bytes_ + context_.memory_max - context_.objects_share;
+    return has_gauge() ? root_->gauge_()
+                       : root_->tracked_bytes_ + context_.memory_max - root_->context_.objects_share;
 }
 
 void memory_census::update_limit() noexcept {
@@ -174,6 +182,9 @@ std::pair<std::uint64_t, std::size_t> memory_census::revision() const noexcept {
 }
 
 net::monotonic_time memory_census::due() const noexcept {
+    if (root_ != this && !pinned_.is_counted) {
+        return net::no_deadline;
+    }
     if (pass_.is_running || tracked_bytes_ > recount_bytes_) {
         return pass_.is_running ? net::monotonic_time() : std::min(recount_due_, pass_due_);
     }
@@ -290,6 +301,25 @@ std::vector<type_memory> memory_census::types() const {
 
 std::size_t memory_census::pinned_bytes() const noexcept {
     return context_.objects.table().removed_bytes() + pinned_.expired_bytes + pinned_.garbage_bytes;
+}
+
+std::size_t memory_census::pinned_bytes_of_node() const noexcept {
+    std::size_t bytes = 0;
+    for (const memory_census* const each : root_->shards_) {
+        bytes += each->pinned_.is_counted || each == this ? each->pinned_bytes() : 0;
+    }
+    return bytes;
+}
+
+std::optional<std::size_t> memory_census::live_bytes() const noexcept {
+    if (!pinned_.live_bytes || root_->shards_.size() == 1) {
+        return pinned_.live_bytes;
+    }
+    std::size_t bytes = 0;
+    for (const auto& [type, total] : root_->types_) {
+        bytes += total.bytes;
+    }
+    return bytes - std::min(bytes, pinned_bytes_of_node());
 }
 
 } // namespace phoenix::replication

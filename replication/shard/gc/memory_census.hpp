@@ -68,6 +68,10 @@ public:
     memory_census& operator=(const memory_census&) = delete;
     ~memory_census();
 
+    /// Lets the census of the node measure these objects, and apply its limit to them. This one then counts only pinned
+    /// data. `node` must outlive it.
+    void report_to(memory_census& node);
+
     /// Does a small part of the work. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
@@ -77,7 +81,7 @@ public:
     /// See node::set_memory_gauge().
     void set_gauge(std::function<std::size_t()> gauge);
 
-    [[nodiscard]] bool has_gauge() const noexcept { return gauge_ != nullptr; }
+    [[nodiscard]] bool has_gauge() const noexcept { return root_->gauge_ != nullptr; }
 
     /// Returns the result of the gauge; without one, the size of the objects plus the shares of the buffers.
     /// Precondition: the node has a memory limit.
@@ -94,8 +98,11 @@ public:
     /// The size of removed objects, of expired objects, and of the records of removals inside other objects.
     [[nodiscard]] std::size_t pinned_bytes() const noexcept;
 
-    /// The size of all other data; nothing before the first full pass.
-    [[nodiscard]] std::optional<std::size_t> live_bytes() const noexcept { return pinned_.live_bytes; }
+    /// The same, for all shards of the node that count pinned data. They share one bound.
+    [[nodiscard]] std::size_t pinned_bytes_of_node() const noexcept;
+
+    /// The size of all other data of the node; nothing before the first full pass.
+    [[nodiscard]] std::optional<std::size_t> live_bytes() const noexcept;
 
 private:
     struct type_total {
@@ -162,9 +169,14 @@ private:
     std::size_t exceeded_share_ = 0;
     /// The number of changes that the accounts have observed.
     std::uint64_t observed_ = 0;
-    /// Begins with `own_`. The others belong to the shards of keyspaces, which pin nothing.
+    /// Begins with `own_`. The others belong to the shards of keyspaces.
     std::vector<account*> accounts_;
     account own_{*this, context_.objects};
+    /// The census of the node, which may be this one, and the account there.
+    memory_census* root_ = this;
+    std::optional<account> at_root_;
+    /// This census, and those that report to it.
+    std::vector<const memory_census*> shards_{this};
 };
 
 } // namespace phoenix::replication

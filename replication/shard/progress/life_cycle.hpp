@@ -36,6 +36,12 @@ public:
     /// Returns to the phase `loading`, and stays there until load_again() is called.
     void suspend();
 
+    /// Like suspend(), for a node that is loading already.
+    void hold() noexcept {
+        loading_.reset();
+        awaits_turn_ = false;
+    }
+
     void link_up(node_id node) { met_.insert(node); }
 
     /// Must be called before the link is removed from the ack_exchange.

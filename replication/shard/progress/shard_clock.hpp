@@ -10,10 +10,18 @@ class shard_clock final : private clock_listener {
 public:
     /// All arguments must outlive this object. The time of `objects` becomes provisional.
     shard_clock(object_store& objects, ack_exchange& acks, clock_exchange& clocks)
-        : objects_(objects), acks_(acks) {
+        : objects_(objects), acks_(acks), clocks_(clocks) {
         objects_.deadlines().set_trust(time_trust::provisional);
-        clocks.connect(acks, *this);
+        if (acks.members().is_cluster()) {
+            clocks.connect(acks);
+        }
+        clocks.add_listener(*this);
     }
+
+    shard_clock(const shard_clock&) = delete;
+    shard_clock& operator=(const shard_clock&) = delete;
+
+    ~shard_clock() override { clocks_.remove_listener(*this); }
 
 private:
     void time_stepped(std::chrono::microseconds amount) override {
@@ -35,6 +43,7 @@ private:
 
     object_store& objects_;
     ack_exchange& acks_;
+    clock_exchange& clocks_;
 };
 
 } // namespace phoenix::replication

@@ -676,6 +676,23 @@ std::unique_ptr<stored_object> object_store::relocate(std::size_t index) {
     return objects_.replace(index, std::move(copy));
 }
 
+bool object_store::dismantle_some(std::size_t& next) {
+    constexpr std::size_t objects_per_step = 1024;
+    if (reclaimer_.free_some()) {
+        return true;
+    }
+    if (next >= objects_.indices() || !pending_.empty()) {
+        return false;
+    }
+    const crdt::reclaimer::scope deferring(reclaimer_);
+    for (const std::size_t end = next + objects_per_step; next < end; ++next) {
+        if (stored_object* const found = objects_.find_at(next)) {
+            erase(*found);
+        }
+    }
+    return true;
+}
+
 void object_store::drop_all() {
     const crdt::reclaimer::scope deferring(reclaimer_);
     PHOENIX_ASSERT(pending_.empty(), "a state is dropped after all its changes were sent", pending_.size());

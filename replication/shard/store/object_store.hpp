@@ -371,6 +371,10 @@ public:
     /// incarnation has written nothing.
     void drop_all();
 
+    /// Frees some objects from the index `next` on, and advances it. Returns true if work remains. Observers are not told,
+    /// so use this only right before the store is destroyed.
+    [[nodiscard]] bool dismantle_some(std::size_t& next);
+
     /// Notifies an observer of all later changes. Observers are called in the order in which they were added. Remove
     /// them before they are destroyed, but not during a notification.
     void add_observer(change_observer& added);

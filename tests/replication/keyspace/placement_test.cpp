@@ -669,8 +669,8 @@ BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
     });
     here.settle();
     BOOST_CHECK_EXCEPTION(here[1].service.add_space({"late"}), std::system_error, is_invalid("not run yet"));
-    BOOST_CHECK_EXCEPTION((void)here.increment(1, "k", consistency_level::all.durable()), std::system_error,
-                          is_invalid("not durable"));
+    BOOST_CHECK_EXCEPTION((void)here.read(1, "k", consistency_level::all.durable()), std::system_error,
+                          is_invalid("without durable()"));
     BOOST_CHECK_EXCEPTION((void)here.increment(1, "k", consistency_level::nodes(2)), std::system_error,
                           is_invalid("factor"));
 

@@ -1,0 +1,261 @@
+#include <phoenix/replication/keyspace/detail/shard_copy.hpp>
+
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <iterator>
+
+namespace phoenix::replication::placement::detail {
+
+namespace {
+
+/// A new replica should get each object once, rather than the history of its changes. So the log keeps only enough
+/// acknowledged batches for a peer that was a moment behind when its channel opened.
+constexpr std::size_t shard_log_bytes_kept = 8UL * 1024;
+
+/// Returns the size limit for the frames inside an envelope.
+[[nodiscard]] std::uint32_t inner_frame_bytes(std::uint32_t outer) noexcept {
+    return outer - std::min(outer, codec::placement_envelope::overhead_bytes);
+}
+
+[[nodiscard]] shard_options options_of_copy(const space_state& space, std::uint32_t number) {
+    shard_options options = space.shared.node.shard;
+    options.name = space.name_of(number);
+    options.directory.clear(); // TODO(disk)
+    options.updates_kept = 0;
+    options.delta = shard_copy::options_for(options.delta, space.shared.options);
+    // The node's census enforces the memory limit, and the shards of a keyspace share the limits below.
+    options.objects_share = 0;
+    options.store.unpacked_objects_min /= space.options.shards;
+    options.store.unpacked_objects_max /= space.options.shards;
+    options.gc.copies_bytes_max = options.gc.copies_bytes_max / space.options.shards + 1;
+    // The host knows which channels to wait for. Other replicas serve meanwhile, so a slow peer is never skipped.
+    constexpr std::chrono::years never(100);
+    options.life.loading = {
+        .links_max = {}, .links_max_beside_open = {}, .stall_max = never, .stall_max_of_source = never};
+    // A stopping node gives every protocol a second.
+    options.life.handover_max =
+        std::max<net::nanoseconds>(options.life.handover_max, std::chrono::seconds(1));
+    return options;
+}
+
+} // namespace
+
+delta_options shard_copy::options_for(delta_options node, const placement_options& options) noexcept {
+    node.frames.frame_bytes_max = inner_frame_bytes(node.frames.frame_bytes_max);
+    node.buffer_bytes_max = std::max<std::size_t>(options.log_bytes_max, node.frames.frame_bytes_max);
+    node.buffer_bytes_kept = shard_log_bytes_kept;
+    return node;
+}
+
+shard_copy::shard_copy(space_state& space, std::uint32_t number, const crdt::replica_id& self,
+                       shard_host& host)
+    : space_(space), number_(number), list_(member_list::of_shard(*space.shared.node.members)),
+      exchange_(list_, options_for(space.shared.node.shard.delta, space.shared.options).frames,
+                space.shared.node.shard.delta.acks.nodes_max, [this] { data_.members_changed(); }),
+      data_({*space.shared.node.loop, space.shared.node.types, exchange_, *space.shared.node.clocks, work_,
+             host},
+            self, options_of_copy(space, number)),
+      protocols_{&exchange_} {
+    std::ranges::copy(data_.protocols(), std::back_inserter(protocols_));
+    for (protocol* const each : protocols_) {
+        each->set_host([this] { work_.set(); });
+    }
+    exchange_.set_incarnation_check(std::bind_front(&ack_guard::check_incarnation, &data_.guard()));
+    data_.census().report_to(*space.shared.node.census);
+    data_.publish_capabilities();
+    data_.life().begin(space.shared.node.loop->now());
+}
+
+// --- Tasks.
+
+net::task<> shard_copy::run(std::shared_ptr<shard_copy> self) {
+    co_await net::with_scope(&shard_copy::serve, self.get());
+    for (std::size_t next = 0; self->data_.objects().dismantle_some(next);) {
+        co_await net::next_turn();
+    }
+}
+
+net::task<> shard_copy::serve(net::scope& children, shard_copy* self) {
+    const scope_exit at_end([self] { self->data_.close(); });
+    self->data_.start(children);
+    while (!self->is_dropped_) {
+        // A tick may have done the work before this task resumed.
+        if (self->work_.is_set()) {
+            self->work_.reset();
+            self->space_.wake(self->number_);
+        }
+        co_await self->work_.wait();
+    }
+}
+
+void shard_copy::drop() noexcept {
+    data_.close();
+    is_dropped_ = true;
+    work_.set();
+}
+
+// --- Members.
+
+void shard_copy::add_member(node_id node) {
+    if (const auto row = list_.rows().find(node); row == list_.rows().end()) {
+        exchange_.merge({.node = node});
+    } else if (!list_.is_listed(node)) {
+        exchange_.merge(
+            {.node = node, .incarnation = row->second.incarnation, .listing = row->second.listing + 1});
+    }
+}
+
+void shard_copy::remove_member(node_id node, departure kind) {
+    exchange_.remove_member(node, true, kind == departure::for_good);
+}
+
+bool shard_copy::is_incomplete() const noexcept {
+    return std::ranges::any_of(data_.objects().skipped_types(), [this](std::uint64_t type) {
+        return space_.shared.member_types.contains(type);
+    });
+}
+
+// --- Channels.
+
+void shard_copy::open_channel(net::monotonic_time now, link_id link, const codec::channel_address& address,
+                              std::uint64_t incarnation) {
+    link_peer peer = space_.shared.links.at(link);
+    const codec::member& process = space_.shared.links.at(link).capabilities;
+    peer.replica.incarnation = incarnation;
+    peer.capabilities = {.node = peer.replica.node,
+                         .incarnation = incarnation,
+                         .object_bytes_max = process.object_bytes_max,
+                         .frame_bytes_max = inner_frame_bytes(process.frame_bytes_max),
+                         .entries_max = process.entries_max,
+                         .key_bytes_max = process.key_bytes_max,
+                         .types = process.types};
+    const link_id id{++channels_opened_};
+    channels_.emplace(link, channel{id, address, peer.replica});
+    try {
+        for (protocol* const each : protocols_) {
+            each->link_up(now, id, peer);
+        }
+    } catch (...) {
+        close_channel(now, link);
+        throw;
+    }
+}
+
+void shard_copy::close_channel(net::monotonic_time now, link_id link) noexcept {
+    if (const auto closed = channels_.extract(link)) {
+        data_.life().link_down(closed.mapped().id);
+        for (protocol* const each : protocols_) {
+            each->link_down(now, closed.mapped().id);
+        }
+    }
+}
+
+void shard_copy::receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope) {
+    codec::frame_reader reader(data_.delta().options().frames);
+    reader.feed(envelope.frames, [&](const codec::received_frame& frame) {
+        const auto found = channels_.find(link);
+        if (found == channels_.end() ||
+            found->second.address.sender_offer != envelope.address.receiver_offer ||
+            found->second.address.receiver_offer != envelope.address.sender_offer) {
+            return;
+        }
+        const channel from = found->second;
+        const auto owner = std::ranges::find_if(protocols_, [&](const protocol* each) {
+            return std::ranges::count(each->kinds(), frame.kind()) > 0;
+        });
+        if (owner != protocols_.end()) {
+            (*owner)->receive(now, from.id, frame);
+            data_.frame_received(from.id, from.peer, frame.kind());
+        } else if (!codec::is_optional(frame.kind())) {
+            throw_error(errc::protocol_violation, fmt::format("expected a frame of a shard, found kind {}",
+                                                              static_cast<int>(frame.kind())));
+        }
+    });
+    if (reader.buffered() > 0) {
+        throw_error(errc::protocol_violation, "expected whole frames in an envelope, found a partial one");
+    }
+}
+
+// --- Ticks.
+
+net::monotonic_time shard_copy::tick(net::monotonic_time now) {
+    protocol_output& out = space_.shared.out;
+    protocol_output produced;
+    work_.reset();
+    try {
+        data_.before_tick();
+        tick_protocols(now, produced);
+        for (const auto& [link, each] : channels_) {
+            send_in_envelopes(link, each, produced);
+            if (const auto failed =
+                    std::ranges::find(produced.failed, each.id, &protocol_output::failed_link::link);
+                failed != produced.failed.end()) {
+                out.fail(link, failed->why, failed->is_violation);
+            }
+        }
+    } catch (const std::exception& e) {
+        // Frames may be missing from any channel now.
+        for (const auto& [link, each] : channels_) {
+            out.fail(link, e.what());
+        }
+        throw;
+    }
+    for (protocol_output::log_record& each : produced.records) {
+        space_.log(number_, std::move(each));
+    }
+    // Subscribers are called in a later turn, so that they never see the keyspace in the middle of a tick.
+    data_.notify(true);
+    data_.advance();
+    net::monotonic_time due = std::min(data_.life().next(), data_.objects().pack(now));
+    for (const protocol* const each : protocols_) {
+        due = std::min(due, each->next_tick());
+    }
+    return due;
+}
+
+void shard_copy::tick_protocols(net::monotonic_time now, protocol_output& produced) {
+    protocol_output own;
+    for (protocol* const each : protocols_) {
+        each->tick(now, own);
+        for (const protocol_output::outgoing& sent : own.frames) {
+            exchange_.send_withheld(sent.link, produced);
+        }
+        produced.take_from(own);
+    }
+}
+
+void shard_copy::send_in_envelopes(link_id link, const channel& to, const protocol_output& produced) const {
+    const delta_options& node = space_.shared.node.shard.delta;
+    const codec::limits bounds = lowered(node.frames, space_.shared.links.at(link).capabilities);
+    const std::size_t filled = node.filled(bounds).frame_bytes_max;
+    std::vector<codec::frame> frames;
+    std::size_t bytes = codec::placement_envelope::table_bytes;
+    const auto flush = [&] {
+        if (!frames.empty()) {
+            space_.shared.out.send(link, codec::encode_envelope(to.address, frames, bounds));
+        }
+        frames.clear();
+        bytes = codec::placement_envelope::table_bytes;
+    };
+    // The control lane goes first, since bulk frames must never overtake control frames.
+    for (const codec::lane lane : {codec::lane::control, codec::lane::bulk}) {
+        for (const protocol_output::outgoing& each : produced.frames) {
+            if (each.link != to.id || each.frame.on() != lane) {
+                continue;
+            }
+            if (bytes + each.frame.bytes().size() > filled) {
+                flush();
+            }
+            bytes += each.frame.bytes().size();
+            frames.push_back(each.frame);
+        }
+        flush();
+    }
+}
+
+} // namespace phoenix::replication::placement::detail

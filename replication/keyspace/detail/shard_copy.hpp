@@ -1,0 +1,94 @@
+// One node's copy of a placed shard: a `shard`, the list of the nodes that may have a copy, and the channels to them.
+//
+// The copies of a shard form a small cluster, whose links are channels. Each side announces an offer, a number that it
+// never reuses, for as long as it wants a channel. A channel is open while both offers stay the same. Every envelope
+// names both offers, so frames of an earlier channel are recognized and skipped. The shard therefore sees each channel
+// as a new link that loses and reorders nothing. Use a copy only on the loop's thread.
+#pragma once
+
+#include <phoenix/replication/cluster/departure.hpp>
+#include <phoenix/replication/keyspace/detail/service_state.hpp>
+#include <phoenix/replication/shard/shard.hpp>
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <span>
+#include <vector>
+
+namespace phoenix::replication::placement::detail {
+
+using replication::detail::shard_host;
+using replication::detail::shard_options;
+
+class shard_copy {
+public:
+    struct channel {
+        /// The id under which the shard knows the channel.
+        link_id id;
+        /// The address of outgoing envelopes.
+        codec::channel_address address;
+        crdt::replica_id peer;
+    };
+
+    /// `space` and `host` must outlive the copy. No other copy of the shard may ever have had the identity `self`.
+    shard_copy(space_state& space, std::uint32_t number, const crdt::replica_id& self, shard_host& host);
+
+    /// Returns the options of a shard's replicator, given those of the node.
+    [[nodiscard]] static delta_options options_for(delta_options node,
+                                                   const placement_options& options) noexcept;
+
+    /// Runs the shard's tasks until drop() is called, and then frees the objects in steps.
+    [[nodiscard]] static net::task<> run(std::shared_ptr<shard_copy> self);
+    /// Ends the copy. Precondition: it has no channels.
+    void drop() noexcept;
+
+    // --- Channels. Each is named by the link that carries it.
+
+    /// Throws if the peer is not acceptable.
+    void open_channel(net::monotonic_time now, link_id link, const codec::channel_address& address,
+                      std::uint64_t incarnation);
+    /// Does nothing if the link has no channel.
+    void close_channel(net::monotonic_time now, link_id link) noexcept;
+    /// Handles the frames of an envelope, unless their channel has closed. Throws if the peer has violated the protocol.
+    void receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope);
+
+    [[nodiscard]] const std::map<link_id, channel>& channels() const noexcept { return channels_; }
+
+    /// Appends the shard's output to service_state::out. Returns the latest time for the next call.
+    [[nodiscard]] net::monotonic_time tick(net::monotonic_time now);
+
+    // --- The data, and the nodes for which its collection waits.
+
+    [[nodiscard]] replication::detail::shard& data() noexcept { return data_; }
+
+    [[nodiscard]] const member_list& members() const noexcept { return list_; }
+
+    void add_member(node_id node);
+    /// Does nothing while there is a channel to that node.
+    void remove_member(node_id node, departure kind);
+
+    /// True if this copy has skipped data of an unknown type, or data that exceeds the node's limits. Data that no
+    /// member can read does not count: it came from a faulty node, or from one that was removed.
+    [[nodiscard]] bool is_incomplete() const noexcept;
+
+private:
+    [[nodiscard]] static net::task<> serve(net::scope& children, shard_copy* self);
+    void tick_protocols(net::monotonic_time now, protocol_output& produced);
+    void send_in_envelopes(link_id link, const channel& to, const protocol_output& produced) const;
+
+    space_state& space_;
+    const std::uint32_t number_;
+    /// Set when the shard needs a tick.
+    net::event work_;
+    member_list list_;
+    member_exchange exchange_;
+    replication::detail::shard data_;
+    /// Begins with `exchange_`.
+    std::vector<protocol*> protocols_;
+    std::map<link_id, channel> channels_;
+    std::uint64_t channels_opened_ = 0;
+    bool is_dropped_ = false;
+};
+
+} // namespace phoenix::replication::placement::detail
