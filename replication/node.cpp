@@ -283,7 +283,7 @@ net::task<result<>> node::reach(const causal_token& token, net::nanoseconds time
 }
 
 net::task<result<>> node::until_durable() {
-    return impl_->data().until_durable();
+    return impl_->until_durable();
 }
 
 bool node::is_throttled() const noexcept {

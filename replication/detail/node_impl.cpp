@@ -53,7 +53,6 @@ namespace {
 
 [[nodiscard]] shard_options shard_options_of(const node_options& options) {
     return {options.cluster,
-            options.directory,
             repair_key_of(options.cluster, options.secret),
             options.memory_max,
             memory_shares_of(options).objects_share,
@@ -62,7 +61,6 @@ namespace {
             options.store,
             options.delta,
             options.repair,
-            options.durability,
             options.gc,
             options.life,
             options.tracing};
@@ -87,7 +85,11 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                [this] {
                    return shard_.absences().needs_exclusion();
                }}),
-      shard_({owner, types_, members_, clocks_, work_, *this}, first_identity(owner, options),
+      log_(options.directory.empty()
+               ? nullptr
+               : std::make_unique<shard_log>(owner, list_.formats(), clocks_, options.cluster,
+                                             options.directory, options.durability)),
+      shard_({owner, types_, members_, clocks_, work_, *this, log_.get()}, first_identity(owner, options),
              shard_options_of(options)),
       domains_(domain_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), options.session, *this),
@@ -99,7 +101,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.delta.frames)),
       protocols_(owner, options.id), memory_(memory_shares_of(options)),
       admits_restrictive_nodes_(options.admits_restrictive_nodes),
-      upgrades_(owner, list_, shard_, *this, options.finalizes_upgrades) {
+      upgrades_(owner, list_, shard_, log_.get(), *this, options.finalizes_upgrades) {
     declare_types(formats(), types_);
     formats().on_change([this] {
         shard_.publish_capabilities();
@@ -208,7 +210,13 @@ net::task<> node_impl::interrupt_recovery() {
 
 net::task<> node_impl::recover() {
     const bool has_peers = !mesh_.targets().empty();
-    co_await net::when_any(shard_.recover(has_peers), interrupt_recovery());
+    const net::monotonic_time began = loop_.now();
+    co_await net::when_any(log_->recover(has_peers), interrupt_recovery());
+    shard_.publish_capabilities();
+    const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(loop_.now() - began);
+    loop_.log(net::log_level::info, node_component, "restored",
+              fmt::format("restored {} objects from disk in {} ms", log_->objects(), took.count()),
+              {{"node", self().node}, {"objects", log_->objects()}, {"milliseconds", took.count()}});
     const std::uint64_t highest = highest_incarnation(self().node);
     if (highest >= self().incarnation) {
         overtake(highest);
@@ -223,6 +231,9 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     self->tasks_ = &children;
     children.spawn(self->synchronize());
     self->shard_.start(children);
+    if (self->log_) {
+        children.spawn(self->log_->run());
+    }
     children.spawn(self->rpc_.service()->run());
     children.spawn(self->mesh_.run());
     children.spawn(self->upgrades_.run());
@@ -237,7 +248,17 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     while (self->protocols_.delays_stop() && self->loop_.now() < deadline) {
         co_await net::sleep_for(std::chrono::milliseconds(1));
     }
-    co_await self->shard_.finish();
+    if (self->log_) {
+        co_await self->log_->finish();
+    }
+}
+
+net::task<result<>> node_impl::until_durable() {
+    if (!log_) {
+        throw_error(errc::invalid_options,
+                    "waiting until changes are durable: expected node_options::directory to be set");
+    }
+    co_return co_await log_->until_durable();
 }
 
 net::task<> node_impl::synchronize() {
@@ -259,6 +280,9 @@ void node_impl::tick() {
     };
     if (std::exchange(have_targets_changed_, false)) {
         mark_named_members();
+    }
+    if (log_) {
+        log_->tick();
     }
     shard_.before_tick();
     shard_.notify(protocols_.tick(loop_.now(), close));
@@ -732,6 +756,10 @@ node_status node_impl::status(status_scope scope) const {
     node_status now;
     now.memory = memory_;
     shard_.add_status(now);
+    if (log_) {
+        now.memory.journal.used = log_->backlog_bytes();
+        now.durability = log_->status();
+    }
     now.cluster = cluster_;
     now.driver = loop_.driver_name();
     now.listens = mesh_.local_endpoints();
@@ -763,6 +791,7 @@ placement::domain_settings node_impl::domain_settings_of(const node_options& opt
             .members = &list_,
             .clocks = &clocks_,
             .census = &shard_.census(),
+            .log = log_.get(),
             .is_fenced = std::bind_front(&node_impl::is_fenced, this),
             .has_unsent_frames = std::bind_front(&node_impl::has_unsent_frames, this),
             .spawn = [this](net::task<> work) {

@@ -66,6 +66,8 @@ public:
 
     bool remove_member(node_id node, departure kind);
 
+    [[nodiscard]] net::task<result<>> until_durable();
+
     [[nodiscard]] shard& data() noexcept { return shard_; }
 
     [[nodiscard]] bool is_throttled() const noexcept override {
@@ -246,6 +248,8 @@ private:
     member_list list_;
     member_exchange members_;
     clock_exchange clocks_;
+    /// Null without node_options::directory.
+    const std::unique_ptr<shard_log> log_;
     shard shard_;
     const placement::domain_settings domains_;
     /// Empty without recording_options::path.

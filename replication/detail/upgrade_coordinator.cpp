@@ -131,7 +131,7 @@ net::task<bool> upgrade_coordinator::convert() {
     // The question follows the catalog on each link. So the answers cover all batches in the previous version.
     const result<acknowledgements> complete =
         co_await shard_.reads().read_barrier(consistency_level::all, upgrade_barrier_timeout);
-    if (!complete || shard_.has_outdated_files()) {
+    if (!complete || (log_ != nullptr && log_->has_outdated_files())) {
         co_return false;
     }
     for (const format_declaration* const each : finalized) {

@@ -23,9 +23,9 @@ void declare_types(format_catalog& formats, const type_registry& types);
 class upgrade_coordinator {
 public:
     /// All references must outlive the object. See node_options::finalizes_upgrades for `is_automatic`.
-    upgrade_coordinator(net::loop& owner, member_list& members, shard& data, const shard_host& host,
-                        bool is_automatic) noexcept
-        : loop_(owner), members_(members), formats_(members.formats()), shard_(data), host_(host),
+    upgrade_coordinator(net::loop& owner, member_list& members, shard& data, const shard_log* log,
+                        const shard_host& host, bool is_automatic) noexcept
+        : loop_(owner), members_(members), formats_(members.formats()), shard_(data), log_(log), host_(host),
           is_automatic_(is_automatic) {}
 
     /// Runs until it is cancelled.
@@ -54,6 +54,8 @@ private:
     const member_list& members_;
     format_catalog& formats_;
     shard& shard_;
+    /// Null if the node has no directory.
+    const shard_log* log_;
     const shard_host& host_;
     const bool is_automatic_;
     net::event changed_;

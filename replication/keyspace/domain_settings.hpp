@@ -18,6 +18,8 @@ struct domain_settings {
     member_list* members = nullptr;
     clock_exchange* clocks = nullptr;
     memory_census* census = nullptr;
+    /// Null if the node has no directory.
+    shard_log* log = nullptr;
     std::function<bool()> is_fenced = {};
     std::function<bool()> has_unsent_frames = {};
     /// Starts a task that is cancelled only after the node has handed its data over. Call it only during a tick.

@@ -65,7 +65,8 @@ placement_service::~placement_service() = default;
 
 keyspace& placement_service::add_space(const space_options& options) {
     options.validate();
-    if (parts_->observed || !parts_->shared.links.empty()) {
+    const shard_log* const log = parts_->shared.node.log;
+    if (parts_->observed || !parts_->shared.links.empty() || (log != nullptr && !log->accepts_spaces())) {
         throw_error(errc::invalid_options,
                     "adding keyspace '" + options.name + "': expected a node that does not run yet");
     }
@@ -73,6 +74,7 @@ keyspace& placement_service::add_space(const space_options& options) {
     if (!is_new) {
         throw_error(errc::invalid_options, "adding keyspace '" + options.name + "': expected an unused name");
     }
+    added->second.machine.attach_disk();
     return added->second.handle;
 }
 
@@ -90,6 +92,9 @@ void placement_service::attach(const node_context& node) {
     }
     detail::shard_copy::options_for(node.domains.shard.delta, parts_->shared.options).validate();
     parts_->shared.node = node.domains;
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.attach_disk();
+    }
     node_self_ = &node.self;
     others_ = &node.members;
     parts_->shared.self = node.self;
@@ -103,6 +108,7 @@ void placement_service::attach(const node_context& node) {
 }
 
 void placement_service::detach() noexcept {
+    parts_->shared.node.log = nullptr;
     for (auto& [id, space] : parts_->spaces) {
         space.machine.detach();
     }

@@ -39,9 +39,8 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
          [this](const stored_object& object) {
              return repair_.is_corrupt(object.index());
          }});
-    if (!options.directory.empty()) {
-        disk_.emplace(loop_, objects_, delta_, members_, clocks_, options.cluster, options.directory,
-                      options.durability, [this] { work_.set(); });
+    if (given.log != nullptr) {
+        disk_.emplace(*given.log, options.id, objects_, delta_, members_, [this] { work_.set(); });
         durable_.set_own(&disk_->durable());
         gc_.set_disk(*disk_);
     }
@@ -63,22 +62,9 @@ void shard::log(net::log_level level, std::string_view key, const std::string& t
 
 // --- Running.
 
-net::task<> shard::recover(bool has_peers) {
-    const net::monotonic_time began = loop_.now();
-    co_await disk_->recover(has_peers);
-    publish_capabilities();
-    const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(loop_.now() - began);
-    loop_.log(net::log_level::info, node_component, "restored",
-              fmt::format("restored {} objects from disk in {} ms", objects_.size(), took.count()),
-              {{"node", self().node}, {"objects", objects_.size()}, {"milliseconds", took.count()}});
-}
-
 void shard::start(net::scope& children) {
     children.spawn(close_full_batches());
     children.spawn(subscribers_.run());
-    if (disk_) {
-        children.spawn(disk_->run());
-    }
 }
 
 void shard::changed_locally(const stored_object& object) noexcept {
@@ -314,12 +300,6 @@ net::task<> shard::until_handed_over() {
     co_await is_over_.wait();
 }
 
-net::task<> shard::finish() {
-    if (disk_) {
-        co_await disk_->finish();
-    }
-}
-
 void shard::close() noexcept {
     unthrottled_.set();
     has_loaded_.set();
@@ -450,7 +430,7 @@ std::optional<batch_vector> shard::refuse_writes() {
     refuses_writes_ = true;
     freeze();
     const bool is_reloading = reloads_ > 0 && !delta_.acks().has_opened();
-    if (is_reloading || (disk_ && disk_->status().needs_restart)) {
+    if (is_reloading || (disk_ && disk_->needs_restart())) {
         return std::nullopt;
     }
     delta_.close_batch(loop_.now());
@@ -514,14 +494,6 @@ net::task<> shard::throttle() {
         unthrottled_.reset();
         co_await unthrottled_.wait();
     }
-}
-
-net::task<result<>> shard::until_durable() {
-    if (!disk_) {
-        throw_error(errc::invalid_options,
-                    "waiting until changes are durable: expected node_options::directory to be set");
-    }
-    co_return co_await disk_->until_durable();
 }
 
 std::function<std::optional<acknowledgements>()> shard::watch_level(const object_type& type,
@@ -615,10 +587,6 @@ void shard::add_status(node_status& status) const {
     }
     status.memory.is_full = objects_.is_memory_full();
     status.delta = delta_.counters();
-    if (disk_) {
-        status.memory.journal.used = disk_->backlog_bytes();
-        status.durability = disk_->status();
-    }
 }
 
 } // namespace phoenix::replication::detail

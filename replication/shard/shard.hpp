@@ -1,15 +1,15 @@
 // A shard: one node's replica of a set of objects, with everything that keeps it equal to the other replicas.
 //
-//   shard replica({loop, types, members, clocks, work, host}, self, options);
+//   shard replica({loop, types, members, clocks, work, host, log}, self, options);
 //   for (protocol* each : replica.protocols()) { ... }      // the host connects them to its links
-//   co_await replica.recover();
+//   co_await log->recover(has_peers);
 //   replica.start(children);
 //   replica.before_tick();                                  // then the host ticks the protocols
 //   replica.notify(has_sent);
 //   replica.advance();
 //
 // A shard owns the store, deltas, repair, garbage collection, expiry, persistence, notifications and consistency
-// levels. It is given the members, the cluster's clock and a directory. Beyond these, it knows its node only as a
+// levels. It is given the members, the cluster's clock and a log. Beyond these, it knows its node only as a
 // shard_host. Use it only on the loop's thread.
 #pragma once
 
@@ -39,7 +39,6 @@ namespace phoenix::replication::detail {
 /// The fields have the meanings of those in node_options.
 struct shard_options {
     std::string cluster;
-    std::string directory;
     /// The key with which all replicas hash their objects.
     digest256 repair_key;
     std::size_t memory_max;
@@ -49,12 +48,12 @@ struct shard_options {
     store_options store;
     delta_options delta;
     repair_options repair;
-    durability_options durability;
     gc_options gc;
     life_cycle_options life;
     trace_options tracing;
     /// The name of a placed shard in the log; empty for the ordinary objects.
     std::string name = {};
+    shard_id id = {};
 };
 
 /// The owner of a shard's links and identity.
@@ -96,6 +95,8 @@ public:
         /// The shard sets this event when it needs a tick.
         net::event& work;
         shard_host& host;
+        /// Null if the node has no directory.
+        shard_log* log;
     };
 
     shard(const context& given, const crdt::replica_id& self, const shard_options& options);
@@ -108,8 +109,6 @@ public:
         return {&delta_.marks(), &tracing_.tracer(), &delta_, &timed_repair_, &durable_, &barriers_, &gc_};
     }
 
-    /// Restores the data from disk. Precondition: has_disk(). Throws like persistence::recover().
-    [[nodiscard]] net::task<> recover(bool has_peers);
     /// Spawns the shard's tasks.
     void start(net::scope& children);
     void before_tick();
@@ -147,8 +146,6 @@ public:
     void begin_stop();
     /// Waits until that handover has ended.
     [[nodiscard]] net::task<> until_handed_over();
-    /// Makes all changes durable before the process ends.
-    [[nodiscard]] net::task<> finish();
     /// Refuses further writes, and wakes all tasks that wait for the shard.
     void close() noexcept;
 
@@ -186,7 +183,6 @@ public:
 
     [[nodiscard]] write_mark mark();
     [[nodiscard]] causal_token token();
-    [[nodiscard]] net::task<result<>> until_durable();
 
     [[nodiscard]] bool is_disk_behind() const noexcept { return disk_ && disk_->is_behind(); }
 
@@ -226,7 +222,8 @@ public:
 
     [[nodiscard]] bool has_disk() const noexcept { return disk_.has_value(); }
 
-    [[nodiscard]] bool has_outdated_files() const noexcept { return disk_ && disk_->has_outdated_files(); }
+    /// Null unless has_disk().
+    [[nodiscard]] persistence* disk() noexcept { return disk_ ? &*disk_ : nullptr; }
 
     [[nodiscard]] const durable_vectors& durable() const noexcept { return durable_; }
 
@@ -290,7 +287,7 @@ private:
     write_tracker writes_{loop_, delta_, durable_, quorum_};
     token_tracker tokens_;
     life_cycle life_;
-    /// Empty without shard_options::directory.
+    /// Empty without context::log.
     std::optional<persistence> disk_;
     barriers barriers_{self(), delta_.acks(), delta_.lowest_limits(), delta_.options().acks};
     garbage_collector gc_;

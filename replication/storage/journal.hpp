@@ -132,6 +132,9 @@ public:
     /// Releases the segments that contain only records before number `number`.
     void forget_before(std::uint64_t number) { segments_.forget_before(number); }
 
+    /// Lets segments double only up to this size, unless the backlog needs larger ones.
+    void limit_segment_growth(std::uint64_t bytes) noexcept { segments_.limit_growth(bytes); }
+
     /// Size of the segments in use, in bytes.
     [[nodiscard]] std::uint64_t bytes() const noexcept { return segments_.bytes(); }
 

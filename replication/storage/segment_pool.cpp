@@ -105,14 +105,16 @@ std::uint64_t segment_pool::regular_size(std::uint64_t bytes) const noexcept {
 }
 
 std::uint64_t segment_pool::new_file_bytes() const noexcept {
-    return is_growing_ && !is_full_ ? std::max(next_bytes_, regular_size(2 * segment_bytes_))
-                                    : segment_bytes_;
+    return is_growing_ && !is_full_
+               ? std::max(next_bytes_, regular_size(std::min(2 * segment_bytes_, growth_limit_)))
+               : segment_bytes_;
 }
 
 void segment_pool::grow(std::uint64_t backlog_bytes) noexcept {
     is_growing_ = true;
     const std::uint64_t doubled = regular_size(2 * next_bytes_);
-    if (!is_full_ && (spares(next_bytes_) == spares(doubled) || backlog_bytes >= next_bytes_)) {
+    const bool is_due = doubled <= growth_limit_ && spares(next_bytes_) == spares(doubled);
+    if (!is_full_ && (is_due || backlog_bytes >= next_bytes_)) {
         next_bytes_ = doubled;
     }
 }

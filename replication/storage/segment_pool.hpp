@@ -48,6 +48,9 @@ public:
     /// journal need not wait for an allocation.
     void grow(std::uint64_t backlog_bytes) noexcept;
 
+    /// See journal::limit_segment_growth().
+    void limit_growth(std::uint64_t bytes) noexcept { growth_limit_ = bytes; }
+
     /// True if the reserved file can take unwritten records of this size.
     [[nodiscard]] bool fits_reserve(std::uint64_t bytes) const noexcept {
         return bytes < segment_bytes_ / 2 && (next_bytes_ == segment_bytes_ || spares(next_bytes_) > 0);
@@ -110,6 +113,7 @@ private:
     /// size times a power of two, or the full size. Invariant: `segment_bytes_ <= next_bytes_`.
     std::uint64_t segment_bytes_ = 0;
     std::uint64_t next_bytes_ = 0;
+    std::uint64_t growth_limit_ = options_.segment_bytes;
     bool is_growing_ = false;
     std::function<void()> changed_;
 

@@ -22,17 +22,29 @@ struct journal_options {
     bool repairs = false;
 };
 
-void print(const replication::directory_report& found, std::uint64_t records) {
+void print_snapshot(const replication::snapshot_report& found) {
     if (found.snapshot) {
         std::cout << "snapshot " << found.snapshot->id << ": " << found.objects << " objects, "
                   << found.snapshot->bytes << " bytes (" << found.snapshot->raw_bytes
                   << " without compression)"
                   << (found.is_snapshot_intact ? "" : ", DAMAGED: a part cannot be read") << '\n';
     } else {
-        std::cout << "no snapshot\n";
+        std::cout << (found.is_snapshot_intact ? "no snapshot\n" : "DAMAGED: the snapshot is lost\n");
+    }
+}
+
+void print(const replication::directory_report& found, std::uint64_t records) {
+    print_snapshot(found);
+    for (const replication::shard_report& each : found.shards) {
+        std::cout << each.name << ": ";
+        print_snapshot(each);
+    }
+    if (!found.is_manifest_intact) {
+        std::cout << "DAMAGED: the manifest, which lists the shards, is missing or cannot be read\n";
     }
     std::cout << "journal: " << records
-              << (found.snapshot ? " records after the snapshot, in " : " records, in ")
+              << (found.snapshot && found.shards.empty() ? " records after the snapshot, in "
+                                                         : " records, in ")
               << found.journal.used.size() << " segments; last written by node " << found.journal.owner.node
               << ", incarnation " << found.journal.owner.incarnation << '\n';
     if (found.is_marked) {

@@ -25,7 +25,7 @@ constexpr std::size_t shard_log_bytes_kept = 8UL * 1024;
 [[nodiscard]] shard_options options_of_copy(const space_state& space, std::uint32_t number) {
     shard_options options = space.shared.node.shard;
     options.name = space.name_of(number);
-    options.directory.clear(); // TODO(disk)
+    options.id = {space.id, space.options.shards, number};
     options.updates_kept = 0;
     options.delta = shard_copy::options_for(options.delta, space.shared.options);
     // The node's census enforces the memory limit, and the shards of a keyspace share the limits below.
@@ -58,7 +58,7 @@ shard_copy::shard_copy(space_state& space, std::uint32_t number, const crdt::rep
       exchange_(list_, options_for(space.shared.node.shard.delta, space.shared.options).frames,
                 space.shared.node.shard.delta.acks.nodes_max, [this] { data_.members_changed(); }),
       data_({*space.shared.node.loop, space.shared.node.types, exchange_, *space.shared.node.clocks, work_,
-             host},
+             host, space.shared.node.log},
             self, options_of_copy(space, number)),
       protocols_{&exchange_} {
     std::ranges::copy(data_.protocols(), std::back_inserter(protocols_));

@@ -82,13 +82,14 @@ void shard_replica::receive(net::monotonic_time now, link_id link,
 // --- Ticks.
 
 net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use, announcements& outgoing) {
-    // TODO(disk): not while the drop of an earlier copy is not durable.
-    if (is_replica_ && copy_ == nullptr) {
+    if (is_replica_ && copy_ == nullptr && !is_dropping_) {
         create_copy(now);
     }
     if (copy_ != nullptr) {
         if (!std::exchange(is_running_, true)) {
             space_.shared.node.spawn(shard_copy::run(copy_));
+            // The recovery may have skipped types.
+            copy_->data().publish_capabilities();
         }
         watch_identity(now);
         needs_review_ = needs_review_ || !counts_here() || is_removal_due_ ||
@@ -147,11 +148,10 @@ void shard_replica::create_copy(net::monotonic_time now) {
     load_deadline_ = net::later(now, space_.shared.options.load_timeout);
 }
 
-shard_copy& shard_replica::restore() {
+void shard_replica::restore() {
     create_copy(space_.shared.node.loop->now());
     is_empty_ = false;
     is_restored_ = true;
-    return *copy_;
 }
 
 std::uint64_t shard_replica::next_incarnation(std::uint64_t above) {
@@ -305,11 +305,22 @@ bool shard_replica::is_handed_over() {
 }
 
 void shard_replica::drop_copy(net::monotonic_time now) {
+    if (persistence* const disk = copy_->data().disk()) {
+        if (disk->is_writing_snapshot()) {
+            return; // the end of the snapshot causes a tick
+        }
+        disk->drop([this] {
+            is_dropping_ = false;
+            needs_review_ = true;
+            space_.wake(number_);
+        });
+        is_dropping_ = true;
+    }
     log(net::log_level::debug, "shard_dropped", "the replicas have everything, so this node frees its copy");
     close_channels(now);
     departure_.reset();
     is_removal_due_ = false;
-    std::exchange(copy_, nullptr)->drop(); // TODO(disk)
+    std::exchange(copy_, nullptr)->drop();
     ++space_.counters.dropped;
 }
 
@@ -462,8 +473,8 @@ void shard_replica::announce(announcements& outgoing) {
         if (own.stage != copy_stage::absent) {
             own.offer = peer.offer;
         } else {
-            // TODO(disk): this answer, and is_needed() == false, must wait until the drop is durable.
-            own.offer = copy_ == nullptr && peer.has_copy() ? peer.theirs.offer : 0;
+            // A copy can return after a crash until its drop is durable.
+            own.offer = copy_ == nullptr && !is_dropping_ && peer.has_copy() ? peer.theirs.offer : 0;
         }
         if (own != peer.announced) {
             outgoing[link].push_back(own);
@@ -525,7 +536,7 @@ shard_status shard_replica::status() const {
     shard_status now{.replicas = replicas_, .objects = copy_ != nullptr ? copy_->data().objects().size() : 0};
     if (is_replica_) {
         now.role = counts_here() ? shard_role::holding : shard_role::loading;
-    } else if (copy_ != nullptr) {
+    } else if (copy_ != nullptr || is_dropping_) {
         now.role = shard_role::leaving;
     }
     return now;

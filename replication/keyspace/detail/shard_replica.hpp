@@ -72,7 +72,7 @@ public:
     void receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope);
 
     /// Creates the copy that the node's disk is about to fill. Call it before the first tick.
-    shard_copy& restore();
+    void restore();
 
     /// Destroys the copy, since its node is about to be destroyed.
     void detach() noexcept { copy_.reset(); }
@@ -119,7 +119,7 @@ public:
 
     /// True if this node is a replica, or has a copy that the replicas have not taken over.
     [[nodiscard]] bool is_needed() const noexcept {
-        return is_replica_ || stage() != codec::copy_stage::absent;
+        return is_replica_ || is_dropping_ || stage() != codec::copy_stage::absent;
     }
 
     [[nodiscard]] shard_status status() const;
@@ -194,6 +194,8 @@ private:
     std::shared_ptr<shard_copy> copy_;
     bool is_running_ = false;
     bool is_empty_ = false;
+    /// True while a dropped copy is still on the disk.
+    bool is_dropping_ = false;
     /// True from restore() until the copy has loaded.
     bool is_restored_ = false;
     /// The latest incarnation of any copy of this process.

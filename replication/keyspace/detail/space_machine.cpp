@@ -144,6 +144,15 @@ void space_machine::accept(net::monotonic_time now, const rpc_call& call, codec:
     slots_[shard].requests.accept(now, call, std::move(request));
 }
 
+void space_machine::attach_disk() {
+    if (shard_log* const log = shared().node.log) {
+        const auto create_copy = [this](std::uint32_t number) {
+            slots_[number].shard.restore();
+        };
+        log->add_space(id(), {options().name, options().shards, options().factor > 1, create_copy});
+    }
+}
+
 void space_machine::detach() noexcept {
     for (slot& each : slots_) {
         each.shard.detach();

@@ -36,6 +36,8 @@ public:
 
     /// Destroys the copies, since their node is about to be destroyed.
     void detach() noexcept;
+    /// Lets the node's log restore the copies. Does nothing without a node, or if the node has no directory.
+    void attach_disk();
 
     /// Appends announcements to `out`. All other output goes to service_state::out.
     void tick(net::monotonic_time now, protocol_output& out);

@@ -8,6 +8,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/shard/persistence/inspection.hpp>
+#include <phoenix/replication/shard/persistence/manifest.hpp>
 #include <phoenix/replication/shard/persistence/snapshot.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/storage/file_io.hpp>
@@ -32,6 +33,11 @@ namespace {
 constexpr std::size_t copied_at_once = 1024UL * 1024;
 /// The last record of a backup. Its payload is the count of the records before it.
 constexpr auto end_record = record_kind{0x454E44};
+/// With keyspaces, these records precede those of the journal, each in an item of its own: the manifest, and for each
+/// snapshot of a placed shard, its start and its frames.
+constexpr auto manifest_record = record_kind{0x4D414E};
+constexpr auto shard_start_record = record_kind{0x534844};
+constexpr auto shard_frame_record = record_kind{0x46524D};
 
 /// Copies a part of a file. Returns the number of bytes copied, which is less than `bytes` if `from` ends early.
 [[nodiscard]] net::task<std::uint64_t> copy(const net::file& from, std::uint64_t offset, net::file& to,
@@ -103,6 +109,12 @@ public:
         ++records_;
     }
 
+    /// Appends a record that does not belong to the journal.
+    [[nodiscard]] net::task<> add_item(record_kind kind, std::span<const std::byte> payload) {
+        append_record(buffer_, {kind, 0, 0}, payload);
+        co_await flush();
+    }
+
     [[nodiscard]] net::task<> flush() {
         co_await blocks_.add(buffer_);
         buffer_.clear();
@@ -124,15 +136,57 @@ private:
     std::vector<std::byte> buffer_;
 };
 
+/// Appends the snapshot of a placed shard. Returns false if it cannot be read.
+[[nodiscard]] net::task<bool> add_shard(record_file& to, std::string directory, copy_tag tag) {
+    // The node may have written a later snapshot since the backup began.
+    const std::string path = snapshot_path(directory, tag, 0);
+    const net::file original = co_await net::file::open(path);
+    const std::optional<snapshot_head> head = co_await read_snapshot_head(path);
+    if (!head) {
+        co_return false;
+    }
+    crdt::byte_writer start;
+    start.write_fixed64(tag.copy);
+    start.write_fixed64(head->id);
+    start.write_fixed64(head->next_record);
+    co_await to.add_item(shard_start_record, start.bytes());
+    block_reader in(original, snapshot_head_bytes, snapshot_head_bytes + head->bytes, head->id,
+                    on_damage::stop);
+    for (;;) {
+        const std::span<const std::byte> frame = co_await in.next();
+        if (frame.empty()) {
+            co_return in.is_intact();
+        }
+        co_await to.add_item(shard_frame_record, frame);
+    }
+}
+
+/// Appends the manifest and the snapshots of the placed shards. Returns false if one of them cannot be read.
+[[nodiscard]] net::task<bool> add_shards(record_file& to, std::string directory, const manifest& stored) {
+    if (stored.has_file) {
+        const std::vector<std::byte> encoded = stored.encode();
+        co_await to.add_item(manifest_record, encoded);
+    }
+    bool are_intact = !stored.is_lost;
+    for (const auto& each : stored.copies) {
+        are_intact = are_intact && !each.second.has_lost_snapshot();
+        if (are_intact && each.second.head && each.second.tag.shard.is_placed()) {
+            are_intact = co_await add_shard(to, directory, each.second.tag);
+        }
+    }
+    co_return are_intact;
+}
+
 /// Returns nothing if a part of the data cannot be read, perhaps because the node has just replaced it.
 [[nodiscard]] net::task<std::optional<backup_size>> try_backup(std::string directory, std::string to,
                                                                codec::compression algorithm) {
-    std::optional<snapshot_head> head = co_await find_snapshot(directory);
+    manifest stored = co_await read_manifest(directory);
+    std::optional<snapshot_head> head = stored.copies.at(0).head;
     const bool has_snapshot = head.has_value();
     if (!has_snapshot) {
         const auto ignore = [](const record&) {
         };
-        const journal_content journal = co_await read_journal(directory, 1, ignore);
+        const journal_content journal = co_await read_journal(directory, stored.first_record, ignore);
         head = co_await write_empty_snapshot(to, journal.owner);
     } else {
         head = co_await copy_snapshot(snapshot_path(directory, head->id), *head, to, algorithm);
@@ -142,14 +196,20 @@ private:
     }
     net::file made = co_await net::file::open(to, write_or_create);
     record_file records(made, *head, algorithm);
-    const auto add = [&records](const record& each) {
+    const bool has_shards = co_await add_shards(records, directory, stored);
+    if (!has_shards) {
+        co_return std::nullopt;
+    }
+    const auto add = [&](record each) {
         records.add(each);
+        // Reveals a shard that the node has dropped and created again meanwhile.
+        static_cast<void>(stored.route(each));
     };
     const auto flush = [&records] {
         return records.flush();
     };
-    const journal_content found = co_await read_journal(directory, head->next_record, add, flush);
-    if (!found.damaged.empty() || found.has_gap) {
+    const journal_content found = co_await read_journal(directory, stored.first_record, add, flush);
+    if (!found.damaged.empty() || found.has_gap || stored.remove_superseded()) {
         co_return std::nullopt;
     }
     if (!has_snapshot && found.used.empty()) {
@@ -171,28 +231,105 @@ constexpr std::string_view is_unfinished = "restoring-";
     }
 }
 
+/// Creates the manifest and the snapshots of the placed shards from their records in a backup.
+class shard_maker {
+public:
+    shard_maker(std::string directory, const snapshot_head& ordinary)
+        : directory_(std::move(directory)), head_(ordinary) {
+        stored_.first_record = ordinary.next_record;
+    }
+
+    /// Returns the first item that follows these records.
+    [[nodiscard]] net::task<std::span<const std::byte>> copy_from(block_reader& items) {
+        for (;;) {
+            const std::span<const std::byte> item = co_await items.next();
+            const record next = read_record(item, 0).value_or(record());
+            if (next.kind == shard_frame_record && blocks_) {
+                co_await blocks_->add(next.payload);
+                continue;
+            }
+            co_await end_snapshot();
+            if (next.kind == manifest_record) {
+                stored_ = manifest::decode(next.payload);
+                names_.emplace_back(manifest_name);
+                co_await write_manifest_file(unfinished_path(names_.back()), stored_.encode());
+            } else if (next.kind == shard_start_record) {
+                co_await begin_snapshot(next.payload);
+            } else {
+                co_return item;
+            }
+        }
+    }
+
+    [[nodiscard]] std::uint64_t first_record() const noexcept { return stored_.first_record; }
+
+    /// Gives the files their final names, the manifest first: it reveals any snapshot that is missing after a crash.
+    [[nodiscard]] net::task<> publish() {
+        for (const std::string& name : names_) {
+            const std::string path = fmt::format("{}/{}", directory_, name);
+            co_await net::rename_file(unfinished_path(name), path);
+        }
+    }
+
+private:
+    [[nodiscard]] std::string unfinished_path(const std::string& name) const {
+        return fmt::format("{}/{}{}", directory_, is_unfinished, name);
+    }
+
+    [[nodiscard]] net::task<> begin_snapshot(std::span<const std::byte> start) {
+        crdt::byte_reader in(start);
+        const auto listed = stored_.copies.find(in.read_fixed64());
+        if (listed == stored_.copies.end()) {
+            throw_error(errc::unreadable_data,
+                        "restoring a backup: expected only the shards that its manifest lists");
+        }
+        head_.id = in.read_fixed64();
+        head_.next_record = in.read_fixed64();
+        names_.push_back(snapshot_path("", listed->second.tag, head_.id).substr(1));
+        file_ = co_await net::file::open(unfinished_path(names_.back()), write_truncated);
+        blocks_.emplace(*file_, snapshot_head_bytes, head_.id, codec::compression::zlib);
+    }
+
+    [[nodiscard]] net::task<> end_snapshot() {
+        if (blocks_) {
+            co_await blocks_->flush();
+            head_.bytes = blocks_->end() - snapshot_head_bytes;
+            head_.raw_bytes = blocks_->raw_bytes();
+            co_await renew_snapshot_head(unfinished_path(names_.back()), head_);
+            blocks_.reset();
+        }
+    }
+
+    const std::string directory_;
+    manifest stored_;
+    std::vector<std::string> names_;
+    /// The snapshot that is being written.
+    snapshot_head head_;
+    std::optional<net::file> file_;
+    std::optional<block_writer> blocks_;
+};
+
 /// Copies the records of a backup into the segments of a new journal.
 class journal_maker {
 public:
     journal_maker(std::string directory, const snapshot_head& head) noexcept
-        : directory_(std::move(directory)), head_(head), next_(head.next_record) {}
+        : directory_(std::move(directory)), head_(head) {}
 
-    /// Returns false if a record is missing or damaged.
-    [[nodiscard]] net::task<bool> copy_from(const net::file& backup, std::uint64_t at, std::uint64_t end) {
-        block_reader items(backup, at, end, head_.id, on_damage::stop);
-        for (;;) {
-            const std::span<const std::byte> item = co_await items.next();
-            if (item.empty()) {
-                break;
-            }
+    /// Copies `item`, which begins with the record `first`, and all further items. Returns false if a record is missing
+    /// or damaged.
+    [[nodiscard]] net::task<bool> copy_from(block_reader& items, std::span<const std::byte> item,
+                                            std::uint64_t first) {
+        next_ = first;
+        while (!item.empty()) {
             if (!add_records(item)) {
                 co_return false;
             }
             if (segment_.size() >= segment_bytes || (count_ && !segment_.empty())) {
                 co_await write_segment();
             }
+            item = co_await items.next();
         }
-        const bool is_complete = items.is_intact() && count_ == next_ - head_.next_record;
+        const bool is_complete = items.is_intact() && count_ == next_ - first;
         co_return is_complete;
     }
 
@@ -252,7 +389,7 @@ private:
 
     const std::string directory_;
     const snapshot_head head_;
-    std::uint64_t next_;
+    std::uint64_t next_ = 0;
     /// The content of the segment that is not written yet.
     std::vector<std::byte> segment_;
     std::uint32_t segments_ = 0;
@@ -304,7 +441,8 @@ net::task<backup_size> write_backup(std::string directory, std::string to, codec
 net::task<> restore_backup(std::string from, std::string directory) {
     const std::vector<std::string> names = co_await net::list_directory(directory);
     const bool is_used = std::ranges::any_of(names, [](const std::string& each) {
-        return is_segment_name(each) || each.starts_with("snapshot-");
+        return is_segment_name(each) || each.starts_with("snapshot-") ||
+               each.starts_with(shard_file_prefix) || each == manifest_name;
     });
     if (is_used) {
         throw std::system_error(std::make_error_code(std::errc::directory_not_empty),
@@ -322,11 +460,14 @@ net::task<> restore_backup(std::string from, std::string directory) {
     const std::uint64_t snapshot_end = snapshot_head_bytes + head->bytes;
     const std::uint64_t bytes = co_await backup.size();
     const std::string unfinished = fmt::format("{}/{}snapshot", directory, is_unfinished);
+    shard_maker shards(directory, *head);
     journal_maker journal(directory, *head);
     bool is_complete = false;
     std::exception_ptr failure;
     try {
-        is_complete = co_await journal.copy_from(backup, snapshot_end, bytes);
+        block_reader items(backup, snapshot_end, bytes, head->id, on_damage::stop);
+        const std::span<const std::byte> first = co_await shards.copy_from(items);
+        is_complete = co_await journal.copy_from(items, first, shards.first_record());
         if (is_complete) {
             net::file made = co_await net::file::open(unfinished, write_truncated);
             co_await copy(backup, 0, made, 0, snapshot_end);
@@ -345,6 +486,7 @@ net::task<> restore_backup(std::string from, std::string directory) {
     }
     // A cancellation must not leave only some of the files with their final names.
     co_await net::shielded(journal.publish(), stopped);
+    co_await net::shielded(shards.publish(), stopped);
     co_await net::shielded(net::rename_file(unfinished, snapshot_path(directory, head->id)), stopped);
     co_await net::sync_directory(directory);
 }

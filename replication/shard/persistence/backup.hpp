@@ -3,9 +3,9 @@
 //   co_await write_backup("/var/lib/tea", "/backup/monday");        // while the node runs, in any process
 //   co_await restore_backup("/backup/monday", "/var/lib/tea");      // before a node starts with this directory
 //
-// A backup is the node's latest snapshot, followed by the journal records that the snapshot does not cover. A restored
-// node gets a new incarnation, and receives later changes from its peers. Changes made after the backup are lost only
-// if no running node has them.
+// A backup is the latest snapshot of each shard on the node, followed by the journal records that they may not cover. A
+// restored node gets a new incarnation, and receives later changes from its peers. Changes made after the backup are
+// lost only if no running node has them.
 //
 // Both parts are compressed (block_file.hpp) with the algorithm of the backup, whichever one the node uses. Every build
 // can read the default, zlib.

@@ -10,7 +10,8 @@ namespace phoenix::replication {
 
 struct durability_options {
     /// A snapshot is written when the journal has grown by this size or by the size of the last snapshot, whichever is
-    /// larger. Both sizes are without compression.
+    /// larger. Both sizes are without compression. With keyspaces, the snapshots of all shards count together, and
+    /// this size is scaled by the share of the shards that the node holds, down to an eighth.
     std::uint64_t snapshot_after_bytes = 64UL * 1024 * 1024;
 
     journal_options journal = {};

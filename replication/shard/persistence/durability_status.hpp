@@ -6,7 +6,7 @@
 namespace phoenix::replication {
 
 struct durability_status {
-    /// Size of the journal and of the last snapshot, in bytes.
+    /// Size of the journal and of the last snapshots of all shards, in bytes.
     std::uint64_t journal_bytes = 0;
     std::uint64_t snapshot_bytes = 0;
     std::uint64_t snapshots = 0;

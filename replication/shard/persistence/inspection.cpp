@@ -135,8 +135,7 @@ private:
 
 /// Writes a snapshot with the objects that can be read. Some objects may be missing, so the snapshot must not claim to
 /// contain any batch: the version vector in its `transfer_begin` frame is empty.
-[[nodiscard]] net::task<> write_readable_part(std::string directory, snapshot_head head,
-                                              snapshot_frames found) {
+[[nodiscard]] net::task<> write_readable_part(std::string path, snapshot_head head, snapshot_frames found) {
     const codec::limits limits = any_limits();
     std::vector<codec::frame> content = std::move(found.members);
     codec::behind covered;
@@ -150,7 +149,7 @@ private:
     content.push_back(codec::encode(end, limits));
     content.push_back(codec::encode(covered, limits));
     ++head.id;
-    net::file file = co_await net::file::open(snapshot_path(directory, head.id), write_truncated);
+    net::file file = co_await net::file::open(path, write_truncated);
     block_writer blocks(file, snapshot_head_bytes, head.id, codec::compression::zlib);
     for (const codec::frame& each : content) {
         co_await blocks.add(each.bytes());
@@ -160,7 +159,7 @@ private:
     head.raw_bytes = blocks.raw_bytes();
     co_await file.sync_data();
     file.close();
-    co_await renew_snapshot_head(snapshot_path(directory, head.id), head);
+    co_await renew_snapshot_head(path, head);
 }
 
 /// Writes the records that can be read to a new segment, with consecutive numbers from `first` on.
@@ -195,13 +194,66 @@ private:
     co_await net::sync_directory(directory);
 }
 
-[[nodiscard]] net::task<directory_report> inspect_once(std::string directory,
+/// Replaces a damaged snapshot by its readable part.
+[[nodiscard]] net::task<> repair_snapshot(std::string directory, stored_copy copy) {
+    const std::string damaged =
+        snapshot_path(directory, copy.tag, copy.head ? copy.head->id : copy.snapshot_id);
+    if (!copy.head) {
+        const bool has_file = co_await exists(damaged);
+        if (has_file) {
+            co_await set_aside(damaged);
+        }
+        co_return;
+    }
+    snapshot_frames frames = co_await read_frames(damaged, *copy.head, true);
+    const bool is_placed = copy.tag.shard.is_placed();
+    const std::string repaired = is_placed ? damaged + ".new" : snapshot_path(directory, copy.head->id + 1);
+    co_await write_readable_part(repaired, *copy.head, std::move(frames));
+    co_await set_aside(damaged);
+    if (is_placed) {
+        co_await net::rename_file(repaired, damaged);
+    }
+}
+
+[[nodiscard]] net::task<> inspect_snapshot(std::string directory, stored_copy copy, snapshot_report& found) {
+    found.snapshot = copy.head;
+    found.is_snapshot_intact = !copy.has_lost_snapshot();
+    if (!copy.head) {
+        co_return;
+    }
+    try {
+        const snapshot_frames frames =
+            co_await read_frames(snapshot_path(directory, copy.tag, copy.head->id), *copy.head, false);
+        found.objects = frames.count - frames.leading_slices;
+        found.is_snapshot_intact = found.is_snapshot_intact && frames.is_intact;
+    } catch (const std::system_error& e) {
+        if (e.code() != std::errc::no_such_file_or_directory) {
+            throw;
+        }
+        found.is_snapshot_intact = false; // a running node may have dropped the copy
+    }
+}
+
+/// Returns numbers that change whenever a node replaces a snapshot, drops a copy or releases records.
+[[nodiscard]] std::vector<std::uint64_t> revision_of(const manifest& stored) {
+    std::vector<std::uint64_t> numbers{stored.first_record, stored.next_copy};
+    for (const auto& [number, copy] : stored.copies) {
+        numbers.push_back(copy.head ? copy.head->id : 0);
+    }
+    return numbers;
+}
+
+/// Adds the copies that only the journal names to `stored`. The report lists the placed ones in the same order.
+[[nodiscard]] net::task<directory_report> inspect_once(std::string directory, manifest& stored,
                                                        std::function<void(const record&)> visit) {
     directory_report found;
-    found.snapshot = co_await find_snapshot(directory);
     found.is_marked = co_await exists(damage_mark(directory));
-    const std::uint64_t from = found.snapshot ? found.snapshot->next_record : 1;
-    found.journal = co_await read_journal(directory, from, std::move(visit));
+    const std::uint64_t from = stored.first_record;
+    const auto route = [&](record each) {
+        visit(each);
+        static_cast<void>(stored.route(each));
+    };
+    found.journal = co_await read_journal(directory, from, route);
     if (!found.journal.damaged.empty()) {
         // Records that a running node appends during the scan can look like damage. Real damage survives a rescan.
         const std::function<void(const record&)> ignore = [](const record&) {
@@ -211,18 +263,23 @@ private:
             found.journal = std::move(again);
         }
     }
-    if (found.snapshot) {
-        const snapshot_frames frames =
-            co_await read_frames(snapshot_path(directory, found.snapshot->id), *found.snapshot, false);
-        found.objects = frames.count - frames.leading_slices;
-        found.is_snapshot_intact = frames.is_intact;
+    if (const std::uint64_t end = stored.end_of_snapshots(); found.journal.next < end) {
+        found.journal.damaged.push_back({found.journal.next, end - 1});
+    }
+    found.is_manifest_intact = !stored.remove_superseded() && !stored.is_lost;
+    for (const auto& each : stored.copies) {
+        snapshot_report* report = &found;
+        if (const shard_id& id = each.second.tag.shard; id.is_placed()) {
+            report = &found.shards.emplace_back();
+            found.shards.back().name =
+                fmt::format("shard {} of {}", id.number, stored.describe_space(id.space));
+        }
+        co_await inspect_snapshot(directory, each.second, *report);
     }
     co_return found;
 }
 
-} // namespace
-
-std::string describe(const record& each) {
+[[nodiscard]] std::string describe_content(const record& each) {
     if (each.kind == record_kind::all_durable) {
         return "all earlier records are on disk";
     }
@@ -251,6 +308,16 @@ std::string describe(const record& each) {
                         : fmt::format("{}, {}{}", text, objects, objects == 1 ? " object" : " objects");
 }
 
+} // namespace
+
+std::string describe(const record& each) {
+    record content = each;
+    const copy_tag tag = take_tag(content);
+    return tag.shard.is_placed() ? fmt::format("shard {} of {:016x}, copy {}: {}", tag.shard.number,
+                                               tag.shard.space, tag.copy, describe_content(content))
+                                 : describe_content(content);
+}
+
 net::task<bool> is_intact(std::string path, snapshot_head head) {
     const snapshot_frames found = co_await read_frames(std::move(path), head, false);
     co_return found.is_intact;
@@ -259,10 +326,11 @@ net::task<bool> is_intact(std::string path, snapshot_head head) {
 net::task<directory_report> inspect_directory(std::string directory,
                                               std::function<void(const record&)> visit) {
     for (;;) {
-        directory_report found = co_await inspect_once(directory, visit);
-        const std::optional<snapshot_head> latest = co_await find_snapshot(directory);
-        const bool has_changed = latest && (!found.snapshot || found.snapshot->id != latest->id);
-        if (found.is_intact() || !has_changed) {
+        manifest stored = co_await read_manifest(directory);
+        const std::vector<std::uint64_t> before = revision_of(stored);
+        directory_report found = co_await inspect_once(directory, stored, visit);
+        const manifest latest = co_await read_manifest(directory);
+        if (found.is_intact() || revision_of(latest) == before) {
             co_return found;
         }
         // The node has written a new snapshot meanwhile, so the inspection starts again.
@@ -272,20 +340,30 @@ net::task<directory_report> inspect_directory(std::string directory,
 net::task<directory_report> repair_directory(std::string directory) {
     const net::file lock = co_await lock_directory(directory);
     std::vector<kept_record> records;
-    const auto keep = [&records](const record& each) {
-        records.push_back({each.kind, {each.payload.begin(), each.payload.end()}});
+    manifest stored = co_await read_manifest(directory);
+    const auto keep = [&](const record& each) {
+        if (record content = each; stored.route(content) != nullptr) {
+            records.push_back({each.kind, {each.payload.begin(), each.payload.end()}});
+        }
     };
-    directory_report found = co_await inspect_directory(directory, keep);
-    if (!found.is_snapshot_intact) {
-        snapshot_frames frames =
-            co_await read_frames(snapshot_path(directory, found.snapshot->id), *found.snapshot, true);
-        co_await write_readable_part(directory, *found.snapshot, std::move(frames));
-        co_await set_aside(snapshot_path(directory, found.snapshot->id));
+    directory_report found = co_await inspect_once(directory, stored, keep);
+    auto placed = found.shards.begin();
+    for (auto& each : stored.copies) {
+        stored_copy& copy = each.second;
+        if (!(copy.tag.shard.is_placed() ? placed++->is_snapshot_intact : found.is_snapshot_intact)) {
+            co_await repair_snapshot(directory, copy);
+            copy.snapshot_id = copy.head ? copy.head->id + 1 : 0;
+        }
     }
     if (!found.journal.damaged.empty()) {
-        const std::uint64_t from = found.snapshot ? found.snapshot->next_record : 1;
+        // The records get new numbers, which no snapshot may seem to cover.
+        stored.first_record = stored.end_of_snapshots();
         journal_content before = found.journal;
-        co_await write_records(directory, from, std::move(before), std::move(records));
+        co_await write_records(directory, stored.first_record, std::move(before), std::move(records));
+    }
+    if (!found.is_intact() && (stored.has_file || !found.is_manifest_intact)) {
+        stored.next_copy = stored.unused_copy();
+        co_await write_manifest(directory, stored.encode());
     }
     if (found.is_marked) {
         co_await net::remove_file(damage_mark(directory));

@@ -2,29 +2,23 @@
 
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/messages.hpp>
-#include <phoenix/codec/state_compression.hpp>
-#include <phoenix/net/deadline.hpp>
 #include <phoenix/net/file_system.hpp>
-#include <phoenix/net/sleep.hpp>
-#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/core/options_check.hpp>
-#include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/shard/delta/large_batch.hpp>
-#include <phoenix/replication/shard/persistence/recovery.hpp>
+#include <phoenix/replication/shard/persistence/snapshot.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
-#include <phoenix/replication/storage/file_io.hpp>
 
 #include <algorithm>
+#include <array>
 #include <bit>
-#include <chrono>
 #include <cstddef>
+#include <exception>
 #include <memory>
 #include <new>
 #include <span>
 #include <system_error>
+#include <tuple>
 #include <utility>
 
 namespace phoenix::replication {
@@ -34,12 +28,17 @@ namespace {
 /// The frames of a large batch, as the payload of a record in the journal.
 class batch_payload final : public large_payload {
 public:
-    explicit batch_payload(std::shared_ptr<large_batch> batch) noexcept
-        : batch_(std::move(batch)), frames_(batch_) {}
+    batch_payload(const copy_tag& tag, std::shared_ptr<large_batch> batch) noexcept
+        : tag_(tag), batch_(std::move(batch)), frames_(batch_) {}
 
-    [[nodiscard]] std::size_t size() const noexcept override { return batch_->bytes(); }
+    [[nodiscard]] std::size_t size() const noexcept override {
+        return tag_.prefix().size() + batch_->bytes();
+    }
 
     [[nodiscard]] std::span<const std::byte> next() override {
+        if (!std::exchange(has_begun_, true) && !tag_.prefix().empty()) {
+            return tag_.prefix();
+        }
         current_ = frames_.is_done() ? codec::frame() : frames_.next();
         if (batch_->is_damaged()) {
             throw_error(errc::not_durable,
@@ -48,51 +47,62 @@ public:
         return current_.bytes();
     }
 
-    void rewind() override { frames_ = large_batch::reader(batch_); }
+    void rewind() override {
+        has_begun_ = false;
+        frames_ = large_batch::reader(batch_);
+    }
 
 private:
+    copy_tag tag_;
+    bool has_begun_ = false;
     std::shared_ptr<large_batch> batch_;
     large_batch::reader frames_;
     codec::frame current_;
 };
 
-/// Timeouts of finish().
-constexpr net::nanoseconds finish_usual = std::chrono::seconds(5);
-constexpr net::nanoseconds finish_if_full = std::chrono::milliseconds(200);
-/// Pause after a failed snapshot. Doubles with each further failure up to the maximum.
-constexpr net::nanoseconds snapshot_pause_min = std::chrono::seconds(1);
-constexpr net::nanoseconds snapshot_pause_max = std::chrono::seconds(15);
-
 } // namespace
 
-persistence::persistence(net::loop& owner, object_store& objects, replicator& delta, member_exchange& members,
-                         clock_exchange& clocks, std::string_view cluster, std::string directory,
-                         const durability_options& options, std::function<void()> wake)
-    : loop_(owner), objects_(objects), delta_(delta), members_(members), clocks_(clocks),
-      cluster_(type_id(std::string(cluster), 1)), directory_(std::move(directory)), options_(options),
-      wake_(std::move(wake)) {
-    options_.validate();
+persistence::persistence(shard_log& log, const shard_id& id, object_store& objects, replicator& delta,
+                         member_exchange& members, std::function<void()> wake)
+    : loop_(log.loop()), log_(log), objects_(objects), delta_(delta), members_(members),
+      wake_(std::move(wake)), tag_{id} {
+    log_.add(*this);
     static_cast<void>(delta_.set_observer(this));
 }
 
 persistence::~persistence() {
-    static_cast<void>(delta_.set_observer(nullptr));
+    if (is_attached_) {
+        log_.remove(*this);
+        detach();
+    }
 }
 
-// --- Recovery.
+// --- The beginning and the end of a copy.
 
-net::task<> persistence::recover(bool has_peers) {
-    lock_ = co_await lock_directory(directory_);
-    recovery before(loop_, objects_, delta_, members_, clocks_, directory_, cluster_, has_peers);
-    recovered_data found = co_await before.run();
-    snapshot_id_ = found.snapshot_id;
-    snapshot_bytes_ = found.snapshot_bytes;
-    snapshot_raw_bytes_ = found.snapshot_raw_bytes;
+void persistence::begin(journal& records, std::uint64_t copy) {
+    journal_ = &records;
+    tag_.copy = copy;
+    outdated_rewritten_ = outdated_changes();
+    objects_.set_disk_full(!accepts_changes());
+}
+
+void persistence::resume(journal& records, const recovered_shard& found) {
+    journal_ = &records;
+    tag_.copy = found.copy;
+    if (found.snapshot) {
+        set_snapshot(*found.snapshot);
+    }
+    if (found.is_outdated) {
+        outdated_rewritten_.reset();
+    }
+    first_pinned_ = found.first_record;
+    logged_bytes_ = found.logged_bytes;
     has_gap_ = found.has_gap;
     is_damaged_ = found.is_damaged;
-    journal_.emplace(loop_, directory_, options_.journal, owner(), std::move(found.journal),
-                     [this] { journal_progressed(); });
-    journal_base_ = journal_->bytes();
+    if (journal_->interruptions() > 0) {
+        // The rows of other shards have overflowed the journal, which has dropped the records that it repeats.
+        interrupt();
+    }
     append_members();
     if (!has_gap_) {
         // With a gap, the durable batches are unknown until the next snapshot.
@@ -107,52 +117,79 @@ net::task<> persistence::recover(bool has_peers) {
     }
 }
 
+void persistence::drop(std::function<void()> dropped) {
+    PHOENIX_ASSERT(tag_.shard.is_placed() && journal_ != nullptr && !is_writing_snapshot_,
+                   "a placed copy is dropped between its snapshots", tag_.copy);
+    log_.drop(*this, std::move(dropped));
+    // The replicas have the changes on their disks.
+    end_groups({});
+    detach();
+}
+
+void persistence::detach() noexcept {
+    is_attached_ = false;
+    journal_ = nullptr;
+    static_cast<void>(delta_.set_observer(nullptr));
+}
+
 bool persistence::is_healed() const {
     // The damage is considered repaired once this node has every batch that one of its peers has.
     return delta_.covered().leq(delta_.joined()) &&
            std::ranges::any_of(delta_.links(), [&](const auto& each) {
-               const batch_vector& has = each.second.peer.has;
-               return each.second.peer.has_acked && !has.empty() && has.leq(delta_.joined());
+               const peer_link& peer = each.second.peer;
+               // Damage to a shared journal also casts doubt on the shards that were never written to.
+               const bool may_be_empty = log_.has_keyspaces() && peer.phase == codec::node_phase::open;
+               return peer.has_acked && (!peer.has.empty() || may_be_empty) && peer.has.leq(delta_.joined());
            });
-}
-
-journal_owner persistence::owner() const noexcept {
-    return {cluster_, objects_.self().node, objects_.self().incarnation};
 }
 
 void persistence::update_owner() {
     is_reloading_ = true;
-    if (journal_) {
-        journal_->set_owner(owner());
+    if (journal_ != nullptr) {
+        if (!tag_.shard.is_placed()) {
+            journal_->set_owner(log_.owner());
+        }
         append_members();
     }
 }
 
 // --- Appending.
 
+void persistence::pin_next_record() {
+    last_record_ = journal_->last() + 1;
+    first_pinned_ = first_pinned_.value_or(last_record_);
+    if (!awaits_progress_ && tag_.shard.is_placed()) {
+        log_.await_progress(*this);
+        awaits_progress_ = true;
+    }
+}
+
+void persistence::append(record_kind kind, const codec::frame& content) {
+    const std::array<std::span<const std::byte>, 2> pieces{tag_.prefix(), content.bytes()};
+    pin_next_record();
+    journal_->append(tag_.stored_kind(kind), pieces);
+}
+
 void persistence::append_members() {
     const member_list& all = delta_.acks().members();
     members_seen_ = all.changes().count();
     codec::members page;
-    const auto append = [&] {
-        journal_->append(members_record, codec::encode(page, any_limits()).bytes());
+    const auto append_page = [&] {
+        append(members_record, codec::encode(page, any_limits()));
         page.rows.clear();
     };
     for (const auto& [node, row] : all.rows()) {
         page.rows.push_back(row);
         if (page.rows.size() == delta_.options().frames.peers_max) {
-            append();
+            append_page();
         }
     }
-    append();
+    append_page();
 }
 
-void persistence::append_formats_if_changed() {
-    const format_catalog& formats = members_.list().formats();
-    if (formats_seen_ != formats.changes()) [[unlikely]] {
-        formats_seen_ = formats.changes();
-        journal_->append(members_record,
-                         codec::encode(codec::members{.formats = formats.rows()}, any_limits()).bytes());
+void persistence::append_members_if_changed() {
+    if (members_.list().changes().count() != members_seen_) [[unlikely]] {
+        append_members();
     }
 }
 
@@ -163,19 +200,7 @@ void persistence::append_held_if_due() {
         return;
     }
     batches_since_held_ = bytes_since_held_ = 0;
-    const codec::frame encoded =
-        codec::encode(codec::behind{to_wire(delta_.unsent().update_held())}, any_limits());
-    journal_->append(held_record, encoded.bytes());
-}
-
-void persistence::append_clock() {
-    clock_seen_ = clocks_.record();
-    if (clock_seen_) {
-        crdt::byte_writer out;
-        out.write_fixed64(clock_seen_->time_us);
-        out.write_fixed64(clock_seen_->wall_us);
-        journal_->append(clock_record, out.bytes());
-    }
+    append(held_record, codec::encode(codec::behind{to_wire(delta_.unsent().update_held())}, any_limits()));
 }
 
 void persistence::coverage::add(const journaled_batch& added, std::uint64_t first) {
@@ -187,20 +212,32 @@ void persistence::coverage::add(const journaled_batch& added, std::uint64_t firs
 
 void persistence::batch_joined(const crdt::replica_id& origin, const logged_batch& batch) noexcept {
     try {
-        if (!journal_) {
-            // The program changed objects before recover() finished.
+        if (journal_ == nullptr) {
+            // The program changed objects before the recovery ended.
             early_.push_back({origin, batch});
             return;
         }
-        append_formats_if_changed();
+        logged_bytes_ += batch.bytes;
+        if (log_.is_saving_room() && !is_writing_snapshot_ && origin != self()) [[unlikely]] {
+            return interrupt();
+        }
+        log_.append_formats_if_changed();
         pieces_.clear();
+        if (tag_.shard.is_placed()) {
+            // A copy that has a batch after a crash must also know the copies that it knew before.
+            append_members_if_changed();
+            pieces_.push_back(tag_.prefix());
+        }
         for (const codec::frame& each : batch.frames) {
             pieces_.push_back(each.bytes());
         }
-        const record_kind kind = batch.is_stamp_refused ? unstamped_batch_record : batch_record;
+        const record_kind kind =
+            tag_.stored_kind(batch.is_stamp_refused ? unstamped_batch_record : batch_record);
+        pin_next_record();
         const std::uint64_t record =
-            batch.large != nullptr ? journal_->append(kind, std::make_unique<batch_payload>(batch.large))
-                                   : journal_->append(kind, pieces_);
+            batch.large != nullptr
+                ? journal_->append(kind, std::make_unique<batch_payload>(tag_, batch.large))
+                : journal_->append(kind, pieces_);
         ++batches_since_held_;
         bytes_since_held_ += batch.bytes;
         const journaled_batch added{record, origin, batch.last};
@@ -209,29 +246,22 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
             next_->add(added, batch.first);
         }
     } catch (const std::bad_alloc&) {
-        if (journal_) {
+        if (journal_ != nullptr) {
+            interrupt();
             journal_->interrupt("out of memory");
         }
     }
 }
 
 void persistence::tick() {
-    if (!journal_) {
+    if (journal_ == nullptr) {
         return;
     }
-    if (!is_interrupted_) {
-        append_formats_if_changed();
-    }
     append_held_if_due();
-    if (clocks_.record() != clock_seen_ && accepts_changes()) {
-        append_clock();
-    }
     if (open_group_ || objects_.has_strict_changes()) {
         commit();
     }
-    if (delta_.acks().members().changes().count() != members_seen_) {
-        append_members();
-    }
+    append_members_if_changed();
     if (const std::uint64_t transfers = delta_.counters().transfers_joined; transfers != transfers_seen_) {
         transfers_seen_ = transfers;
         has_gap_ = true;
@@ -242,18 +272,15 @@ void persistence::tick() {
     if (is_interrupted_ && (journal_->is_full() || (is_open() && !has_all_durable()))) {
         fail_if_interrupted();
     }
-    if (needs_snapshot()) {
-        is_snapshot_due_ = true;
-        snapshot_work_.set();
-    } else if (reserved_growth_ < options_.snapshot_after_bytes && reserved_growth_ < expected_growth()) {
-        snapshot_work_.set();
+    if (needs_snapshot() || needs_reserve()) {
+        log_.request_work();
     }
     if (is_open() && std::exchange(is_reloading_, false) && !has_all_durable()) {
         loop_.log(
             net::log_level::error, disk_component, "snapshots_suspended",
             "after loading again, this node lacks changes that are on its disk, so it writes no snapshots: "
             "restart it, unless the peer that received these changes comes back",
-            {{"directory", directory_}});
+            {{"directory", log_.directory()}});
     }
     objects_.set_disk_full(!accepts_changes());
 }
@@ -263,67 +290,72 @@ void persistence::tick() {
 void persistence::commit() {
     objects_.reset_strict_changes();
     delta_.close_batch(loop_.now());
-    journal_->commit();
+    sync();
     if (open_group_) {
-        open_group_->record = journal_->last();
-        open_group_->is_incomplete = delta_.has_withheld_changes();
+        open_group_->record = awaited_record();
+        if (delta_.has_withheld_changes()) {
+            open_group_->failure =
+                "expected changes that all members accept, found one that is too large or needs a later "
+                "version of its type, so it is not in the journal: the log names its key";
+        }
         groups_.push_back(std::exchange(open_group_, nullptr));
-        journal_progressed();
+        publish_state();
     }
 }
 
 persistence::position persistence::save() {
-    if (delta_.acks().members().changes().count() != members_seen_) {
-        append_members();
-    }
+    append_members_if_changed();
     commit();
-    return {delta_.joined(), journal_->last()};
+    return {delta_.joined(), awaited_record()};
 }
 
 bool persistence::accepts_changes() const noexcept {
-    constexpr std::size_t change_bytes = 64UL * 1024;
-    return journal_ && !is_interrupted_ && journal_->has_room(change_bytes);
+    return journal_ != nullptr && !is_interrupted_ && log_.has_room();
 }
 
-net::task<result<>> persistence::until_durable() {
+std::shared_ptr<commit_group> persistence::join_commit() {
     if (has_failed_ || is_closed_) {
-        co_return result<>::unconfirmed(errc::not_durable, is_closed_ ? "the node has ended"
-                                                                      : "the disk with " + directory_ +
-                                                                            " is full or has failed");
+        auto failed = std::make_shared<commit_group>();
+        failed->failure = is_closed_ ? "the node has ended"
+                                     : "the disk with " + log_.directory() + " is full or has failed";
+        failed->done.set();
+        return failed;
     }
-    if (journal_ && !is_interrupted_ && objects_.pending() == 0 && !delta_.has_withheld_changes() &&
-        journal_->durable() == journal_->last()) {
-        co_return result<>();
+    if (journal_ != nullptr && !is_interrupted_ && objects_.pending() == 0 &&
+        !delta_.has_withheld_changes() && !has_unsynced_records()) {
+        return nullptr;
     }
     if (!open_group_) {
         open_group_ = std::make_shared<commit_group>();
         wake_();
     }
-    const std::shared_ptr<commit_group> group = open_group_;
-    co_await group->done.wait();
-    if (group->has_failed) {
-        co_return result<>::unconfirmed(errc::not_durable, "the disk with " + directory_ +
-                                                               " failed while changes were written to it");
-    }
-    if (group->is_incomplete) {
-        co_return result<>::unconfirmed(
-            errc::not_durable,
-            "expected changes that all members accept, found one that is too large or needs a later "
-            "version of its type, so it is not in the journal: the log names its key");
-    }
-    co_return result<>();
+    return open_group_;
 }
 
-void persistence::journal_progressed() {
-    if (journal_->interruptions() != interruptions_seen_) {
-        interruptions_seen_ = journal_->interruptions();
-        has_gap_ = is_interrupted_ = true;
-        formats_seen_ = 0;
-        present_ = {durable_.entries(), {}};
-        next_.reset();
-        if (std::exchange(overflows_seen_, journal_->overflows()) == journal_->overflows()) {
-            fail_if_interrupted();
-        }
+void persistence::interrupt() {
+    has_gap_ = is_interrupted_ = true;
+    present_ = {durable_.entries(), {}};
+    next_.reset();
+}
+
+void persistence::journal_interrupted(bool is_slow) {
+    if (journal_ != nullptr && (has_unsynced_records() || !tag_.shard.is_placed())) {
+        interrupt();
+    }
+    if (!is_slow) {
+        fail_if_interrupted();
+    }
+}
+
+bool persistence::journal_progressed() {
+    publish_state();
+    awaits_progress_ = has_unsynced_records();
+    return awaits_progress_;
+}
+
+void persistence::publish_state() {
+    if (journal_ == nullptr) {
+        return;
     }
     std::deque<journaled_batch>& waiting = present_.waiting;
     for (; !waiting.empty() && waiting.front().record <= journal_->durable(); waiting.pop_front()) {
@@ -337,12 +369,12 @@ void persistence::journal_progressed() {
     wake_();
 }
 
-void persistence::fail_groups() {
+void persistence::end_groups(const std::string& failure) {
     if (open_group_) {
         groups_.push_back(std::exchange(open_group_, nullptr));
     }
     for (const auto& each : std::exchange(groups_, {})) {
-        each->has_failed = true;
+        each->failure = failure;
         each->done.set();
     }
 }
@@ -350,117 +382,71 @@ void persistence::fail_groups() {
 void persistence::fail_if_interrupted() {
     if (is_interrupted_) {
         has_failed_ = true;
-        fail_groups();
+        end_groups("the disk with " + log_.directory() + " failed while changes were written to it");
     }
 }
 
 void persistence::close() noexcept {
     is_closed_ = true;
-    fail_groups();
+    end_groups("the node has ended");
 }
 
-net::task<> persistence::finish() {
-    if (!journal_) {
-        co_return;
-    }
-    std::string failure;
-    try {
-        delta_.close_batch(loop_.now());
-        if (accepts_changes()) {
-            clocks_.renew_record(loop_.now());
-            append_clock();
-        }
-        const net::nanoseconds finish_max = journal_->is_full() ? finish_if_full : finish_usual;
-        if (is_interrupted_ && !has_failed_) {
-            co_await net::with_deadline(or_throw(until_durable()), finish_max);
-        }
-        co_await net::with_deadline(journal_->finish(), finish_max);
-    } catch (const std::system_error& e) {
-        rethrow_if_canceled(e);
-        failure = e.what();
-    }
-    if (!failure.empty()) {
-        loop_.log(net::log_level::error, disk_component, "final_sync_failed",
-                  "stopping, although the latest changes may not be on disk: " + failure,
-                  {{"directory", directory_}, {"reason", failure}});
-    }
-}
-
-durability_status persistence::status() const {
-    return {.journal_bytes = journal_ ? journal_->bytes() : 0,
-            .snapshot_bytes = snapshot_bytes_,
-            .snapshots = snapshots_,
-            .interruptions = journal_ ? journal_->interruptions() : 0,
-            .accepts_changes = accepts_changes(),
-            .is_damaged = is_damaged_,
-            .is_behind = is_behind(),
-            .needs_restart = is_open() && !has_all_durable()};
-}
+// --- Snapshots.
 
 bool persistence::needs_snapshot() const noexcept {
     if (is_writing_snapshot() || delta_.is_receiving_transfer()) {
         return false;
     }
-    const std::uint64_t grown = journal_->bytes() - std::min(journal_base_, journal_->bytes());
-    const bool is_due = has_gap_ || has_outdated_files() || (journal_->is_full() && grown > 0) ||
-                        grown > std::max(options_.snapshot_after_bytes, snapshot_raw_bytes_);
+    const bool is_due = has_gap_ || has_outdated_files() || delays_release();
     // Even if the journal cannot continue, a snapshot must not replace batches that may be durable only on this disk.
     return is_due && has_all_durable();
 }
 
-net::task<> persistence::run() {
-    co_await net::with_scope(&persistence::run_both, this);
-}
-
-net::task<> persistence::run_both(net::scope& children, persistence* self) {
-    children.spawn(self->journal_->run());
-    co_await self->write_snapshots();
-}
-
-net::task<> persistence::write_snapshots() {
-    co_await reserve_snapshot();
-    net::nanoseconds pause = snapshot_pause_min;
-    for (;;) {
-        co_await snapshot_work_.wait();
-        snapshot_work_.reset();
-        if (!is_snapshot_due_) {
-            if (reserved_growth_ < expected_growth()) {
-                co_await reserve_snapshot();
-            }
-            continue;
-        }
-        const std::uint64_t overflows = journal_->overflows();
-        const std::string failure = co_await failure_of(write_snapshot());
-        next_.reset();
-        journal_->use_reserve(false);
-        if (failure.empty()) {
-            pause = snapshot_pause_min;
-            co_await reserve_snapshot();
-        } else {
-            loop_.log(net::log_level::error, disk_component, "snapshot_failed",
-                      "no snapshot was written: " + failure,
-                      {{"directory", directory_}, {"reason", failure}});
-            if (overflows == journal_->overflows()) {
-                fail_if_interrupted();
-            }
-            co_await net::sleep_for(pause);
-            pause = std::min(2 * pause, snapshot_pause_max);
-        }
-        is_snapshot_due_ = false;
-        wake_();
-    }
+bool persistence::is_more_urgent_than(const persistence& other) const noexcept {
+    // A snapshot that keeps failing must not hold up the others.
+    const auto rank = [](const persistence& of) {
+        return std::tuple(of.failed_snapshots_, !of.delays_release(), !of.is_interrupted_,
+                          of.first_pinned_.value_or(of.snapshot_.next_record));
+    };
+    return rank(*this) < rank(other);
 }
 
 net::task<> persistence::write_snapshot() {
+    // The snapshots of the ordinary objects alternate between two files. A retry reuses the same file, so the last
+    // complete snapshot stays intact.
+    const std::string path =
+        snapshot_path(log_.directory(), tag_, snapshot_.id + 1) + (tag_.shard.is_placed() ? ".new" : "");
+    is_writing_snapshot_ = true;
+    std::exception_ptr failure;
+    try {
+        co_await write_snapshot_to(path);
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+        failure = std::current_exception();
+    }
+    next_.reset();
+    journal_->use_reserve(false);
+    if (failure && tag_.shard.is_placed()) {
+        co_await discard_file(path);
+    }
+    is_writing_snapshot_ = false;
+    failed_snapshots_ = failure ? failed_snapshots_ + 1 : 0;
+    publish_state();
+    if (failure) {
+        std::rethrow_exception(failure);
+    }
+}
+
+net::task<> persistence::write_snapshot_to(std::string path) {
     delta_.close_batch(loop_.now());
     const std::uint64_t transfers = delta_.counters().transfers_joined;
+    const std::uint64_t logged = logged_bytes_;
     snapshot_head head;
-    // Snapshots alternate between two files. A retry reuses the same file, so the last complete snapshot stays intact.
-    head.id = snapshot_id_ + 1;
+    head.id = snapshot_.id + 1;
     head.next_record = journal_->last() + 1;
     // The snapshot releases the earlier records of the clock.
-    append_clock();
-    head.owner = owner();
+    log_.append_clock();
+    head.owner = log_.owner();
     snapshot_content content;
     content.has = delta_.joined();
     content.latest = objects_.timestamps().last();
@@ -478,13 +464,18 @@ net::task<> persistence::write_snapshot() {
         return end_snapshot();
     };
     const snapshot_head written = co_await replication::write_snapshot(
-        snapshot_path(directory_, head.id), head, std::move(content), objects_, delta_.options().frames,
-        options_.snapshot_compression, gate);
-    snapshot_bytes_ = snapshot_head_bytes + written.bytes;
-    snapshot_raw_bytes_ = snapshot_head_bytes + written.raw_bytes;
-    snapshot_id_ = head.id;
+        path, head, std::move(content), objects_, delta_.options().frames,
+        log_.options().snapshot_compression, gate);
+    if (tag_.shard.is_placed()) {
+        co_await net::rename_file(path, snapshot_path(log_.directory(), tag_, head.id));
+        co_await net::sync_directory(log_.directory());
+    }
+    set_snapshot(written);
+    first_pinned_ = last_record_ >= head.next_record ? std::optional(head.next_record) : std::nullopt;
+    logged_bytes_ -= logged;
+    reserved_growth_ = 0;
     outdated_rewritten_ = outdated;
-    ++snapshots_;
+    is_damaged_ = is_damaged_ && !heals;
     if (next_) {
         for (const auto& [origin, number] : has) {
             durable_.advance(origin, number);
@@ -493,14 +484,12 @@ net::task<> persistence::write_snapshot() {
         is_interrupted_ = has_failed_ = false;
         has_gap_ = delta_.counters().transfers_joined != transfers;
     }
-    if (heals) {
-        co_await net::remove_file(damage_mark(directory_));
-        co_await net::sync_directory(directory_);
-        is_damaged_ = false;
-    }
-    journal_->forget_before(head.next_record);
-    journal_base_ = journal_->bytes();
-    journal_progressed();
+}
+
+void persistence::set_snapshot(const snapshot_head& head) noexcept {
+    snapshot_ = head;
+    snapshot_.bytes += snapshot_head_bytes;
+    snapshot_.raw_bytes += snapshot_head_bytes;
 }
 
 net::task<batch_vector> persistence::end_snapshot() {
@@ -513,12 +502,13 @@ net::task<batch_vector> persistence::end_snapshot() {
         // Avoids a deadlock: the snapshot waits for the journal, but the journal has no space until the snapshot ends.
         journal_->interrupt("the disk is full");
     }
+    // An interruption may have dropped the latest rows.
     if (is_interrupted_) {
-        // The journal may have dropped its last record, and until_durable() would then wait forever. Add a new record.
         append_members();
-        append_clock();
     }
-    append_formats_if_changed();
+    append_members_if_changed();
+    // After an interruption, this appends a record. A wait for a dropped one would never end.
+    log_.append_formats_if_changed();
     co_await journal_->until_durable(journal_->last());
     co_return covered;
 }
@@ -526,27 +516,14 @@ net::task<batch_vector> persistence::end_snapshot() {
 std::uint64_t persistence::expected_growth() const noexcept {
     // Stays ahead of a young journal, including the free segments that it can fill once the disk is full.
     constexpr std::uint64_t journal_bytes_min = 512UL * 1024;
-    const std::uint64_t ahead = 4 * std::bit_floor(std::max(journal_->bytes(), journal_bytes_min));
-    return std::max(std::min(options_.snapshot_after_bytes, ahead), snapshot_raw_bytes_);
+    const std::uint64_t logged = log_.has_keyspaces() ? logged_bytes_ : journal_->bytes();
+    const std::uint64_t ahead = 4 * std::bit_floor(std::max(logged, journal_bytes_min));
+    return std::max(std::min(log_.options().snapshot_after_bytes, ahead), snapshot_.raw_bytes);
 }
 
-net::task<> persistence::reserve_snapshot() {
-    reserved_growth_ = expected_growth();
-    const std::string failure = co_await replication::reserve_snapshot(
-        snapshot_path(directory_, snapshot_id_ + 1), snapshot_raw_bytes_, reserved_growth_);
-    if (!failure.empty()) {
-        loop_.log(net::log_level::warning, disk_component, "snapshot_reserve_failed",
-                  "there is not enough space in reserve for the next snapshot: " + failure,
-                  {{"directory", directory_}, {"reason", failure}});
-    }
-}
-
-void durability_options::validate() const {
-    constexpr options_check expect("durability_options");
-    expect(snapshot_after_bytes > 0, "snapshot_after_bytes", "at least 1");
-    expect(codec::is_available(snapshot_compression), "snapshot_compression",
-           "an algorithm that this build has, such as zlib");
-    journal.validate();
+bool persistence::needs_reserve() const noexcept {
+    return !tag_.shard.is_placed() && reserved_growth_ < log_.options().snapshot_after_bytes &&
+           reserved_growth_ < expected_growth();
 }
 
 } // namespace phoenix::replication

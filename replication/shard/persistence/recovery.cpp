@@ -17,88 +17,197 @@
 
 namespace phoenix::replication {
 
-recovery::recovery(net::loop& owner, object_store& objects, replicator& delta, member_exchange& members,
-                   clock_exchange& clocks, std::string directory, std::uint64_t cluster, bool has_peers)
-    : loop_(owner), objects_(objects), delta_(delta), members_(members), clocks_(clocks),
-      directory_(std::move(directory)), cluster_(cluster), has_peers_(has_peers) {}
+recovery::recovery(net::loop& owner, clock_exchange& clocks, std::string directory, const journal_owner& self,
+                   const std::map<std::uint64_t, opened_space>& spaces,
+                   std::function<shard_parts(const shard_id&)> parts_of, bool has_peers)
+    : loop_(owner), clocks_(clocks), directory_(std::move(directory)), self_(self), spaces_(spaces),
+      parts_of_(std::move(parts_of)), has_peers_(has_peers) {}
 
 net::task<recovered_data> recovery::run() {
-    std::uint64_t from = 1;
-    const std::optional<snapshot_head> head = co_await find_snapshot(directory_);
-    if (head) {
-        expect_own(head->owner);
-        co_await restore_snapshot(*head);
-        from = head->next_record;
+    stored_ = co_await read_manifest(directory_);
+    if (stored_.is_lost) {
+        refuse_manifest();
     }
-    const std::uint64_t changes = objects_.changes();
-    const batch_vector has = delta_.joined();
+    // The ordinary objects come first, with the node's members and formats.
+    for (const auto& each : stored_.copies) {
+        co_await restore_snapshot(each.second);
+    }
     const auto visit = [this](const record& each) {
         restore(each);
-        objects_.pack(loop_.now());
     };
-    found_.journal = co_await read_journal(directory_, from, visit);
-    for (const record_range& each : found_.journal.damaged) {
-        report_damage(fmt::format("records {} to {} of the journal cannot be read", each.first, each.last));
+    found_.journal = co_await read_journal(directory_, stored_.first_record, visit);
+    check_journal();
+    for (auto& [number, copy] : copies_) {
+        expect_known_types(copy);
+        finish(copy);
     }
-    expect_own(found_.journal.owner);
-    // This is no error, since a backup may be restored on any node.
-    const node_id writer =
-        found_.journal.owner.node == 0 && head ? head->owner.node : found_.journal.owner.node;
-    if (writer != 0 && writer != objects_.self().node) {
-        loop_.log(net::log_level::warning, "replication.durability", "directory_of_other_node",
-                  fmt::format("expected the data of node {} in {}, found that of node {}: unless this is a "
-                              "restore or a new id, check the id and the directory",
-                              objects_.self().node, directory_, writer),
-                  {{"directory", directory_}, {"peer", writer}});
-    }
-    expect_known_types();
     // A release that is refused changes no file.
-    if (head) {
+    if (const std::optional<snapshot_head> head = stored_.copies.at(0).head) {
         co_await renew_snapshot_head(snapshot_path(directory_, head->id), *head);
     }
-    if (!covered_.leq(delta_.joined())) {
-        restore_leftovers(covered_);
-    }
-    delta_.end_restore(changes, has);
-    found_.has_gap = found_.is_damaged || found_.journal.has_gap;
     const bool was_damaged = co_await exists(damage_mark(directory_));
-    if (was_damaged && !found_.is_damaged) {
-        report_damage("no peer has replaced the damaged part yet");
+    if (was_damaged) {
+        if (!found_.is_damaged) {
+            report_damage(&copies_.at(0), "no peer has replaced the damaged part yet");
+        }
+        // The mark does not name the copies, but one without peers would not have started with damage.
+        for (auto& [number, copy] : copies_) {
+            copy.found.is_damaged = copy.has_peers;
+        }
     }
     if (found_.is_damaged) {
         co_await mark_damage();
     }
+    found_.first_record = stored_.first_record;
+    found_.next_copy = stored_.unused_copy();
+    found_.leftovers = std::move(stored_.leftovers);
+    found_.has_manifest = stored_.has_file;
     co_return std::move(found_);
 }
 
-net::task<> recovery::restore_snapshot(const snapshot_head& head) {
-    const std::string path = snapshot_path(directory_, head.id);
-    snapshot_content content =
-        co_await read_snapshot(path, head, objects_, members_.list().formats(), &delta_.buffers());
+recovery::restored_copy* recovery::open(const stored_copy& stored) {
+    if (const auto known = copies_.find(stored.tag.copy); known != copies_.end()) {
+        return &known->second;
+    }
+    const shard_id& id = stored.tag.shard;
+    if (found_.shards.contains(id)) {
+        refuse_manifest();
+    }
+    bool has_peers = has_peers_;
+    if (id.is_placed()) {
+        const auto space = spaces_.find(id.space);
+        if (space == spaces_.end() || space->second.shards != id.shards || id.number >= id.shards) {
+            return nullptr;
+        }
+        has_peers = has_peers && space->second.is_replicated;
+        space->second.create_copy(id.number);
+    }
+    recovered_shard& found = found_.shards[id];
+    found.copy = stored.tag.copy;
+    found.snapshot = stored.head;
+    found.first_record = std::max(stored_.first_record, stored.next_record());
+    return &copies_.try_emplace(found.copy, restored_copy{parts_of_(id), found, has_peers}).first->second;
+}
+
+void recovery::check_journal() {
+    journal_content& records = found_.journal;
+    if (const std::uint64_t end = stored_.end_of_snapshots(); records.next < end) {
+        // A snapshot proves that these records were durable. A restart would skip new ones with the same numbers.
+        records.damaged.push_back({records.next, end - 1});
+        records.next = end;
+        records.is_tail_contiguous = false;
+    }
+    for (const record_range& each : records.damaged) {
+        report_damage(nullptr,
+                      fmt::format("records {} to {} of the journal cannot be read", each.first, each.last));
+    }
+    expect_own(records.owner);
+    const std::optional<snapshot_head>& head = stored_.copies.at(0).head;
+    // This is no error, since a backup may be restored on any node.
+    const node_id writer = records.owner.node == 0 && head ? head->owner.node : records.owner.node;
+    if (writer != 0 && writer != self_.node) {
+        loop_.log(net::log_level::warning, disk_component, "directory_of_other_node",
+                  fmt::format("expected the data of node {} in {}, found that of node {}: unless this is a "
+                              "restore or a new id, check the id and the directory",
+                              self_.node, directory_, writer),
+                  {{"directory", directory_}, {"peer", writer}});
+    }
+}
+
+void recovery::finish(restored_copy& copy) {
+    if (!copy.covered.leq(copy.delta.joined())) {
+        // The objects may contain changes from batches that were not restored.
+        std::vector<std::size_t> all(copy.objects.indices());
+        std::iota(all.begin(), all.end(), std::size_t{0});
+        copy.delta.restore_leftovers(loop_.now(), all, copy.covered);
+    }
+    copy.delta.end_restore(copy.changes, copy.has);
+    copy.found.has_gap = copy.found.is_damaged || found_.journal.has_gap;
+    copy.found.is_outdated = std::ranges::any_of(copy.members.list().formats().rows(), [&](const auto& row) {
+        const auto named = copy.versions.find(row.name);
+        return named != copy.versions.end() && named->second < row.version;
+    });
+}
+
+net::task<> recovery::expect_empty(const stored_copy& stored) {
+    bool is_intact = !stored.has_lost_snapshot();
+    if (is_intact && stored.head) {
+        const std::string path = snapshot_path(directory_, stored.tag, stored.head->id);
+        const frame_visitor visit = [&](const codec::received_frame& frame) {
+            if (frame.kind() == codec::frame_kind::transfer_end &&
+                codec::decode<codec::transfer_end>(frame, any_limits()).objects > 0) {
+                refuse_keyspace(stored.tag.shard);
+            }
+        };
+        is_intact = co_await visit_frames(path, *stored.head, visit, on_damage::stop);
+        stored_.leftovers.push_back(path);
+    }
+    if (!is_intact) {
+        refuse_keyspace(stored.tag.shard);
+    }
+}
+
+net::task<> recovery::restore_snapshot(const stored_copy& stored) {
+    if (stored.head) {
+        expect_own(stored.head->owner);
+    }
+    restored_copy* const opened = open(stored);
+    if (opened == nullptr) {
+        co_await expect_empty(stored);
+        co_return;
+    }
+    restored_copy& copy = *opened;
+    if (stored.has_lost_snapshot()) {
+        report_damage(&copy, snapshot_path(directory_, stored.tag, stored.snapshot_id) +
+                                 " is missing or cannot be read");
+    }
+    if (!stored.head) {
+        co_return;
+    }
+    const snapshot_head head = *stored.head;
+    const std::string path = snapshot_path(directory_, stored.tag, head.id);
+    snapshot_content content = co_await read_snapshot(path, head, copy.objects, copy.members.list().formats(),
+                                                      &copy.delta.buffers());
     if (content.is_complete) {
-        delta_.retired().prepare_restore(loop_.now(), content.has);
-        delta_.restore_vector(content.has);
+        copy.delta.retired().prepare_restore(loop_.now(), content.has);
+        copy.delta.restore_vector(content.has);
         for (batch_vector& each : content.watermarks) {
             // Skips watermarks that `content.has` does not cover: `phoenix-admin journal --repair` may have cleared it.
             if (each.leq(content.has)) {
-                delta_.marks().raise(std::move(each));
+                copy.delta.marks().raise(std::move(each));
             }
         }
     } else {
-        report_damage("a part of " + path + " cannot be read");
+        report_damage(&copy, "a part of " + path + " cannot be read");
     }
-    objects_.timestamps().restore(content.latest);
-    restore_members(content.members);
+    copy.objects.timestamps().restore(content.latest);
+    codec::members page;
+    page.rows = std::move(content.members);
+    page.formats = std::move(content.formats);
+    restore_members(copy, page);
     if (content.is_complete) {
-        delta_.unsent().restore(loop_.now(), std::move(content.unsent));
+        copy.delta.unsent().restore(loop_.now(), std::move(content.unsent));
     }
-    covered_ = std::move(content.covered);
-    found_.snapshot_id = head.id;
-    found_.snapshot_bytes = head.bytes;
-    found_.snapshot_raw_bytes = head.raw_bytes;
+    copy.covered = std::move(content.covered);
+    copy.changes = copy.objects.changes();
+    copy.has = copy.delta.joined();
 }
 
-void recovery::restore(const record& found) {
+void recovery::restore(record found) {
+    const stored_copy* const stored = stored_.route(found);
+    if (stored == nullptr) {
+        return;
+    }
+    if (restored_copy* const copy = open(*stored)) {
+        restore(*copy, found);
+        copy->found.logged_bytes += found.payload.size();
+        copy->objects.pack(loop_.now());
+    } else if (found.kind == batch_record || found.kind == unstamped_batch_record) {
+        refuse_keyspace(stored->tag.shard);
+    }
+}
+
+void recovery::restore(restored_copy& copy, const record& found) {
     if (found.kind == clock_record) {
         crdt::byte_reader in(found.payload);
         const std::uint64_t time_us = in.read_fixed64();
@@ -112,58 +221,66 @@ void recovery::restore(const record& found) {
     }
     if (found.kind == batch_record || found.kind == unstamped_batch_record) {
         // The observer is detached, since it would append the batch to the journal a second time.
-        batch_observer* const observer = delta_.set_observer(nullptr);
-        delta_.restore_batch(
-            loop_.now(), std::move(frames), found.kind == unstamped_batch_record, [this](std::uint64_t type) {
-                return !former_types_.empty() && !std::ranges::binary_search(former_types_, type);
-            });
-        delta_.set_observer(observer);
+        batch_observer* const observer = copy.delta.set_observer(nullptr);
+        copy.delta.restore_batch(loop_.now(), std::move(frames), found.kind == unstamped_batch_record,
+                                 [&copy](std::uint64_t type) {
+                                     return !copy.former_types.empty() &&
+                                            !std::ranges::binary_search(copy.former_types, type);
+                                 });
+        copy.delta.set_observer(observer);
     } else if (found.kind == held_record) {
-        delta_.unsent().restore_held(
+        copy.delta.unsent().restore_held(
             from_wire(codec::decode<codec::behind>(frames.front(), any_limits()).has));
-        delta_.unsent().trim();
+        copy.delta.unsent().trim();
     } else if (found.kind == members_record) {
         const auto page = codec::decode<codec::members>(frames.front(), any_limits());
         if (!page.formats.empty()) {
-            members_.list().formats().restore(page.formats, directory_);
+            copy.members.list().formats().restore(page.formats, directory_);
         }
-        restore_members(page.rows);
+        restore_members(copy, page);
     }
 }
 
-void recovery::restore_members(std::span<const codec::member> rows) {
-    for (const codec::member& each : rows) {
-        if (each.node == objects_.self().node) {
-            former_types_ = each.types;
+void recovery::restore_members(restored_copy& copy, const codec::members& page) {
+    for (const codec::data_format& each : page.formats) {
+        copy.versions.try_emplace(each.name, each.version);
+    }
+    for (const codec::member& each : page.rows) {
+        if (each.node == self_.node) {
+            copy.former_types = each.types;
         }
         try {
-            members_.restore(each);
+            copy.members.restore(each);
         } catch (const std::system_error& e) {
-            loop_.log(net::log_level::warning, "replication.durability", "member_row_dropped",
+            loop_.log(net::log_level::warning, disk_component, "member_row_dropped",
                       fmt::format("the saved details of node {} are dropped: {}", each.node, e.what()),
                       {{"directory", directory_}, {"peer", each.node}});
-            members_.merge(
+            copy.members.merge(
                 {.node = each.node, .listing = each.listing % 2, .is_dismissed = each.is_dismissed});
         }
     }
 }
 
-void recovery::restore_leftovers(const batch_vector& covered) {
-    std::vector<std::size_t> all(objects_.indices());
-    std::iota(all.begin(), all.end(), std::size_t{0});
-    delta_.restore_leftovers(loop_.now(), all, covered);
-}
-
-void recovery::report_damage(const std::string& what) {
+void recovery::report_damage(restored_copy* copy, const std::string& what) {
     const std::string text = fmt::format("the data in {} is damaged: {}", directory_, what);
-    if (!has_peers_) {
-        throw_error(errc::unreadable_data,
-                    text + ". No peer is configured that could replace the data. Restore a backup, or use "
-                           "phoenix-admin journal --repair to continue without the damaged part");
+    for (auto& [number, each] : copies_) {
+        if (copy != nullptr && copy != &each) {
+            continue;
+        }
+        if (!each.has_peers) {
+            throw_error(
+                errc::unreadable_data,
+                fmt::format("{}. {} that could replace the data. Restore a backup, or use phoenix-admin "
+                            "journal --repair to continue without the damaged part",
+                            text,
+                            has_peers_ ? "A keyspace with factor 1 has no other replica"
+                                       : "No peer is configured"));
+        }
+        each.found.is_damaged = true;
     }
     found_.is_damaged = true;
-    loop_.log(net::log_level::error, "replication.durability", "data_damaged",
-              text + "; peers will repair it", {{"directory", directory_}, {"reason", text}});
+    loop_.log(net::log_level::error, disk_component, "data_damaged", text + "; peers will repair it",
+              {{"directory", directory_}, {"reason", text}});
 }
 
 net::task<> recovery::mark_damage() {
@@ -172,7 +289,7 @@ net::task<> recovery::mark_damage() {
 }
 
 void recovery::expect_own(const journal_owner& before) const {
-    if (before.cluster != 0 && before.cluster != cluster_) {
+    if (before.cluster != 0 && before.cluster != self_.cluster) {
         throw_error(errc::invalid_options,
                     "opening " + directory_ +
                         ": it contains the data of another cluster; check the names of the "
@@ -180,17 +297,37 @@ void recovery::expect_own(const journal_owner& before) const {
     }
 }
 
-void recovery::expect_known_types() const {
-    for (const std::uint64_t type : objects_.skipped_types()) {
-        if (objects_.types().find(type) == nullptr &&
-            std::ranges::find(former_types_, type) != former_types_.end()) {
+void recovery::refuse_keyspace(const shard_id& stored) const {
+    const auto opened = spaces_.find(stored.space);
+    throw_error(
+        errc::invalid_options,
+        fmt::format(
+            "reading {}: it contains objects of the keyspace {} with {} shards, which this program {}. "
+            "Open the keyspace as before, or start with an empty directory",
+            directory_, stored_.describe_space(stored.space), stored.shards,
+            opened == spaces_.end() ? "has not opened"
+                                    : fmt::format("opens with {}", opened->second.shards)));
+}
+
+void recovery::refuse_manifest() const {
+    throw_error(
+        errc::unreadable_data,
+        fmt::format("the data in {} is damaged: its manifest is missing or cannot be read. Start with an "
+                    "empty directory if peers have the data, or else use phoenix-admin journal --repair",
+                    directory_));
+}
+
+void recovery::expect_known_types(const restored_copy& copy) const {
+    for (const std::uint64_t type : copy.objects.skipped_types()) {
+        if (copy.objects.types().find(type) == nullptr &&
+            std::ranges::find(copy.former_types, type) != copy.former_types.end()) {
             throw_error(
                 errc::unknown_type,
                 fmt::format("reading {}: it contains changes of {}, which this program has "
                             "not registered. Register the type with type_registry::add or in a schema, even "
                             "if the program "
                             "no longer opens it, or start with an empty directory",
-                            directory_, members_.list().formats().describe_type(type)));
+                            directory_, copy.members.list().formats().describe_type(type)));
         }
     }
 }

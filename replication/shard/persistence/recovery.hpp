@@ -1,11 +1,11 @@
-// Restores the objects of a node from its directory.
+// Restores the shards of a node from its directory.
 //
-//   recovery before(loop, objects, delta, members, clocks, directory, cluster, has_peers);
+//   recovery before(loop, clocks, directory, self, spaces, parts_of, has_peers);
 //   const recovered_data found = co_await before.run();
 //
-// Joins (merges) the objects of the latest snapshot, and then the later batches of the journal. If some data is
-// damaged, the intact data is joined, and the node's peers supply the missing part. If there is damage but no peer,
-// run() throws. Use the class only on the loop's thread.
+// Joins (merges) the objects of each shard's latest snapshot, and then reads the journal once for the later batches.
+// If some data is damaged, the intact data is joined, and the node's peers supply the missing part. If there is damage
+// but no peer, run() throws. Use the class only on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/member_messages.hpp>
@@ -15,12 +15,15 @@
 #include <phoenix/replication/cluster/member_exchange.hpp>
 #include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/shard/persistence/shard_log.hpp>
 #include <phoenix/replication/shard/persistence/snapshot.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/storage/journal_reader.hpp>
 
 #include <cstdint>
-#include <span>
+#include <functional>
+#include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -36,56 +39,98 @@ inline constexpr auto held_record = record_kind{3};
 /// The two fields of a saved_clock, with 8 bytes each.
 inline constexpr auto clock_record = record_kind{7};
 
-struct recovered_data {
-    journal_content journal;
-    /// The id of the latest snapshot; 0 if there is none.
-    std::uint64_t snapshot_id = 0;
-    std::uint64_t snapshot_bytes = 0;
-    std::uint64_t snapshot_raw_bytes = 0;
+/// The parts of a shard that are kept on disk.
+struct shard_parts {
+    object_store& objects;
+    replicator& delta;
+    member_exchange& members;
+};
+
+struct recovered_shard {
+    /// See copy_tag::copy.
+    std::uint64_t copy = 0;
+    std::optional<snapshot_head> snapshot;
+    /// The shard has no record before this one that its snapshot lacks.
+    std::uint64_t first_record = 0;
+    std::uint64_t logged_bytes = 0;
     /// True if some batches are in neither the snapshot nor the journal. A new snapshot must then be written soon.
     bool has_gap = false;
     /// True if a part of the data cannot be read, and no peer has replaced it yet.
+    bool is_damaged = false;
+    /// True if the data names the previous version of a finalized upgrade.
+    bool is_outdated = false;
+};
+
+struct recovered_data {
+    journal_content journal;
+    std::map<shard_id, recovered_shard> shards;
+    /// These three have the meanings of the fields of `manifest`.
+    std::uint64_t first_record = 1;
+    std::uint64_t next_copy = 1;
+    std::vector<std::string> leftovers;
+    bool has_manifest = false;
     bool is_damaged = false;
 };
 
 class recovery {
 public:
-    /// All references must outlive the object. `cluster` is a hash of the cluster's name.
-    recovery(net::loop& owner, object_store& objects, replicator& delta, member_exchange& members,
-             clock_exchange& clocks, std::string directory, std::uint64_t cluster, bool has_peers);
+    /// All references must outlive the object. `parts_of` finds a shard that exists.
+    recovery(net::loop& owner, clock_exchange& clocks, std::string directory, const journal_owner& self,
+             const std::map<std::uint64_t, opened_space>& spaces,
+             std::function<shard_parts(const shard_id&)> parts_of, bool has_peers);
 
-    /// Throws errc::unreadable_data if the data is damaged and there are no peers, errc::unknown_type if it contains
-    /// objects of a type that is not registered, and errc::invalid_options if it belongs to another cluster.
-    /// Throws errc::schema_mismatch if it has an incompatible shape or version.
+    /// Throws errc::unreadable_data if the data is damaged and there are no peers, and errc::unknown_type if it contains
+    /// objects of a type that is not registered. Throws errc::invalid_options if it belongs to another cluster, or has
+    /// objects of a keyspace that is not opened with the same number of shards. Throws errc::schema_mismatch if it has
+    /// an incompatible shape or version.
     [[nodiscard]] net::task<recovered_data> run();
 
 private:
-    [[nodiscard]] net::task<> restore_snapshot(const snapshot_head& head);
-    void restore(const record& found);
-    void restore_members(std::span<const codec::member> rows);
-    /// Records that the objects may contain changes from batches that were not restored. The version vector `covered`
-    /// includes those batches.
-    void restore_leftovers(const batch_vector& covered);
-    void report_damage(const std::string& what);
+    struct restored_copy : shard_parts {
+        recovered_shard& found;
+        bool has_peers;
+        /// The store's number of changes, and its batches, after the snapshot was joined.
+        std::uint64_t changes = objects.changes();
+        batch_vector has = delta.joined();
+        /// A version vector that covers every change in the snapshot's objects.
+        batch_vector covered = {};
+        /// The types that this node knew when it last ran.
+        std::vector<std::uint64_t> former_types = {};
+        /// The first version of each format that the data names.
+        std::map<std::string, std::uint32_t> versions = {};
+    };
+
+    /// Creates the copy if necessary. Returns null if its keyspace is not opened with the same number of shards.
+    [[nodiscard]] restored_copy* open(const stored_copy& stored);
+    [[nodiscard]] net::task<> restore_snapshot(const stored_copy& stored);
+    /// Throws if the snapshot of a copy that cannot be opened may have objects.
+    [[nodiscard]] net::task<> expect_empty(const stored_copy& stored);
+    void restore(record found);
+    void restore(restored_copy& copy, const record& found);
+    void restore_members(restored_copy& copy, const codec::members& page);
+    void check_journal();
+    void finish(restored_copy& copy);
+    /// `copy` is null if the damage may concern any copy.
+    void report_damage(restored_copy* copy, const std::string& what);
     /// Creates a file that marks the directory as damaged. Once the peers have replaced the damaged data, the next
-    /// complete snapshot removes the file.
+    /// complete snapshots remove the file.
     [[nodiscard]] net::task<> mark_damage();
     void expect_own(const journal_owner& before) const;
-    void expect_known_types() const;
+    void expect_known_types(const restored_copy& copy) const;
+    [[noreturn]] void refuse_keyspace(const shard_id& stored) const;
+    [[noreturn]] void refuse_manifest() const;
 
     net::loop& loop_;
-    object_store& objects_;
-    replicator& delta_;
-    member_exchange& members_;
     clock_exchange& clocks_;
     const std::string directory_;
-    const std::uint64_t cluster_;
+    const journal_owner self_;
+    const std::map<std::uint64_t, opened_space>& spaces_;
+    const std::function<shard_parts(const shard_id&)> parts_of_;
     const bool has_peers_;
+    manifest stored_;
     recovered_data found_;
-    /// A version vector that covers every change in the snapshot's objects.
-    batch_vector covered_;
-    /// The types that this node knew when it last ran.
-    std::vector<std::uint64_t> former_types_;
+    /// By copy_tag::copy.
+    std::map<std::uint64_t, restored_copy> copies_;
 };
 
 } // namespace phoenix::replication

@@ -235,6 +235,7 @@ public:
             const auto page = codec::decode<codec::members>(frame, limits_);
             content.members.insert(content.members.end(), page.rows.begin(), page.rows.end());
             formats_.restore(page.formats, directory_);
+            content.formats = page.formats;
             return;
         }
         case codec::frame_kind::watermark:

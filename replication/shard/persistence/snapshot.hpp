@@ -1,4 +1,4 @@
-// Snapshots: files with the state of all objects of a node.
+// Snapshots: files with the state of all objects of a shard.
 //
 //   co_await write_snapshot(path, head, content, objects, limits, algorithm, until_durable);
 //
@@ -45,7 +45,7 @@ struct snapshot_content {
     /// The node's latest timestamp when the snapshot was begun.
     crdt::timestamp latest;
     std::vector<codec::member> members;
-    /// Only for writing: read_snapshot() passes them to the catalog.
+    /// read_snapshot() also passes them to the catalog.
     std::vector<codec::data_format> formats;
     /// The batches whose removals the node may have collected (shard/progress/watermarks.hpp).
     std::vector<batch_vector> watermarks;

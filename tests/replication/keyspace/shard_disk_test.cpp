@@ -1,0 +1,404 @@
+// The shards of a keyspace share their node's journal, and survive restarts, disk trouble and backups.
+#include <phoenix/net/file.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/replication/keyspace/placement_service.hpp>
+#include <phoenix/replication/keyspace/rendezvous.hpp>
+#include <phoenix/replication/shard/persistence/backup.hpp>
+#include <phoenix/replication/shard/persistence/inspection.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
+
+#include "../node/sim_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <optional>
+#include <random>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(shard_disk_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+
+using text_set = crdt::or_set<std::string>;
+
+struct stored_program {
+    explicit stored_program(const placement::space_options& layout) : space(service.add_space(layout)) {}
+
+    placement::placement_service service;
+    placement::keyspace& space;
+    placement::operation<text_set, std::string> assign =
+        space.define<text_set, std::string>("assign", [](auto set, const std::string& text) {
+            set.clear();
+            set.add(text);
+        });
+};
+
+/// Nodes with the ids 1, 2, ..., each with a directory and one keyspace. Node 1 makes all writes.
+class disk_lab {
+public:
+    disk_lab(std::uint32_t nodes, std::uint32_t factor, std::uint32_t shards = 4)
+        : layout{.name = "lab", .shards = shards, .factor = factor} {
+        while (peers_.size() < nodes) {
+            add();
+        }
+    }
+
+    void add() {
+        const node_id id(peers_.size() + 1);
+        node_options& options = peers_.emplace_back(&lab_.add(sim_lab::options(id)))->options;
+        for (std::uint64_t other = 1; other < id; ++other) {
+            options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
+        }
+        options.directory = "/";
+        options.durability.journal.segment_bytes = 16'384;
+        options.durability.snapshot_after_bytes = 131'072;
+        renew(id);
+    }
+
+    [[nodiscard]] sim_peer& peer(node_id id) const { return *peers_.at(id - 1); }
+
+    [[nodiscard]] placement::keyspace& space(node_id id) const { return latest_.at(id)->space; }
+
+    [[nodiscard]] durability_status disk(node_id id) const { return peer(id)->status().durability.value(); }
+
+    [[nodiscard]] net::sim::world& world() noexcept { return lab_.all; }
+
+    void wait_until(const std::function<bool()>& is_done) {
+        for (int steps = 0; steps == 0 || !is_done(); ++steps) {
+            BOOST_TEST_REQUIRE(steps < 300);
+            world().run_for(200ms);
+        }
+    }
+
+    void settle() {
+        wait_until([this] {
+            return std::ranges::all_of(latest_, [this](const auto& each) {
+                return !peer(each.first).is_running() || each.second->space.status().is_settled();
+            });
+        });
+    }
+
+    void lose_power() {
+        for (const sim_peer* const each : peers_) {
+            world().lose_power(each->machine());
+        }
+        world().run_for(1s);
+    }
+
+    void start(node_id id) {
+        renew(id);
+        world().start(peer(id).machine());
+        world().run_for(500ms);
+    }
+
+    void restart_all() {
+        lose_power();
+        for (node_id id = 1; id <= peers_.size(); ++id) {
+            start(id);
+        }
+        settle();
+    }
+
+    [[nodiscard]] bool starts_with(const std::string& name, std::uint32_t shards) {
+        layout.name = name;
+        layout.shards = shards;
+        restart_all();
+        return peer(1).is_running();
+    }
+
+    [[nodiscard]] bool has_failed_with(const std::string& text) const {
+        return peer(1).machine().failure().find(text) != std::string::npos;
+    }
+
+    template <class Result>
+    Result await(node_id id, net::task<Result> work) {
+        std::optional<Result> value;
+        peer(id).machine().here().spawn(keep(std::move(work), &value));
+        BOOST_TEST_REQUIRE(world().run_until([&] { return value.has_value(); }, 60s));
+        return *std::move(value);
+    }
+
+    /// Writes random text to the keys "0", "1", ... at once. Returns true if all writes are on all replicas' disks.
+    bool write(std::size_t keys, std::size_t bytes = 10) {
+        std::vector<std::optional<result<acknowledgements>>> results(keys);
+        for (std::size_t index = 0; index < keys; ++index) {
+            const std::string key = std::to_string(index);
+            written[key].resize(bytes);
+            std::ranges::generate(written[key], [this] { return static_cast<char>(random_()); });
+            peer(1).machine().here().spawn(keep(space(1).update(latest_.at(1)->assign, key, written[key],
+                                                                consistency_level::all.durable(), 5s),
+                                                &results[index]));
+        }
+        const auto have_ended = [&] {
+            return std::ranges::all_of(results, [](const auto& each) { return each.has_value(); });
+        };
+        BOOST_TEST_REQUIRE(world().run_until(have_ended, 10s));
+        return std::ranges::all_of(results, [](const auto& each) { return static_cast<bool>(*each); });
+    }
+
+    /// Writes 12 keys, so that each of four shards has a snapshot, and some have later records.
+    void fill() {
+        for (int round = 0; round < 12; ++round) {
+            BOOST_TEST_REQUIRE(write(12, 2000));
+        }
+        world().run_for(1s);
+        BOOST_TEST_REQUIRE(write(3));
+    }
+
+    /// Returns the number of keys whose last text this node has.
+    [[nodiscard]] std::size_t held(node_id id) const {
+        return static_cast<std::size_t>(std::ranges::count_if(written, [&](const auto& each) {
+            const text_set* const found = space(id).find_here<text_set>(each.first);
+            return found != nullptr && found->contains(each.second);
+        }));
+    }
+
+    [[nodiscard]] std::vector<std::string> snapshots(node_id id) {
+        std::vector<std::string> names = await(id, net::list_directory("/"));
+        std::erase_if(names, [](const std::string& each) { return !each.starts_with("shard-"); });
+        return names;
+    }
+
+    placement::space_options layout;
+    std::map<std::string, std::string> written;
+
+private:
+    void renew(node_id id) {
+        latest_[id] = &programs_.emplace_back(layout);
+        peer(id).own_protocol = &latest_[id]->service;
+    }
+
+    template <class Result>
+    [[nodiscard]] static net::task<> keep(net::task<Result> work, std::optional<Result>* value) {
+        Result returned = co_await std::move(work);
+        *value = std::move(returned);
+    }
+
+    std::minstd_rand random_;
+    std::deque<stored_program> programs_;
+    std::map<node_id, stored_program*> latest_;
+    std::vector<sim_peer*> peers_;
+    sim_lab lab_;
+};
+
+[[nodiscard]] net::task<bool> overwrite(std::string path, std::uint64_t offset) {
+    net::file file = co_await net::file::open(std::move(path), write_existing);
+    const std::vector<std::byte> garbage(8, std::byte{7});
+    co_await file.write_at(offset, garbage);
+    co_await file.sync_data();
+    co_return true;
+}
+
+[[nodiscard]] net::task<bool> copy_by_backup(std::string from, std::string to) {
+    const std::string backup = "/backup";
+    co_await net::create_directory(to);
+    co_await write_backup(from, backup);
+    co_await restore_backup(backup, to);
+    co_return true;
+}
+
+[[nodiscard]] net::task<std::uint64_t> size_of_files(std::string directory) {
+    const std::vector<std::string> names = co_await net::list_directory(directory);
+    std::uint64_t sum = 0;
+    for (const std::string& name : names) {
+        const net::file file = co_await net::file::open(directory + name);
+        const std::uint64_t size = co_await file.size();
+        sum += size;
+    }
+    co_return sum;
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(durable_writes_survive_a_loss_of_power_at_all_nodes) {
+    disk_lab lab(3, 2);
+    lab.settle();
+    lab.fill();
+    BOOST_TEST(lab.write(1, 600'000));
+    lab.restart_all();
+    BOOST_TEST(lab.held(1) + lab.held(2) + lab.held(3) == 24U);
+    BOOST_TEST(lab.write(12));
+    lab.restart_all();
+    BOOST_TEST(lab.held(1) + lab.held(2) + lab.held(3) == 24U);
+}
+
+BOOST_AUTO_TEST_CASE(empty_copies_need_no_files_and_all_shards_share_one_sync) {
+    disk_lab lab(1, 1, 200);
+    lab.peer(1).options.durability = {};
+    lab.settle();
+    BOOST_TEST(lab.snapshots(1).empty());
+    BOOST_TEST(lab.await(1, size_of_files("/")) < 6'000'000U);
+    const std::uint64_t syncs = lab.world().counted_on_disks().syncs;
+    BOOST_TEST(syncs < 20U);
+    BOOST_TEST(lab.write(100));
+    BOOST_TEST(lab.world().counted_on_disks().syncs - syncs <= 2U);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_waits_until_the_changes_of_its_copies_are_durable) {
+    disk_lab lab(1, 1);
+    lab.settle();
+    BOOST_TEST(lab.write(2));
+    BOOST_TEST(
+        static_cast<bool>(lab.await(1, lab.space(1).remove<text_set>("0", consistency_level::local, 1s))));
+    BOOST_TEST(static_cast<bool>(lab.await(1, lab.peer(1)->until_durable())));
+    lab.restart_all();
+    BOOST_TEST(lab.held(1) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(idle_shards_neither_pin_the_journal_nor_write_further_snapshots) {
+    disk_lab lab(1, 1, 16);
+    lab.settle();
+    BOOST_TEST(lab.write(40));
+    for (int round = 0; round < 200; ++round) {
+        BOOST_TEST_REQUIRE(lab.write(1, 5000));
+        lab.world().run_for(10ms);
+        BOOST_TEST_REQUIRE(lab.disk(1).journal_bytes < 262'144U);
+    }
+    BOOST_TEST(lab.disk(1).snapshots < 32U);
+    lab.restart_all();
+    BOOST_TEST(lab.held(1) == 40U);
+}
+
+BOOST_AUTO_TEST_CASE(a_dropped_copy_frees_its_file_and_its_records_never_reach_a_later_copy) {
+    disk_lab lab(1, 1);
+    lab.settle();
+    lab.fill();
+    BOOST_TEST(lab.write(12));
+    BOOST_TEST(lab.snapshots(1).size() == 4U);
+    lab.add();
+    lab.settle();
+    const std::size_t kept = lab.held(1);
+    BOOST_TEST_REQUIRE((kept > 0 && kept < 12));
+    BOOST_TEST(lab.snapshots(1).size() == lab.space(1).status().holding);
+    lab.lose_power();
+    lab.start(1);
+    BOOST_TEST(lab.held(1) == kept);
+    lab.start(2);
+    lab.settle();
+    BOOST_TEST(lab.held(2) == 12 - kept);
+
+    // The shards return without their data.
+    lab.world().kill(lab.peer(2).machine());
+    lab.wait_until([&] { return static_cast<bool>(lab.peer(1)->remove_member(2, departure::for_good)); });
+    lab.settle();
+    lab.world().run_for(2s);
+    lab.lose_power();
+    lab.start(1);
+    lab.settle();
+    BOOST_TEST(lab.space(1).status().holding == 4U);
+    BOOST_TEST(lab.held(1) == kept);
+}
+
+BOOST_AUTO_TEST_CASE(only_an_empty_keyspace_can_get_another_number_of_shards) {
+    disk_lab lab(1, 1, 5);
+    lab.settle();
+    lab.world().run_for(2s);
+    BOOST_TEST_REQUIRE(lab.starts_with("lab", 4));
+    BOOST_TEST(lab.write(12));
+    BOOST_TEST(!lab.starts_with("lab", 8));
+    BOOST_TEST(lab.has_failed_with("'lab' with 4 shards, which this program opens with 8"));
+    BOOST_TEST_REQUIRE(lab.starts_with("lab", 4));
+    BOOST_TEST(lab.held(1) == 12U);
+}
+
+BOOST_AUTO_TEST_CASE(a_keyspace_with_objects_in_its_snapshots_must_be_opened) {
+    disk_lab lab(1, 1);
+    lab.settle();
+    BOOST_TEST(lab.write(12));
+    // Ordinary writes push all batches of the keyspace out of the journal.
+    for (int round = 0; round < 10; ++round) {
+        lab.peer(1)->objects().edit<text_set>("filler", [](auto set) { set.add(std::string(30'000, 'x')); });
+        lab.world().run_for(100ms);
+    }
+    BOOST_TEST(lab.snapshots(1).size() == 4U);
+    BOOST_TEST(!lab.starts_with("other", 4));
+    BOOST_TEST(lab.has_failed_with("'lab' with 4 shards, which this program has not opened"));
+    BOOST_TEST_REQUIRE(lab.starts_with("lab", 4));
+    BOOST_TEST(lab.held(1) == 12U);
+}
+
+BOOST_AUTO_TEST_CASE(snapshots_make_room_on_a_full_disk) {
+    disk_lab lab(2, 2);
+    lab.settle();
+    lab.fill();
+    lab.world().change_disk(lab.peer(2).machine(), {.capacity_bytes = lab.await(2, size_of_files("/"))});
+    for (int round = 0; round < 60; ++round) {
+        lab.write(12, 500);
+    }
+    BOOST_TEST(lab.peer(2).has_event("journal_full"));
+    lab.wait_until([&] { return lab.write(12); });
+    lab.lose_power();
+    lab.start(2);
+    BOOST_TEST(lab.held(2) == 12U);
+}
+
+BOOST_AUTO_TEST_CASE(a_failed_disk_confirms_nothing_until_snapshots_have_closed_the_gap) {
+    disk_lab lab(1, 1);
+    lab.settle();
+    lab.fill();
+    lab.world().change_disk(lab.peer(1).machine(), {.write_error_rate = 1'000'000});
+    BOOST_TEST(!lab.write(2));
+    BOOST_TEST(!lab.disk(1).accepts_changes);
+    lab.world().change_disk(lab.peer(1).machine(), {});
+    lab.wait_until([&] { return lab.disk(1).accepts_changes; });
+    lab.restart_all();
+    BOOST_TEST(lab.held(1) == 12U);
+}
+
+BOOST_AUTO_TEST_CASE(peers_replace_damaged_snapshots) {
+    disk_lab lab(2, 2);
+    lab.settle();
+    lab.fill();
+    const std::vector<std::string> files = lab.snapshots(2);
+    lab.await(2, overwrite("/" + files.at(0), 0));
+    lab.await(2, overwrite("/" + files.at(1), 5000));
+    lab.await(2, overwrite("/manifest", 40));
+    lab.restart_all();
+    BOOST_TEST(lab.peer(2).has_said(files[0] + " is missing or cannot be read"));
+    BOOST_TEST(lab.peer(2).has_said(files[1] + " cannot be read"));
+    lab.wait_until([&] { return !lab.disk(2).is_damaged; });
+    lab.lose_power();
+    lab.start(2);
+    BOOST_TEST(lab.held(2) == 12U);
+    BOOST_TEST(!lab.disk(2).is_damaged);
+}
+
+BOOST_AUTO_TEST_CASE(a_backup_has_all_shards) {
+    disk_lab lab(1, 1);
+    lab.settle();
+    lab.fill();
+    lab.await(1, copy_by_backup("/", "/copy"));
+    lab.peer(1).options.directory = "/copy";
+    lab.restart_all();
+    BOOST_TEST(lab.held(1) == 12U);
+}
+
+BOOST_AUTO_TEST_CASE(a_repair_rebuilds_the_manifest_and_keeps_the_intact_shards) {
+    disk_lab lab(1, 1);
+    lab.settle();
+    lab.fill();
+    lab.await(1, copy_by_backup("/", "/copy"));
+    const std::vector<std::string> files = lab.snapshots(1);
+    lab.await(1, overwrite("/copy/" + files.at(0), 0));
+    lab.await(1, overwrite("/copy/" + files.at(1), 5000));
+    lab.await(1, overwrite("/copy/manifest", 40));
+    lab.await(1, overwrite("/copy/manifest", 4096 + 40));
+    const directory_report before = lab.await(1, repair_directory("/copy"));
+    BOOST_TEST(!before.is_manifest_intact);
+    BOOST_TEST(std::ranges::count(before.shards, false, &shard_report::is_snapshot_intact) == 2);
+    BOOST_TEST(lab.await(1, inspect_directory("/copy", [](const record&) {})).is_intact());
+    lab.peer(1).options.directory = "/copy";
+    lab.restart_all();
+    std::erase_if(lab.written, [](const auto& each) { return placement::shard_of(each.first, 4) < 2; });
+    BOOST_TEST((!lab.written.empty() && lab.held(1) == lab.written.size()));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
