@@ -85,6 +85,7 @@ frame encode(const members& message, const limits& bounds) {
     lists_writer<std::uint64_t> marks;
     std::vector<vector_entry> uncovered;
     std::vector<std::uint32_t> exclusions;
+    std::vector<member_zone> zones;
     for (const member& each : message.rows) {
         flat.push_back({each.node, each.incarnation, each.listing, each.object_bytes_max,
                         each.frame_bytes_max, each.entries_max, each.key_bytes_max,
@@ -93,6 +94,10 @@ frame encode(const members& message, const limits& bounds) {
             require_at_most("members.exclusions", member::exclusion_max, each.exclusion);
             exclusions.resize(message.rows.size());
             exclusions[flat.size() - 1] = each.exclusion;
+        }
+        if (each.zone != member_zone()) {
+            zones.resize(message.rows.size());
+            zones[flat.size() - 1] = each.zone;
         }
         types.add(each.types);
         skipped.add(each.skipped);
@@ -110,7 +115,8 @@ frame encode(const members& message, const limits& bounds) {
                         (sizeof(flat_member) + 8) * flat.size() +
                             8 * (types.values.size() + skipped.values.size()) +
                             sizeof(vector_entry) * uncovered.size() + 4 * exclusions.size() +
-                            4 * marks.ends.size() + 8 * marks.values.size() + formats.size_in_bytes());
+                            sizeof(member_zone) * zones.size() + 4 * marks.ends.size() +
+                            8 * marks.values.size() + formats.size_in_bytes());
     const auto flat_rows = out.rows<wire::Member>(flat);
     const auto flat_type_ends = out.column(types.ends);
     const auto flat_types = out.column(types.values);
@@ -124,9 +130,10 @@ frame encode(const members& message, const limits& bounds) {
     const auto text_ends = out.column(formats.texts.ends);
     const auto versions = out.column(formats.versions);
     const auto stages = out.column(formats.stages);
-    return out.finish(wire::CreateMembers(out.flat(), flat_rows, flat_type_ends, flat_types,
-                                          flat_skipped_ends, flat_skipped, flat_uncovered, flat_exclusions,
-                                          mark_ends, flat_marks, texts, text_ends, versions, stages));
+    const auto flat_zones = out.rows<wire::MemberZone>(zones);
+    return out.finish(wire::CreateMembers(
+        out.flat(), flat_rows, flat_type_ends, flat_types, flat_skipped_ends, flat_skipped, flat_uncovered,
+        flat_exclusions, mark_ends, flat_marks, texts, text_ends, versions, stages, flat_zones));
 }
 
 members members::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -145,6 +152,10 @@ members members::read(std::span<const std::byte> payload, const limits& bounds) 
                            column("members.marks", flat.marks())};
     if (!marks.ends.empty()) {
         check_lists("members.marks", "members.mark_ends", marks, found.size(), bounds);
+    }
+    const auto zones = detail::rows<member_zone>("members.zones", flat.zones());
+    if (!zones.empty()) {
+        require_rows("members.zones", found.size(), zones.size());
     }
     members message;
     message.formats = read_formats(flat);
@@ -166,6 +177,7 @@ members members::read(std::span<const std::byte> payload, const limits& bounds) 
         }
         made.is_dismissed = (each.flags & dismissed_flag) != 0;
         made.is_named = (each.flags & named_flag) != 0;
+        made.zone = zones.empty() ? member_zone() : zones[row];
         made.exclusion = exclusions.empty() ? 0 : exclusions[row];
         require_at_most("members.exclusions", member::exclusion_max, made.exclusion);
     }

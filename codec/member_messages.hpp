@@ -9,11 +9,22 @@
 #include <phoenix/codec/identity.hpp>
 #include <phoenix/codec/message.hpp>
 
+#include <compare>
 #include <cstddef>
 #include <cstdint>
 #include <vector>
 
 namespace phoenix::codec {
+
+/// The zone of a node. Of two values, the greater one holds.
+struct member_zone {
+    /// The incarnation of the node that has announced the zone.
+    std::uint64_t incarnation = 0;
+    /// The hash of the zone's name; 0 for no zone.
+    std::uint64_t id = 0;
+
+    friend auto operator<=>(const member_zone&, const member_zone&) = default;
+};
 
 struct member {
     static constexpr std::size_t uncovered_max = 8;
@@ -46,6 +57,8 @@ struct member {
     std::uint32_t exclusion = 0;
     /// Hashes of facts about the formats of this incarnation, ascending (docs/reference/wire.md, "Formats").
     std::vector<std::uint64_t> marks = {};
+    /// Outlasts a restart, unlike types and limits, so that shards stay in place.
+    member_zone zone = {};
 
     friend bool operator==(const member&, const member&) = default;
 };

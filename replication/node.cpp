@@ -67,6 +67,7 @@ void node_options::validate() const {
     expect(std::ranges::find(members, node_id()) == members.end(), "members", "ids above 0");
     constexpr std::size_t memory_min = 16UL * 1024 * 1024;
     expect(memory_max == 0 || memory_max >= memory_min, "memory_max", "0, or at least 16 MiB");
+    expect(zone.size() <= 200, "zone", "at most 200 bytes long");
     expect(updates_kept <= 100'000, "updates_kept", "at most 100,000");
     expect(bootstrap_expect <= raft::configuration::members_max, "bootstrap_expect", "at most 32");
     expect(members.empty() || bootstrap_expect <= members.size(), "bootstrap_expect",
@@ -308,11 +309,16 @@ net::task<result<transfer_status>> node::request_full_sync(node_id peer) {
 }
 
 void node::repair_now() {
+    impl_->repair_shards(0);
     impl_->data().repairs().repair_now();
 }
 
 bool node::repair_now(node_id peer) {
-    return impl_->data().repairs().repair_now(peer);
+    if (!impl_->data().repairs().repair_now(peer)) {
+        return false;
+    }
+    impl_->repair_shards(peer);
+    return true;
 }
 
 bool node::remove_member(node_id node, departure kind) {

@@ -145,6 +145,9 @@ struct node_options {
     /// member until remove_member() removes it. New object types and higher limits are used once all members support
     /// them.
     std::vector<node_id> members = {};
+    /// The name of this node's rack or data centre, at most 200 bytes. The replicas of a keyspace's shard are spread over
+    /// as many zones as possible. Without a name, the node counts as a zone of its own.
+    std::string zone = {};
     /// An existing directory for this node's data, not shared with other nodes. If no directory is given, the node
     /// keeps everything in memory, and gets its data from its peers after a restart.
     std::string directory = {};
@@ -491,6 +494,7 @@ public:
 
     /// Compares all objects with those of the linked peers, and repairs differences, without waiting for the next
     /// repair_options::interval. node_status::convergence shows the result within a few seconds.
+    /// This includes the node's copies of shards, whose results are in node_status::keyspaces.
     void repair_now();
 
     /// Like repair_now(), but with a single peer. Does nothing and returns false if that peer is not linked.

@@ -6,6 +6,7 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/keyspace/placement_status.hpp>
 #include <phoenix/replication/lag_status.hpp>
 #include <phoenix/replication/shard/delta/delta_status.hpp>
 #include <phoenix/replication/shard/gc/gc_status.hpp>
@@ -165,6 +166,8 @@ struct node_status {
     client_counts clients;
     /// The conversions of this release that the cluster still needs, by name (node::finalize_upgrade).
     std::vector<upgrade_status> upgrades;
+    /// The keyspaces of this node, by name. Apart from `memory`, the fields above do not count their objects.
+    std::vector<placement::space_status> keyspaces;
 };
 
 } // namespace phoenix::replication

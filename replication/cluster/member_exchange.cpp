@@ -22,7 +22,8 @@ constexpr std::size_t page_words = 64;
 constexpr std::uint64_t listing_step_max = 1U << 16U;
 
 [[nodiscard]] std::size_t size_of(const codec::member& row) noexcept {
-    return 8 + row.types.size() + row.skipped.size() + row.marks.size() + 3 * row.uncovered.size();
+    return 8 + row.types.size() + row.skipped.size() + row.marks.size() + 3 * row.uncovered.size() +
+           (row.zone.incarnation != 0 ? 2 : 0);
 }
 
 /// Returns the limits that a row specifies. A limit of 0 is replaced by its default.
@@ -177,6 +178,10 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
     const std::uint32_t exclusion = known != members_.rows().end() ? known->second.exclusion : 0;
     if (row.exclusion > exclusion + listing_step_max) {
         row.exclusion = static_cast<std::uint32_t>(exclusion / 2 * 2 + listing_step_max + row.exclusion % 2);
+    }
+    if (row.zone.incarnation > row.incarnation) {
+        // The node itself could never correct this claim.
+        row.zone = {};
     }
     const auto is_described = [&](const auto& each) {
         return each.second.node == row.node && each.second.incarnation == row.incarnation;

@@ -39,6 +39,7 @@ void join(codec::member& known, const codec::member& row) {
     const auto listing =
         std::max(std::pair(known.listing, known.is_dismissed), std::pair(row.listing, row.is_dismissed));
     std::vector<codec::vector_entry> uncovered = join_uncovered(known.uncovered, row.uncovered);
+    const codec::member_zone zone = std::max(known.zone, row.zone);
     const bool is_named = known.is_named || row.is_named;
     const std::uint32_t exclusion = std::max(known.exclusion, row.exclusion);
     if (row.incarnation > known.incarnation) {
@@ -56,6 +57,7 @@ void join(codec::member& known, const codec::member& row) {
     std::tie(known.listing, known.is_dismissed) = listing;
     known.uncovered = std::move(uncovered);
     known.is_named = is_named;
+    known.zone = zone;
     known.exclusion = exclusion;
 }
 

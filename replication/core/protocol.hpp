@@ -61,6 +61,8 @@ struct link_peer {
     [[nodiscard]] bool is_client() const noexcept { return replica.node == codec::client_node; }
 };
 
+struct node_status;
+
 /// The progress of a node that leaves a Raft-managed member list (member_service::leave).
 enum class leaving_step : std::uint8_t {
     none,         ///< the node is not leaving, or has given up leaving
@@ -187,6 +189,12 @@ public:
 
     /// Called when the node is about to be destroyed. Its parts (node_context) are still valid, and its tasks have ended.
     virtual void detach() noexcept {}
+
+    /// Called by node::repair_now(), for a protocol that hosts shards. `peer` is 0 for all peers.
+    virtual void repair_shards(node_id /*peer*/) {}
+
+    /// Called by node::status() and node::brief_status().
+    virtual void add_status(node_status& /*status*/) const {}
 
     void set_host(std::function<void()> request_tick) noexcept { request_tick_ = std::move(request_tick); }
 

@@ -77,7 +77,8 @@ namespace {
 } // namespace
 
 node_impl::node_impl(net::loop& owner, type_registry types, const node_options& options)
-    : loop_(owner), cluster_(validated(options).cluster), types_(std::move(types)),
+    : loop_(owner), cluster_(validated(options).cluster),
+      zone_(options.zone.empty() ? 0 : crdt::bytes_hash(options.zone) | 1U), types_(std::move(types)),
       list_(options.id, options.members),
       members_(list_, options.delta.frames, options.delta.acks.nodes_max, [this] { members_changed(); }),
       clocks_(options.delta.frames, owner.now(),
@@ -158,6 +159,11 @@ void node_impl::add(service& added) {
 }
 
 void node_impl::members_changed() {
+    // The disk or a peer may have brought the zone of an earlier process.
+    if (const auto own = list_.rows().find(self().node);
+        own != list_.rows().end() && own->second.zone.id != zone_) {
+        list_.merge({.node = self().node, .zone = {self().incarnation, zone_}});
+    }
     shard_.members_changed();
     have_targets_changed_ = true;
     work_.set();
@@ -776,6 +782,7 @@ node_status node_impl::status(status_scope scope) const {
     }
     now.sessions = mesh_.counters();
     now.upgrades = upgrades_.status();
+    protocols_.add_status(now);
     now.clients = {clients_.clients(), clients_.applied_writes(), clients_.rejected_writes()};
     return now;
 }

@@ -97,6 +97,8 @@ public:
 
     [[nodiscard]] std::uint64_t cluster_time() const { return clocks_.at(loop_.now()); }
 
+    void repair_shards(node_id peer) { protocols_.repair_shards(peer); }
+
     [[nodiscard]] node_status status(status_scope scope) const;
 
     [[nodiscard]] telemetry::registry& metrics() noexcept { return metrics_; }
@@ -242,6 +244,8 @@ private:
 
     net::loop& loop_;
     const std::string cluster_;
+    /// See codec::member_zone::id.
+    const std::uint64_t zone_;
     const type_registry types_;
     /// Set when tick() is to be called.
     net::event work_;

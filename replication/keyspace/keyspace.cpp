@@ -121,6 +121,10 @@ std::uint32_t keyspace::shard_of(std::string_view key) const noexcept {
     return placement::shard_of(key, options().shards);
 }
 
+void keyspace::repair_now() {
+    space_.repair_now(0);
+}
+
 space_status keyspace::status() const {
     return space_.status();
 }

@@ -142,6 +142,9 @@ public:
 
     [[nodiscard]] std::uint32_t shard_of(std::string_view key) const noexcept;
 
+    /// Like node::repair_now(), for this node's copies of this keyspace alone.
+    void repair_now();
+
     [[nodiscard]] space_status status() const;
 
     /// Throws std::out_of_range unless `shard` is below space_options::shards.

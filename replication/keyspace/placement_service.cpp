@@ -242,6 +242,19 @@ std::string placement_service::leaving_obstacle() const {
     return {};
 }
 
+void placement_service::repair_shards(node_id peer) {
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.repair_now(peer);
+    }
+}
+
+void placement_service::add_status(node_status& status) const {
+    for (const auto& [id, space] : parts_->spaces) {
+        status.keyspaces.push_back(space.machine.status());
+    }
+    std::ranges::sort(status.keyspaces, {}, &space_status::name);
+}
+
 void placement_service::write_metrics(telemetry::metric_writer& out) const {
     auto shards = out.gauge("phoenix_placement_shards", "Shards, by the role of this node.");
     auto objects = out.gauge("phoenix_placement_objects", "Objects in the copies of this node.");
@@ -250,8 +263,21 @@ void placement_service::write_metrics(telemetry::metric_writer& out) const {
     auto writes = out.counter("phoenix_placement_writes_total", "Writes of this node's program, by outcome.");
     auto reads = out.counter("phoenix_placement_reads_total", "Reads of this node's program, by outcome.");
     auto forwarded = out.counter("phoenix_placement_forwarded_total", "Requests sent to other nodes.");
-    auto copies = out.counter("phoenix_placement_copies_total", "Copies that were loaded or dropped.");
+    auto copies =
+        out.counter("phoenix_placement_copies_total", "Copies that were loaded, reloaded or dropped.");
     auto moved = out.counter("phoenix_placement_moved_bytes_total", "Bytes received to fill new copies.");
+    auto moves = out.gauge("phoenix_placement_moves", "Shards that this node is receiving.");
+    auto idle = out.gauge("phoenix_placement_idle_shards", "Copies without periodic acks and comparisons.");
+    auto differing =
+        out.gauge("phoenix_placement_differing_shards", "Copies that differed at their last comparison.");
+    auto blocked = out.gauge("phoenix_placement_blocked_shards",
+                             "Copies whose collection, expiry or folding waits for the peer.");
+    auto removed =
+        out.gauge("phoenix_placement_removed_objects", "Objects that are removed, but not yet collected.");
+    auto pinned =
+        out.gauge("phoenix_placement_pinned_bytes", "Removed and expired data that cannot be freed yet.");
+    auto upkeep = out.counter("phoenix_placement_object_events_total",
+                              "Objects that this node has collected, expired or repaired.");
     for (const auto& [id, hosted] : parts_->spaces) {
         const space_status now = hosted.machine.status();
         const telemetry::label space{"space", now.name};
@@ -272,7 +298,19 @@ void placement_service::write_metrics(telemetry::metric_writer& out) const {
         forwarded.add({space}, now.counters.forwarded);
         add(copies, "event", "loaded", now.counters.loaded);
         add(copies, "event", "dropped", now.counters.dropped);
+        add(copies, "event", "reloaded", now.counters.reloads);
         moved.add({space}, now.counters.moved_bytes);
+        moves.add({space}, now.moves.size());
+        idle.add({space}, now.idle);
+        differing.add({space}, now.differing);
+        for (const auto& [peer, count] : now.blocked_by) {
+            blocked.add({{"peer", std::to_string(peer)}, space}, count);
+        }
+        removed.add({space}, now.removed_objects);
+        pinned.add({space}, now.pinned_bytes);
+        add(upkeep, "event", "collected", now.counters.collected_objects);
+        add(upkeep, "event", "expired", now.counters.expired_objects);
+        add(upkeep, "event", "repaired", now.counters.repaired_objects);
     }
 }
 
@@ -287,6 +325,7 @@ void placement_options::validate() const {
     constexpr options_check expect("placement_options");
     expect(load_timeout >= net::nanoseconds(0), "load_timeout", "0 or more");
     expect(moves_max > 0, "moves_max", "at least 1");
+    expect(move_bytes_per_second_max > 0, "move_bytes_per_second_max", "at least 1");
     expect(requests_max > 0, "requests_max", "at least 1");
     expect(read_retry_interval > net::nanoseconds(0), "read_retry_interval", "positive");
 }

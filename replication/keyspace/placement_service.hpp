@@ -44,6 +44,8 @@ private:
     [[nodiscard]] bool is_throttled() const noexcept override;
     void set_leaving(leaving_step step) override;
     [[nodiscard]] std::string leaving_obstacle() const override;
+    void repair_shards(node_id peer) override;
+    void add_status(node_status& status) const override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
     /// Copies the node's identity, phase and members, and reassigns the shards if these have changed.

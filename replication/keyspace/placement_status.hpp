@@ -5,9 +5,12 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/shard/gc/gc_status.hpp>
+#include <phoenix/replication/shard/repair/convergence.hpp>
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -21,12 +24,28 @@ enum class shard_role : std::uint8_t {
     leaving, ///< the node is no longer a replica, and keeps its copy until the replicas have acknowledged it
 };
 
+/// A shard whose data this node is receiving.
+struct shard_move {
+    std::uint32_t shard = 0;
+    node_id source = 0;
+    /// The size of the frames and the number of objects that have arrived.
+    std::uint64_t bytes = 0;
+    std::uint64_t objects = 0;
+    /// The number of objects at the source; 0 while it is unknown.
+    std::uint64_t objects_expected = 0;
+};
+
 struct shard_status {
     shard_role role = shard_role::none;
     /// The ids of the replicas according to this node's member list, ascending.
     std::vector<node_id> replicas;
     /// The number of objects in this node's copy, including removed ones.
     std::size_t objects = 0;
+    /// True if the copy has stopped its periodic acks and comparisons.
+    bool is_idle = false;
+    /// Collection, expiry and repair in this node's copy. The counters begin at the creation of the copy.
+    gc_status gc = {};
+    convergence_status convergence = {};
 };
 
 /// Numbers of events since the keyspace was added.
@@ -44,6 +63,11 @@ struct space_counters {
     std::uint64_t dropped = 0;
     /// Bytes of the frames that this node has received for copies that were still waiting for their first data.
     std::uint64_t moved_bytes = 0;
+    /// The sums of the counters in shard_status, over the present and former copies of this node.
+    std::uint64_t collected_objects = 0;
+    std::uint64_t expired_objects = 0;
+    std::uint64_t repaired_objects = 0;
+    std::uint64_t reloads = 0;
 };
 
 struct space_status {
@@ -59,6 +83,16 @@ struct space_status {
     /// Ids of the members that are not linked, lack this keyspace, or have a different member list; ascending.
     std::vector<node_id> awaited;
     space_counters counters;
+    /// The loading shards that are receiving data. The others wait for their turn, or for other members.
+    std::vector<shard_move> moves = {};
+    /// The number of idle copies, and of those that differed from another copy at their last comparison.
+    std::size_t idle = 0;
+    std::size_t differing = 0;
+    /// The sums of these fields of gc_status over all copies.
+    std::size_t removed_objects = 0;
+    std::size_t pinned_bytes = 0;
+    /// For each node that holds up collection, expiry or the folding of counters, the number of affected copies.
+    std::map<node_id, std::size_t> blocked_by = {};
 
     /// True if this node has exactly the shards that it should have, and all members agree on the member list.
     [[nodiscard]] bool is_settled() const noexcept {

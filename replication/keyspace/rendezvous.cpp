@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <functional>
+#include <map>
 #include <utility>
 
 namespace phoenix::replication::placement {
@@ -24,16 +25,30 @@ std::uint64_t score_of(std::uint64_t space, std::uint32_t shard, node_id node) n
 }
 
 std::vector<node_id> replicas_of(std::uint64_t space, std::uint32_t shard, std::span<const node_id> members,
-                                 std::size_t factor) {
-    std::vector<std::pair<std::uint64_t, node_id>> scored;
-    scored.reserve(members.size());
+                                 std::size_t factor, std::span<const std::uint64_t> zones) {
+    struct candidate {
+        std::pair<std::uint64_t, node_id> score;
+        std::uint64_t zone = 0;
+        /// The number of members in the same zone that have higher scores.
+        std::size_t rank = 0;
+    };
+
+    std::vector<candidate> all;
+    all.reserve(members.size());
     for (const node_id node : members) {
-        scored.emplace_back(score_of(space, shard, node), node);
+        all.push_back({{score_of(space, shard, node), node}, zones.empty() ? 0 : zones[all.size()]});
     }
-    std::ranges::sort(scored, std::greater<>());
+    std::ranges::sort(all, std::greater<>(), &candidate::score);
+    std::map<std::uint64_t, std::size_t> ranks;
+    for (candidate& each : all) {
+        each.rank = each.zone != 0 ? ranks[each.zone]++ : 0;
+    }
+    std::ranges::sort(all, [](const candidate& a, const candidate& b) {
+        return a.rank != b.rank ? a.rank < b.rank : a.score > b.score;
+    });
     std::vector<node_id> replicas;
-    for (const auto& [score, node] : std::span(scored).first(std::min(factor, scored.size()))) {
-        replicas.push_back(node);
+    for (const candidate& each : std::span(all).first(std::min(factor, all.size()))) {
+        replicas.push_back(each.score.second);
     }
     std::ranges::sort(replicas);
     return replicas;

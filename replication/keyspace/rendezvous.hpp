@@ -5,6 +5,7 @@
 //
 // Each node has a pseudo-random score for each shard, and the nodes with the highest scores hold the shard. So a new
 // member only takes shards over, and a departing member only gives shards away: no shard moves between two other nodes.
+// With zones, the best node of each zone comes first, then the second best of each, and so on. This moves no more.
 // All releases and machines calculate the same results (docs/reference/wire.md). Source: D. Thaler, C. Ravishankar,
 // Using Name-Based Mappings to Increase Hit Rates (1998).
 #pragma once
@@ -29,7 +30,9 @@ namespace phoenix::replication::placement {
 [[nodiscard]] std::uint64_t score_of(std::uint64_t space, std::uint32_t shard, node_id node) noexcept;
 
 /// Returns the `factor` members with the highest scores, or all members if there are fewer. The ids ascend.
+/// `zones` is empty, or has the zone of each member. A member with the zone 0 shares it with no other.
 [[nodiscard]] std::vector<node_id> replicas_of(std::uint64_t space, std::uint32_t shard,
-                                               std::span<const node_id> members, std::size_t factor);
+                                               std::span<const node_id> members, std::size_t factor,
+                                               std::span<const std::uint64_t> zones = {});
 
 } // namespace phoenix::replication::placement

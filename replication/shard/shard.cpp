@@ -560,6 +560,12 @@ convergence_status shard::convergence() const {
     return result;
 }
 
+gc_status shard::collection() const {
+    gc_status result = gc_.status(loop_.now());
+    result.reloads = reloads_;
+    return result;
+}
+
 std::vector<logged_update> shard::recent_updates(std::size_t count) const {
     const net::monotonic_time now = loop_.now();
     return updates_.last(count, self().node, delta_.joined(), now, clocks_.at(now));
@@ -577,8 +583,7 @@ void shard::add_status(node_status& status) const {
     status.evicted_batches = delta_.log().evicted();
     status.receives_transfer = delta_.is_receiving_transfer();
     status.convergence = convergence();
-    status.gc = gc_.status(loop_.now());
-    status.gc.reloads = reloads_;
+    status.gc = collection();
     status.memory.batches.used = delta_.log().bytes();
     status.memory.gc.used = gc_.copied_bytes();
     status.memory.types = gc_.census().types();

@@ -199,6 +199,8 @@ public:
                                                                                consistency_level wanted);
     /// Fills in the fields that describe the data, as opposed to links and members.
     void add_status(node_status& status) const;
+    [[nodiscard]] convergence_status convergence() const;
+    [[nodiscard]] gc_status collection() const;
 
     // --- The parts.
 
@@ -265,7 +267,6 @@ private:
     void advance_reload();
     void begin_handover(node_id to);
     void reload();
-    [[nodiscard]] convergence_status convergence() const;
 
     void changed_locally(const stored_object& object) noexcept override;
 

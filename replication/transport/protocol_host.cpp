@@ -254,6 +254,18 @@ bool protocol_host::is_throttled() const noexcept {
     return std::ranges::any_of(protocols_, [](const hosted& each) { return each.self->is_throttled(); });
 }
 
+void protocol_host::repair_shards(node_id peer) {
+    for (const hosted& each : protocols_) {
+        each.self->repair_shards(peer);
+    }
+}
+
+void protocol_host::add_status(node_status& status) const {
+    for (const hosted& each : protocols_) {
+        each.self->add_status(status);
+    }
+}
+
 void protocol_host::set_leaving(leaving_step step) {
     for (const hosted& each : protocols_) {
         each.self->set_leaving(step);

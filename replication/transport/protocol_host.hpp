@@ -83,6 +83,8 @@ public:
     [[nodiscard]] bool is_throttled() const noexcept;
 
     void set_leaving(leaving_step step);
+    void repair_shards(node_id peer);
+    void add_status(node_status& status) const;
 
     /// Returns the first protocol::leaving_obstacle() that is not empty, if any.
     [[nodiscard]] std::string leaving_obstacle() const;

@@ -545,6 +545,7 @@ inline members some(random_frames& from) {
         if (from.coin()) {
             rows[node].exclusion = member::exclusion_max >> from.below(31);
             rows[node].marks = from.some_types();
+            rows[node].zone = {rows[node].incarnation, node};
         }
         for (std::uint64_t life = from.below(member::uncovered_max + 1); life > 0; --life) {
             rows[node].uncovered.push_back({{node, 100 - life}, from.number()});

@@ -38,6 +38,8 @@ struct service_state {
     const failure_detector* detector = nullptr;
     /// The number of shards for which shard_replica::is_throttled() was true after their last tick.
     std::size_t throttled_shards = 0;
+    /// No move begins before this time, to stay within placement_options::move_bytes_per_second_max.
+    net::monotonic_time next_move{};
 
     // --- The node, as of the last tick.
 
@@ -78,7 +80,9 @@ struct space_state {
     const std::function<void(std::uint32_t)> wake;
     /// The nodes among which the replicas are chosen, ascending: the members, except those known to be leaving.
     std::vector<node_id> candidates = {};
-    /// A hash of `candidates`; 0 before the first tick.
+    /// The zone of each candidate; empty if none of them has one.
+    std::vector<std::uint64_t> zones = {};
+    /// A hash of `candidates` and `zones`; 0 before the first tick.
     std::uint64_t view = 0;
     /// The other members that have not announced the same view as this node, ascending; and those of them that
     /// have announced no view at all.

@@ -215,7 +215,8 @@ net::monotonic_time shard_copy::tick(net::monotonic_time now) {
     for (const protocol* const each : protocols_) {
         due = std::min(due, each->next_tick());
     }
-    return due;
+    // Some work waits for conditions of the node, such as room on its disk, whose changes wake no idle copy.
+    return std::min(due, net::later(now, std::chrono::minutes(1)));
 }
 
 void shard_copy::tick_protocols(net::monotonic_time now, protocol_output& produced) {

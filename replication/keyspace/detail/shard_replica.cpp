@@ -15,12 +15,23 @@ namespace phoenix::replication::placement::detail {
 
 using codec::copy_stage;
 
+namespace {
+
+void add_counters(const shard_status& copy, space_counters& sum) noexcept {
+    sum.collected_objects += copy.gc.collected_objects;
+    sum.expired_objects += copy.gc.expired_objects;
+    sum.repaired_objects += copy.convergence.repaired;
+    sum.reloads += copy.gc.reloads;
+}
+
+} // namespace
+
 // --- Input.
 
 void shard_replica::reassign(net::monotonic_time now, bool was_alone) {
     const service_state& shared = space_.shared;
-    const std::vector<node_id> before =
-        std::exchange(replicas_, replicas_of(space_.id, number_, space_.candidates, space_.options.factor));
+    const std::vector<node_id> before = std::exchange(
+        replicas_, replicas_of(space_.id, number_, space_.candidates, space_.options.factor, space_.zones));
     const bool was_replica =
         std::exchange(is_replica_, shared.has_started && !shared.is_retiring &&
                                        std::ranges::binary_search(replicas_, shared.self.node));
@@ -69,7 +80,9 @@ void shard_replica::receive(net::monotonic_time now, link_id link,
     if (copy_ == nullptr) {
         return;
     }
-    space_.counters.moved_bytes += is_empty_ ? envelope.frames.size() : 0;
+    if (source_) {
+        count_moved(now, envelope.frames.size());
+    }
     const bool was_incomplete = copy_->is_incomplete();
     copy_->receive(now, link, envelope);
     if (copy_->is_incomplete() && !was_incomplete) {
@@ -110,6 +123,9 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
         due = std::min({due, space_.shared.is_retiring ? net::no_deadline : identity_.renewal_due(),
                         is_removal_due_ ? next_removal_ : net::no_deadline,
                         was_loading && load_deadline_ > now ? load_deadline_ : net::no_deadline});
+    }
+    if (space_.shared.next_move > now && needs_source()) {
+        due = std::min(due, space_.shared.next_move);
     }
     const bool has_changed = std::exchange(announced_, describe()) != describe();
     if (std::exchange(needs_review_, has_changed) || has_changed) {
@@ -212,7 +228,7 @@ void shard_replica::advance_empty(net::monotonic_time now) {
     if (!source_) {
         const std::optional<link_id> best = choose_source();
         is_empty_ = best || !has_waited(now);
-        if (best && space_.moves < space_.shared.options.moves_max) {
+        if (best && space_.moves < space_.shared.options.moves_max && space_.shared.next_move <= now) {
             source_ = source{*best};
             ++space_.moves;
         }
@@ -250,6 +266,18 @@ void shard_replica::release_source() noexcept {
     if (std::exchange(source_, std::nullopt)) {
         --space_.moves;
     }
+}
+
+void shard_replica::count_moved(net::monotonic_time now, std::size_t bytes) {
+    // Some unused time is credited, so that small shards cause no pause.
+    constexpr std::chrono::milliseconds credit(100);
+    service_state& shared = space_.shared;
+    const std::chrono::duration<double> cost(static_cast<double>(bytes) /
+                                             static_cast<double>(shared.options.move_bytes_per_second_max));
+    shared.next_move = net::later(std::max(shared.next_move, now - credit),
+                                  std::chrono::duration_cast<net::nanoseconds>(cost));
+    source_->bytes += bytes;
+    space_.counters.moved_bytes += bytes;
 }
 
 named_peers shard_replica::expected_peers() const {
@@ -317,6 +345,7 @@ void shard_replica::drop_copy(net::monotonic_time now) {
         is_dropping_ = true;
     }
     log(net::log_level::debug, "shard_dropped", "the replicas have everything, so this node frees its copy");
+    add_counters(status(), space_.counters);
     close_channels(now);
     departure_.reset();
     is_removal_due_ = false;
@@ -539,7 +568,54 @@ shard_status shard_replica::status() const {
     } else if (copy_ != nullptr || is_dropping_) {
         now.role = shard_role::leaving;
     }
+    if (copy_ != nullptr) {
+        replication::detail::shard& data = copy_->data();
+        now.is_idle = counts_here() && data.progress().is_asleep() && data.repairs().is_asleep();
+        now.gc = data.collection();
+        now.convergence = data.convergence();
+    }
     return now;
+}
+
+void shard_replica::add_status(space_status& sum) const {
+    if (!is_replica_ && copy_ == nullptr) {
+        return;
+    }
+    const shard_status own = status();
+    sum.loading += own.role == shard_role::loading ? 1 : 0;
+    sum.holding += own.role == shard_role::holding ? 1 : 0;
+    sum.leaving += own.role == shard_role::leaving ? 1 : 0;
+    sum.objects += own.objects;
+    sum.idle += own.is_idle ? 1 : 0;
+    sum.differing +=
+        std::ranges::count(own.convergence.peers, agreement::different, &peer_convergence::state) > 0 ? 1 : 0;
+    sum.removed_objects += own.gc.removed_objects;
+    sum.pinned_bytes += own.gc.pinned_bytes;
+    add_counters(own, sum.counters);
+    if (source_ && copy_ != nullptr) {
+        sum.moves.push_back(describe_move());
+    }
+    std::set<node_id> blockers(own.gc.absent.begin(), own.gc.absent.end());
+    blockers.insert(own.gc.fold_blocked_by);
+    // Every collection waits for a moment.
+    if (own.gc.waiting > space_.shared.node.shard.gc.interval) {
+        blockers.insert(own.gc.blocked_by);
+    }
+    blockers.erase(node_id());
+    for (const node_id node : blockers) {
+        ++sum.blocked_by[node];
+    }
+}
+
+shard_move shard_replica::describe_move() const {
+    const replication::detail::shard& data = copy_->data();
+    shard_move move{number_, peers_.at(source_->link).node, source_->bytes, data.objects().size()};
+    for (const auto& [id, peer] : data.progress().links()) {
+        if (const auto transfer = data.delta().incoming().status(space_.shared.node.loop->now(), peer)) {
+            move.objects_expected = transfer->objects_expected;
+        }
+    }
+    return move;
 }
 
 void shard_replica::check() const noexcept {

@@ -123,12 +123,15 @@ public:
     }
 
     [[nodiscard]] shard_status status() const;
+    /// Adds this shard to the figures of its keyspace.
+    void add_status(space_status& sum) const;
 
 private:
     /// The peer that fills an empty copy, and the batches that it first reported.
     struct source {
         link_id link;
         std::optional<batch_vector> has = {};
+        std::uint64_t bytes = 0;
     };
 
     /// Returns the stage that is announced. An incomplete copy is hidden, so that no node relies on it.
@@ -162,6 +165,9 @@ private:
     void advance_empty(net::monotonic_time now);
     [[nodiscard]] std::optional<link_id> choose_source() const;
     void release_source() noexcept;
+    void count_moved(net::monotonic_time now, std::size_t bytes);
+    /// Precondition: the copy has a source.
+    [[nodiscard]] shard_move describe_move() const;
     [[nodiscard]] bool is_handed_over();
     void drop_copy(net::monotonic_time now);
 

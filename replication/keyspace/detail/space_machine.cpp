@@ -50,7 +50,9 @@ space_machine::space_machine(service_state& shared, const space_options& options
 void space_machine::reassign(net::monotonic_time now, bool was_alone) {
     is_census_due_ = true;
     space_.candidates = find_candidates();
-    space_.view = crdt::bytes_hash(space_.candidates) | 1U;
+    space_.zones = find_zones();
+    const std::uint64_t zones = space_.zones.empty() ? 0 : crdt::bytes_hash(space_.zones);
+    space_.view = (crdt::bytes_hash(space_.candidates) ^ zones) | 1U;
     for (slot& each : slots_) {
         each.shard.reassign(now, was_alone);
     }
@@ -74,6 +76,29 @@ std::vector<node_id> space_machine::find_candidates() const {
         found.push_back(shared().members.front());
     }
     return found;
+}
+
+std::vector<std::uint64_t> space_machine::find_zones() const {
+    std::vector<std::uint64_t> zones;
+    const auto& rows = shared().node.members->rows();
+    for (std::size_t index = 0; index < space_.candidates.size(); ++index) {
+        if (const auto row = rows.find(space_.candidates[index]);
+            row != rows.end() && row->second.zone.id != 0) {
+            zones.resize(space_.candidates.size());
+            zones[index] = row->second.zone.id;
+        }
+    }
+    return zones;
+}
+
+void space_machine::repair_now(node_id peer) {
+    for (const slot& each : slots_) {
+        if (shard_copy* const copy = each.shard.copy(); copy != nullptr && peer != 0) {
+            copy->data().repairs().repair_now(peer);
+        } else if (copy != nullptr) {
+            copy->data().repairs().repair_now();
+        }
+    }
 }
 
 void space_machine::link_up(link_id link) {
@@ -329,11 +354,7 @@ space_status space_machine::status() const {
                      .awaited = space_.awaited,
                      .counters = space_.counters};
     for (const slot& each : slots_) {
-        const shard_status shard = each.shard.status();
-        now.loading += shard.role == shard_role::loading ? 1 : 0;
-        now.holding += shard.role == shard_role::holding ? 1 : 0;
-        now.leaving += shard.role == shard_role::leaving ? 1 : 0;
-        now.objects += shard.objects;
+        each.shard.add_status(now);
     }
     return now;
 }

@@ -28,6 +28,9 @@ public:
     /// Must be called when the node's condition in service_state has changed. For `was_alone`, see shard_replica.
     void reassign(net::monotonic_time now, bool was_alone);
 
+    /// Compares this node's copies with those of a peer, or of all peers if `peer` is 0.
+    void repair_now(node_id peer);
+
     void link_up(link_id link);
     void link_down(net::monotonic_time now, link_id link) noexcept;
     void receive(net::monotonic_time now, link_id link, const codec::placement_copies& message);
@@ -92,6 +95,7 @@ private:
 
     void schedule(std::uint32_t shard, net::monotonic_time due);
     [[nodiscard]] std::vector<node_id> find_candidates() const;
+    [[nodiscard]] std::vector<std::uint64_t> find_zones() const;
     /// Returns the replicas of a shard and the awaited members, as the end of an error message.
     [[nodiscard]] std::string describe_replicas(std::uint32_t number) const;
     /// Recounts the awaited members, and makes all shards due.

@@ -23,17 +23,23 @@ public:
     /// Removes some objects. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
+    [[nodiscard]] std::uint64_t expired() const noexcept { return expired_; }
+
 private:
     void changed_locally(const stored_object& object) noexcept override { note(object); }
 
     void changed_remotely(const stored_object& object) noexcept override { note(object); }
 
     void note(const stored_object& object) noexcept;
+    /// Returns the time of the next sweep of a shard that sleeps when it is idle. Wakes the other replicas if a
+    /// deadline has passed.
+    [[nodiscard]] net::monotonic_time await_deadline(net::monotonic_time now);
 
     gc_context& context_;
     /// The objects that have a deadline and are not removed.
     deadline_index waiting_;
     net::monotonic_time due_{};
+    std::uint64_t expired_ = 0;
 };
 
 } // namespace phoenix::replication

@@ -128,6 +128,7 @@ gc_status garbage_collector::status(net::monotonic_time now) const {
     status.removed_objects = context_.objects.table().removed();
     status.pinned_bytes = collector_.copied_bytes();
     status.unsent_deltas = context_.delta.unsent().deltas();
+    status.expired_objects = expiry_.expired();
     collector_.describe(now, status);
     pruner_.describe(status);
     absences_.describe(now, status);

@@ -49,6 +49,8 @@ struct gc_status {
     std::uint64_t collected_objects = 0;
     std::uint64_t folded_objects = 0;
     std::uint64_t reloads = 0;
+    /// Objects that this node has removed after their deadlines. One member does this on behalf of all.
+    std::uint64_t expired_objects = 0;
 };
 
 } // namespace phoenix::replication

@@ -212,6 +212,9 @@ bool ack_exchange::needs_closed_batch(net::monotonic_time now) const noexcept {
 
 void ack_exchange::serve(net::monotonic_time now, peer_link& to, net::monotonic_time other_due) {
     settle_claim(now, to);
+    if (sleeps_when_idle()) {
+        update_sleep(now, to);
+    }
     if (to.ack_due <= now || to.page_due <= now) {
         send(now, to);
     } else if (to.receipt_due <= now) {
@@ -250,6 +253,7 @@ void ack_exchange::send(net::monotonic_time now, peer_link& to) {
     own.has = to.own.take_unreported(joined_);
     if (is_periodic) {
         to.page_due = next_page(now);
+        to.owes_page = false;
     }
     if (has_page) {
         to.own.add_page(joined_, own.has);
@@ -294,6 +298,65 @@ void ack_exchange::add_rival(const peer_link& to, std::vector<codec::peer_ack>& 
     if (latest != to.peer && by_peer_.contains(latest)) {
         std::erase_if(rows, [&](const codec::peer_ack& each) { return each.about.node == latest.node; });
         rows.push_back({.about = to_wire(latest), .joined_us = objects_.wall_time()});
+    }
+}
+
+// --- Idle shards.
+
+void ack_exchange::update_sleep(net::monotonic_time now, peer_link& link) const noexcept {
+    if (link.page_due <= now && is_idle(link)) {
+        link.page_due = net::no_deadline;
+    } else if (link.page_due == net::no_deadline && !is_idle(link)) {
+        link.page_due = next_page(now);
+    }
+}
+
+bool ack_exchange::is_idle(const peer_link& link) const noexcept {
+    return !link.owes_page && phase_ == codec::node_phase::open && link.phase == codec::node_phase::open &&
+           joined().leq(link.has) && link.has.leq(joined()) && has_acked_all(link) && is_full_mesh();
+}
+
+bool ack_exchange::is_full_mesh() const noexcept {
+    const auto is_near = [this](node_id node) {
+        return node == peers_.self() || around_.is_linked(node);
+    };
+    return std::ranges::all_of(links_, [&](const auto& each) {
+        const known_peer* const peer = peers_.find(each.second.peer);
+        return peer != nullptr && peer->neighbours.size() == links_.size() &&
+               std::ranges::all_of(peer->neighbours, is_near);
+    });
+}
+
+bool ack_exchange::is_asleep() const noexcept {
+    return std::ranges::all_of(links_,
+                               [](const auto& each) { return each.second.page_due == net::no_deadline; });
+}
+
+void ack_exchange::owe_pages(net::monotonic_time now) noexcept {
+    for (auto& [id, link] : links_) {
+        link.owes_page = true;
+        if (link.page_due == net::no_deadline) {
+            link.page_due = now;
+            schedule_on(link, now);
+        }
+    }
+}
+
+void ack_exchange::request_times(net::monotonic_time now) {
+    if (now < next_time_request_ || objects_.is_time_provisional()) {
+        return;
+    }
+    // A member without a link is either absent, and holds the time back anyway, or reports through relays.
+    const auto is_linked = [this](node_id node) {
+        return around_.is_linked(node);
+    };
+    if (!std::ranges::all_of(awaited_members(peers_, members_), is_linked)) {
+        return;
+    }
+    next_time_request_ = net::later(now, options_.repeat_interval / 2);
+    owe_pages(now);
+    for (const auto& [id, link] : links_) {
+        static_cast<void>(ask(id));
     }
 }
 
@@ -350,6 +413,10 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
     }
     if (message.asks != 0) {
         from.probes.receive_probe(message.asks);
+        if (sleeps_when_idle()) {
+            // The peer may be waiting for a later stable time, which needs this node's time on all members.
+            owe_pages(now);
+        }
         schedule_on(from, now);
     }
     const bool is_answer = from.probes.receive_answer(message.answers);

@@ -16,6 +16,9 @@
 // The sender of a batch gets its ack quickly. Other peers need acks only to collect garbage and to find another source
 // of batches, so a node with many links serves them in turns (core/pacing.hpp).
 //
+// In a placed shard, periodic acks end on a link once both ends have the same batches. The times then stand
+// still until a node calls request_times(). Relays and rival processes depend on periodic acks, and so prevent this.
+//
 // Peers are trusted: ack_guard.hpp only rejects impossible values and limits the number of entries. Not thread-safe.
 #pragma once
 
@@ -148,6 +151,17 @@ public:
         return to.own.is_complete(joined_);
     }
 
+    // --- Idle shards.
+
+    /// True if acks, comparisons and the expiry timer rest while the shard is idle. A node has many placed shards.
+    [[nodiscard]] bool sleeps_when_idle() const noexcept { return !members_.is_cluster(); }
+
+    /// True if no link has periodic acks at present.
+    [[nodiscard]] bool is_asleep() const noexcept;
+
+    /// Makes sleeping members exchange their times. Repeat the call until stable_time() is late enough.
+    void request_times(net::monotonic_time now);
+
     // --- The phase of this node.
 
     /// Sets the phase, which is reported to peers. It is `open` at first.
@@ -251,6 +265,13 @@ private:
     /// Asks the peers that have not reported `awaited_`.
     void poll(net::monotonic_time now) noexcept;
     [[nodiscard]] net::monotonic_time next_page(net::monotonic_time now) const noexcept;
+    /// Makes every link send one more page.
+    void owe_pages(net::monotonic_time now) noexcept;
+    /// Stops or resumes the periodic acks of a link.
+    void update_sleep(net::monotonic_time now, peer_link& link) const noexcept;
+    [[nodiscard]] bool is_idle(const peer_link& link) const noexcept;
+    /// True if this node and its peers are all linked to each other, and to no other process.
+    [[nodiscard]] bool is_full_mesh() const noexcept;
     /// Returns an ack without rows and probes.
     [[nodiscard]] codec::ack empty_ack() const;
     void acknowledge(peer_link& to, std::vector<codec::vector_entry> entries);
@@ -305,6 +326,7 @@ private:
     codec::node_phase phase_ = codec::node_phase::open;
     bool has_opened_ = true;
     bool may_miss_members_ = false;
+    net::monotonic_time next_time_request_{};
     std::function<bool()> expects_peers_ = [] {
         return false;
     };

@@ -81,8 +81,10 @@ struct peer_link {
     net::monotonic_time receipt_due = net::no_deadline;
     /// When the next ack is due; no_deadline if there is nothing to report.
     net::monotonic_time ack_due = net::no_deadline;
-    /// When to repeat the next part of this node's version vector.
+    /// When to repeat the next part of this node's version vector; no_deadline while the link sleeps.
     net::monotonic_time page_due{};
+    /// True if the next page must be sent even if the link is idle.
+    bool owes_page = true;
     /// The number of times that `page_due` has passed.
     std::int64_t pages = 0;
     std::uint64_t neighbours_revision = 0;

@@ -179,8 +179,29 @@ void anti_entropy::schedule_round(net::monotonic_time due, const round_plan& pla
     has_work_ = true;
 }
 
+std::uint64_t anti_entropy::revision() const noexcept {
+    return objects_.changes() + others_.members().cluster().changes().count() +
+           others_.members().formats().changes();
+}
+
+bool anti_entropy::is_idle() const noexcept {
+    return digest_ && !is_hashing_ && extra_due_ == net::no_deadline && revision() == round_revision_ &&
+           !index_.has_deferred() &&
+           std::ranges::all_of(links_, [this](const auto& each) { return each.second.matches(*digest_); });
+}
+
+void anti_entropy::update_sleep(net::monotonic_time now) {
+    if (!is_asleep_) {
+        is_asleep_ = others_.sleeps_when_idle() && regular_due_ <= now && is_idle();
+    } else if (!is_idle()) {
+        is_asleep_ = false;
+        regular_due_ = next_interval(now);
+    }
+}
+
 void anti_entropy::begin_due_rounds(net::monotonic_time now) {
-    if (links_.empty()) {
+    update_sleep(now);
+    if (links_.empty() || is_asleep_) {
         return;
     }
     if (!is_open()) {
@@ -221,6 +242,7 @@ void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
         }
         round_ = round;
         round_changes_ = objects_.changes();
+        round_revision_ = revision();
         round_work_ = index_.work();
         index_.begin_round(plan_.is_thorough);
         is_hashing_ = true;
@@ -366,7 +388,7 @@ void anti_entropy::replace_damaged_copies(protocol_output& out) {
 
 void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
     // Called in every turn of the event loop, so the usual case must be fast.
-    if (!has_work_ && now < next_tick_) {
+    if (!has_work_ && now < next_tick_ && (!is_asleep_ || revision() == round_revision_)) {
         return;
     }
     has_work_ = false;

@@ -11,6 +11,9 @@
 // searching node requests the remaining differing objects, joins (merges) them, and offers its own copies to the peer
 // (object_fetcher). A large collection that is never quiet cannot be compared, so it is sent whole now and then.
 //
+// If the shard sleeps when it is idle (ack_exchange::sleeps_when_idle), regular rounds end once all roots are equal.
+// A change, a new link, damaged memory or a peer's round resumes them.
+//
 // In the background, the memory of all objects is checked. If the hash of an unchanged object has changed, the copy is
 // corrupt: it is not sent, and a peer's copy replaces it.
 // Not thread-safe.
@@ -85,6 +88,11 @@ public:
         return std::ranges::any_of(active_, [this](link_id id) { return links_.at(id).is_busy(); });
     }
 
+    /// True if no regular round is planned.
+    [[nodiscard]] bool is_asleep() const noexcept {
+        return is_asleep_ || links_.empty() || regular_due_ == net::no_deadline;
+    }
+
     [[nodiscard]] convergence_status status() const;
 
 private:
@@ -110,6 +118,12 @@ private:
     [[nodiscard]] std::uint64_t period_of(std::uint64_t round) const noexcept;
     /// Returns the time of the first regular round after `now`.
     [[nodiscard]] net::monotonic_time next_interval(net::monotonic_time now) const;
+    /// Increases when the objects change, or the members, on which the scope of the index depends.
+    [[nodiscard]] std::uint64_t revision() const noexcept;
+    /// True if a regular round would find nothing new.
+    [[nodiscard]] bool is_idle() const noexcept;
+    /// Stops or resumes the regular rounds.
+    void update_sleep(net::monotonic_time now);
     void begin_due_rounds(net::monotonic_time now);
     void request_round(std::optional<node_id> partner);
     /// Schedules a round in addition to the regular ones.
@@ -157,6 +171,8 @@ private:
     std::uint64_t round_changes_ = 0;
     /// The value of state_index::work() when this round began.
     std::uint64_t round_work_ = 0;
+    /// The value of revision() when this round began.
+    std::uint64_t round_revision_ = 0;
     round_plan plan_;
     /// The last period in which this node began a thorough round with all of its peers.
     std::uint64_t thorough_period_ = 0;
@@ -172,6 +188,8 @@ private:
     std::vector<std::size_t> corrupt_;
     /// This node's digest in the last completed round.
     std::optional<codec::state_digest> digest_;
+    /// While this is true, `regular_due_` is ignored.
+    bool is_asleep_ = false;
     net::monotonic_time regular_due_ = net::no_deadline;
     net::monotonic_time extra_due_ = net::no_deadline;
     /// The plan of the round at extra_due_.

@@ -96,6 +96,11 @@ public:
     /// True while this node searches for differences, or requests objects from the peer.
     [[nodiscard]] bool is_busy() const noexcept { return search_.has_value() || fetcher_.is_busy(); }
 
+    /// True if the last comparison has found the peer's objects equal to `ours`, with no changes in flight.
+    [[nodiscard]] bool matches(const codec::state_digest& ours) const noexcept {
+        return seen_.state == agreement::equal && digest_ && digest_->root == ours.root;
+    }
+
     /// Number of local objects that were repaired with the peer's copies.
     [[nodiscard]] std::uint64_t repaired() const noexcept { return fetcher_.repaired(); }
 

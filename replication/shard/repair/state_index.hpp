@@ -92,6 +92,9 @@ public:
     /// The index covers all changes up to this number, except those of large objects that keep changing.
     [[nodiscard]] std::uint64_t covered() const noexcept { return covered_; }
 
+    /// True if the hashes of some large objects are outdated, because these kept changing.
+    [[nodiscard]] bool has_deferred() const noexcept { return !deferred_.empty(); }
+
     [[nodiscard]] totals summary() const { return {scope_, tree_.size(), tree_.root()}; }
 
     /// The objects with content, by tree_key(). Each value begins with the object's value hash.

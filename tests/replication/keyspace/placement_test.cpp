@@ -44,7 +44,8 @@ struct brittle_flag {
 };
 
 struct placed_program {
-    explicit placed_program(const space_options& layout) : space(service.add_space(layout)) {}
+    placed_program(const space_options& layout, const placement_options& limits)
+        : service(limits), space(service.add_space(layout)) {}
 
     placement_service service;
     keyspace& space;
@@ -79,7 +80,7 @@ public:
 
     /// Gives the node's next process a new service.
     void renew(node_id id) {
-        latest_[id] = &programs_.emplace_back(layout);
+        latest_[id] = &programs_.emplace_back(layout, limits);
         peer(id).own_protocol = &latest_[id]->service;
     }
 
@@ -173,8 +174,30 @@ public:
         }
     }
 
-    /// The layout for services that are made from now on.
+    /// Returns the size of all frames of the keyspace that the running nodes have sent.
+    [[nodiscard]] double sent_bytes() const {
+        double sum = 0;
+        for (const testing::sim_peer* const each : peers_) {
+            if (each->is_running()) {
+                sum += testing::scrape(**each).value("phoenix_protocol_bytes_total",
+                                                     {{"direction", "out"}, {"protocol", "placement"}});
+            }
+        }
+        return sum;
+    }
+
+    /// Lets the shards fall asleep, and checks that they send nothing for some time.
+    void expect_silence(net::nanoseconds time = 40s) {
+        world().run_for(100s);
+        const double before = sent_bytes();
+        world().run_for(time);
+        BOOST_TEST(before > 0);
+        BOOST_TEST(sent_bytes() == before);
+    }
+
+    /// The options for services that are made from now on.
     space_options layout;
+    placement_options limits;
 
 private:
     template <class Result>
@@ -240,6 +263,61 @@ BOOST_AUTO_TEST_CASE(a_new_member_takes_its_share_and_no_other_shard_moves) {
 BOOST_AUTO_TEST_CASE(the_assignment_is_that_of_the_specification) {
     BOOST_TEST(shard_of("cart:17", 64) == 14U);
     BOOST_TEST(replicas_of(space_id("carts"), 14, ids{1, 2, 3, 4, 5}, 3) == (ids{1, 2, 4}));
+}
+
+BOOST_AUTO_TEST_CASE(replicas_are_spread_over_the_zones_and_a_new_member_moves_nothing_else) {
+    const ids members{1, 2, 3, 4, 5, 6, 7};
+    const std::vector<std::uint64_t> zones{1, 1, 1, 3, 3, 5, 5};
+    for (std::uint32_t shard = 0; shard < 200; ++shard) {
+        const std::size_t factor = 1 + shard % 5;
+        ids before;
+        for (std::size_t count = 1; count <= members.size(); ++count) {
+            const ids after =
+                replicas_of(7, shard, std::span(members).first(count), factor, std::span(zones).first(count));
+            BOOST_TEST_REQUIRE(after.size() == std::min(count, factor));
+            before.push_back(members[count - 1]);
+            BOOST_TEST_REQUIRE(std::ranges::includes(before, after));
+            before = after;
+        }
+        std::map<std::uint64_t, std::size_t> held;
+        for (const node_id node : before) {
+            BOOST_TEST_REQUIRE(++held[zones[node - 1]] <= (factor + 2) / 3);
+        }
+        BOOST_TEST_REQUIRE(held.size() == std::min<std::size_t>(factor, 3));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_zone_outlasts_the_absence_of_its_node_and_changes_with_its_options) {
+    placement_lab here(3, 2);
+    here.peer(1).options.zone = here.peer(2).options.zone = "east";
+    here.settle();
+    here.fill();
+    const auto restart = [&](node_id id) {
+        here.world().kill(here.machine(id));
+        here.renew(id);
+        here.world().start(here.machine(id));
+    };
+    BOOST_TEST(here[3].space.status().holding == 8U);
+
+    const std::uint64_t loaded = here[2].space.status().counters.loaded;
+    restart(1);
+    here.settle();
+    BOOST_TEST(here[2].space.status().counters.loaded == loaded);
+    BOOST_TEST(here[3].space.status().counters.loaded == 8U);
+
+    here.peer(1).options.zone.clear();
+    restart(1);
+    here.settle();
+    BOOST_TEST(here[3].space.status().holding < 8U);
+    here.expect_placed({1, 2, 3});
+
+    here.peer(1).options.zone = "east";
+    restart(1);
+    here.settle();
+    here.world().kill(here.machine(1));
+    restart(3);
+    here.world().run_for(15s);
+    BOOST_TEST(here[3].space.status().holding == 8U);
 }
 
 BOOST_AUTO_TEST_CASE(any_node_reads_and_writes_any_key_but_only_the_replicas_keep_it) {
@@ -622,6 +700,83 @@ BOOST_AUTO_TEST_CASE(a_damaged_copy_is_repaired) {
     *const_cast<hit_counter*>(here[2].space.find_here<hit_counter>("key:0")) = {};
     here.world().run_for(65s);
     here.expect_placed({1, 2, 3});
+}
+
+BOOST_AUTO_TEST_CASE(idle_shards_send_nothing_and_still_collect_and_repair) {
+    placement_lab here(3, 3, 2);
+    here.peer(3).options.repair.scrub_interval = 20s;
+    here.settle();
+    here.fill();
+    BOOST_TEST(
+        here.finish(1, here[1].space.update(here[1].add, "set", "tea", consistency_level::all, 1s)).is_ok());
+    here.expect_silence(10min);
+    BOOST_TEST(here.peer(1)->status().keyspaces.at(0).idle == 2U);
+
+    const auto damage = [&](node_id id, const char* key) {
+        // NOLINTNEXTLINE(cppcoreguidelines-pro-type-const-cast)
+        *const_cast<hit_counter*>(here[id].space.find_here<hit_counter>(key)) = {};
+    };
+    const auto expect_repairs = [&](node_id id, net::nanoseconds time, double count) {
+        here.world().run_for(time);
+        here.expect_placed({1, 2, 3});
+        const testing::scrape metrics(*here.peer(id));
+        BOOST_TEST(metrics.value("phoenix_placement_object_events_total", {{"event", "repaired"}}) >= count);
+    };
+    damage(3, "key:0");
+    expect_repairs(3, 30s, 1);
+    damage(2, "key:1");
+    here[1].space.repair_now();
+    expect_repairs(2, 5s, 1);
+    damage(1, "key:2");
+    here.peer(2)->repair_now();
+    expect_repairs(1, 5s, 1);
+    here.expect_silence();
+
+    const std::uint64_t removed_at = here.peer(1)->cluster_time();
+    BOOST_TEST(here.finish(2, here[2].space.remove<word_set>("set", consistency_level::all, 1s)).is_ok());
+    here.expect_silence();
+    BOOST_TEST(here[1].space.status().counters.collected_objects == 1U);
+    BOOST_TEST(here[1].space.status(here[1].space.shard_of("set")).convergence.compared_us > removed_at);
+}
+
+BOOST_AUTO_TEST_CASE(shards_sleep_while_a_replica_is_down_and_the_status_names_it) {
+    placement_lab here(3, 3, 2);
+    here.settle();
+    BOOST_TEST(here[1].space.status().blocked_by.empty());
+    here.world().isolate(here.machine(3));
+    here.fill();
+    here.expect_silence();
+    BOOST_TEST(testing::scrape(*here.peer(1)).value("phoenix_placement_blocked_shards", {{"peer", "3"}}) ==
+               2);
+    here.world().rejoin(here.machine(3));
+    here.expect_silence();
+    here.expect_placed({1, 2, 3});
+    BOOST_TEST(here[1].space.status().blocked_by.empty());
+}
+
+BOOST_AUTO_TEST_CASE(moves_keep_to_their_rate_and_show_their_progress) {
+    placement_lab here(1, 2);
+    here.settle();
+    for (const std::string& key : placement_lab::keys()) {
+        const std::string word(10'000, 'x');
+        BOOST_TEST(here.finish(1, here[1].space.update(here[1].add, key, word, consistency_level::local, 1s))
+                       .is_ok());
+    }
+    here.limits = {.moves_max = 1, .move_bytes_per_second_max = 20'000};
+    here.add();
+    space_status now;
+    here.run_until([&] {
+        now = here[2].space.status();
+        return !now.moves.empty() && now.moves.front().bytes > 0;
+    });
+    BOOST_TEST(now.moves.front().source == 1U);
+    here.world().run_for(5s);
+    now = here[2].space.status();
+    BOOST_TEST((now.loading > 0 && now.holding > 0));
+    BOOST_TEST(now.counters.moved_bytes >= 100'000U);
+    BOOST_TEST(now.counters.moved_bytes < 170'000U);
+    here.world().run_for(10s);
+    BOOST_TEST(here[2].space.status().is_settled());
 }
 
 BOOST_AUTO_TEST_CASE(members_without_the_same_key_space_count_as_unreachable) {
