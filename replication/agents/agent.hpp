@@ -6,10 +6,11 @@
 //   if (seen) { std::cout << seen.value[&worker_state::region]; }
 //
 // Any node can open any agent, and several nodes can update it at the same time. Copies of an agent are handles on the
-// same fields. The values of local fields last as long as this node has a handle on the agent. Destroy all handles
-// before the node.
+// same fields. The values of local fields last until their deadline or, without one, as long as this node has a handle
+// on the agent. Destroy all handles before the node.
 #pragma once
 
+#include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/agents/agent_service.hpp>
@@ -18,12 +19,37 @@
 #include <boost/pfr/core.hpp>
 
 #include <cstddef>
+#include <cstdint>
 #include <memory>
+#include <optional>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication::agents {
+
+/// The result of agent::describe(). It covers the fields in the tiers `crdt`, `persistent` and `consensus`, and is equal
+/// on nodes that have seen the same updates.
+struct agent_description {
+    /// The nodes that keep any of these fields, ascending. Without such fields, the nodes that keep the others.
+    std::vector<node_id> replicas = {};
+    /// A vector clock with an entry `{node, 0}` for each node that has changed the agent. The entry grows with each
+    /// change by that node, but does not count them. Fields that have expired no longer contribute.
+    crdt::version_vector version = {};
+    /// The cluster time of the latest of these changes, in microseconds since 1970; nothing if all fields are empty.
+    std::optional<std::uint64_t> last_modified = {};
+};
+
+namespace detail {
+
+using slot_list = std::vector<std::shared_ptr<field_slot>>;
+
+[[nodiscard]] net::task<result<>> remove_agent(slot_list slots, consistency_level wanted,
+                                               net::nanoseconds timeout);
+[[nodiscard]] net::task<result<agent_description>> describe_agent(slot_list slots, consistency_level wanted,
+                                                                  net::nanoseconds timeout);
+
+} // namespace detail
 
 /// The values of all fields of an agent, as one node held them at one moment. It does not depend on the node.
 template <class State>
@@ -94,6 +120,22 @@ public:
         }
     }
 
+    /// Returns the agent's replicas, version and time of its last change. With the level `local`, it sees the same
+    /// updates as snapshot(), and otherwise the same as field::read(). Fails like these.
+    [[nodiscard]] net::task<result<agent_description>>
+    describe(const consistency_level& wanted = consistency_level::local,
+             net::nanoseconds timeout = default_timeout) {
+        return detail::describe_agent(field_slots(), wanted, timeout);
+    }
+
+    /// Deletes the agent: removes each field like field::remove(), and returns it to its declared tier. `wanted` applies
+    /// to the tiers that have levels. The fields are not removed atomically; if only some of them are, the outcome is
+    /// `unknown`, and the call should be repeated. All handles stay valid, and the id can be used again at once.
+    [[nodiscard]] net::task<result<>> remove(const consistency_level& wanted = consistency_level::local,
+                                             net::nanoseconds timeout = default_timeout) {
+        return detail::remove_agent(field_slots(), wanted, timeout);
+    }
+
 private:
     explicit agent(std::shared_ptr<const State> layout) : State(*layout), layout_(std::move(layout)) {}
 
@@ -108,6 +150,14 @@ private:
             };
             boost::pfr::for_each_field(static_cast<State&>(*this), visit_field);
         }
+    }
+
+    [[nodiscard]] detail::slot_list field_slots() {
+        detail::slot_list all;
+        for_each_field([&](field_base& member, std::size_t /*index*/) {
+            all.push_back(detail::field_access::bound_slot(member));
+        });
+        return all;
     }
 
     /// Returns a slot whose value this node does not hold yet; null if all values were copied.

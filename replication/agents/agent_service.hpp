@@ -1,5 +1,6 @@
 // The administration of all agents of a node.
 //
+//   const result<agent_page> page = co_await node.agents().list<worker_state>("eu-");
 //   const std::vector<field_conflict> open = co_await node.agents().conflicts();
 //   const auto resolved = co_await node.agents().resolve(open.front(), 0);
 //
@@ -9,11 +10,13 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/admin/field_conflict.hpp>
 #include <phoenix/replication/agents/cache/cache_status.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/result.hpp>
 
 #include <cstddef>
 #include <memory>
+#include <string>
 #include <string_view>
 #include <typeindex>
 #include <vector>
@@ -24,9 +27,35 @@ namespace detail {
 class field_slot;
 }
 
+/// One page of agent_service::list().
+struct agent_page {
+    static constexpr std::size_t ids_max = 100'000;
+
+    /// Ascending.
+    std::vector<std::string> ids = {};
+    /// The cursor of the next page, valid on any node and at any time; empty after the last page.
+    std::string next = {};
+};
+
 class agent_service {
 public:
     virtual ~agent_service() = default;
+
+    /// Returns the first `limit` ids that begin with `prefix` and come after `cursor`, of the agents of a struct that
+    /// have a value in any field. Local fields count only on this node, and cached ones only if their owner answers.
+    /// With the level `local`, this node's copies of the other tiers are used; they may be outdated.
+    ///
+    /// No id appears twice, and none is missed if one of its fields has a value during the whole listing. Each page
+    /// examines all objects of the node, some thousands in each turn, so prefer large pages. `timeout` limits each wait
+    /// for other nodes. Fails like field::read(). Throws errc::unknown_type if State is not in the schema, and
+    /// errc::invalid_options unless `limit` is from 1 to agent_page::ids_max.
+    template <class State>
+    [[nodiscard]] net::task<result<agent_page>>
+    list(std::string_view prefix = {}, std::string_view cursor = {}, std::size_t limit = 10'000,
+         const consistency_level& wanted = consistency_level::local,
+         net::nanoseconds timeout = raft::default_timeout) {
+        return list_ids(typeid(State), std::string(prefix), std::string(cursor), limit, wanted, timeout);
+    }
 
     /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. Throws like
     /// field::read().
@@ -46,6 +75,11 @@ public:
 private:
     template <class State>
     friend class agent;
+
+    [[nodiscard]] virtual net::task<result<agent_page>> list_ids(std::type_index state, std::string prefix,
+                                                                 std::string cursor, std::size_t limit,
+                                                                 consistency_level wanted,
+                                                                 net::nanoseconds timeout) = 0;
 
     /// Both throw like node::open_agent(). `index` is the position of a field in the struct.
     [[nodiscard]] virtual std::shared_ptr<const void> layout_of(std::type_index state) const = 0;

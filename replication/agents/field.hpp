@@ -10,7 +10,7 @@
 //   const result<std::string> region = co_await state.region.read();
 //
 // T is a CRDT (crdt/lattice.hpp), or a plain value that can be serialized (crdt/bytes.hpp, crdt/memberwise.hpp). A
-// field is empty, and reads as T(), until its first update and after its TTL.
+// field is empty, and reads as T(), until its first update, after remove(), and after its TTL.
 //
 // Each call completes when the field's tier has kept its promise (docs/guides/agents.md). A `level` asks for more than
 // that, never for less. Nothing happens until the task is awaited. A cancelled update has the outcome `unknown`. Use a

@@ -74,7 +74,7 @@ public:
     void pass_time(std::chrono::microseconds now) final {
         time_ = now;
         while (const std::optional<std::string> expired = deadlines_.pop(now)) {
-            erase(*expired);
+            expire(*expired);
         }
     }
 
@@ -137,6 +137,9 @@ protected:
     }
 
 private:
+    /// Called at the deadline of a key. Must erase the key, or remove its deadline.
+    virtual void expire(std::string_view key) { erase(key); }
+
     /// Called before a key is erased or expires.
     virtual void on_erase(std::string_view /*key*/) {}
 

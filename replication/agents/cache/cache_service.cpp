@@ -18,6 +18,13 @@ namespace phoenix::replication::agents {
 
 static_assert(cache_service::key_bytes_max == codec::cache_key_bytes_max);
 
+namespace {
+
+constexpr wire_method cached_keys_method{"phoenix.cached_keys"};
+constexpr std::size_t cached_keys_bytes_max = 8UL * 1024;
+
+} // namespace
+
 struct cache_service::parts {
     parts(net::loop& loop, const cache_options& options) : shared(loop, options) {}
 
@@ -38,6 +45,8 @@ struct cache_service::parts {
                                               : client.update(std::move(request), timeout);
     }
 
+    void answer_with_keys(call_id call, const codec::rpc_value& request);
+
     /// Lets the observer see the update, or a later one, before it returns.
     [[nodiscard]] net::task<result<>> update_and_fetch(codec::cache_request request,
                                                        net::nanoseconds timeout);
@@ -47,6 +56,7 @@ struct cache_service::parts {
     detail::cache_owner owner{shared, authority};
     detail::cache_client client{shared};
     subscription serving;
+    subscription serving_keys;
 
     const crdt::replica_id* node_self = nullptr;
     const membership* others = nullptr;
@@ -118,6 +128,40 @@ net::task<result<>> cache_service::parts::update_and_fetch(codec::cache_request 
     co_return updated;
 }
 
+net::task<std::vector<std::string>> cache_service::keys_at(node_id owner, std::string prefix,
+                                                           std::string after, net::nanoseconds timeout) {
+    rpc_service& calls = *parts_->shared.calls;
+    const net::monotonic_time now = parts_->shared.loop.now();
+    std::vector<std::string> keys;
+    const std::optional<link_id> link = calls.link_to(owner);
+    if (!link) {
+        co_return keys;
+    }
+    const codec::rpc_value request{crdt::encode(std::pair(prefix, after))};
+    const auto reply =
+        co_await calls.call<codec::rpc_value>(*link, cached_keys_method, request, net::later(now, timeout));
+    try {
+        if (reply) {
+            keys = crdt::decode<std::vector<std::string>>(reply.value.value);
+        }
+    } catch (const crdt::decode_error&) { // NOLINT(bugprone-empty-catch): any failure is a miss
+    }
+    std::erase_if(keys, [&](const std::string& key) { return key <= after || !key.starts_with(prefix); });
+    std::ranges::sort(keys);
+    co_return keys;
+}
+
+void cache_service::parts::answer_with_keys(call_id call, const codec::rpc_value& request) {
+    const auto [prefix, after] = crdt::decode<std::pair<std::string, std::string>>(request.value);
+    const std::size_t bytes_max =
+        std::min<std::size_t>(cached_keys_bytes_max, shared.calls->limits_for(call.link).frame_bytes_max / 4);
+    std::vector<std::string> keys;
+    if (authority.is_held(shared.now())) {
+        keys = shared.store.own_keys(prefix, after, bytes_max, shared.now());
+    }
+    shared.calls->reply(call, codec::rpc_value{crdt::encode(keys)});
+}
+
 void cache_service::set_observer(cache_observer& observer) noexcept {
     parts_->shared.observer = &observer;
 }
@@ -153,6 +197,10 @@ void cache_service::attach(const node_context& node) {
     parts_->node_self = &node.self;
     parts_->others = &node.members;
     parts_->shared.calls = node.calls.service();
+    parts_->serving_keys = node.calls.service()->serve<codec::rpc_value>(
+        cached_keys_method, [this](const rpc_call& call, const codec::rpc_value& request) {
+            parts_->answer_with_keys(call.id, request);
+        });
     parts_->serving = node.calls.service()->serve<codec::cache_request>(
         parts_->shared.method(), [this](const rpc_call& call, codec::cache_request request) {
             if (call.id.link != own_link) {

@@ -69,6 +69,11 @@ public:
     /// Removes the entry and all copies. The outcomes are those of put().
     [[nodiscard]] net::task<result<>> remove(std::string key, net::nanoseconds timeout);
 
+    /// Asks a node for the next few keys of its own entries that begin with `prefix` and follow `after`. They ascend.
+    /// Returns none after the last key, and after any failure.
+    [[nodiscard]] net::task<std::vector<std::string>> keys_at(node_id owner, std::string prefix,
+                                                              std::string after, net::nanoseconds timeout);
+
     /// Sets the only observer, which must live as long as the node runs.
     void set_observer(cache_observer& observer) noexcept;
 

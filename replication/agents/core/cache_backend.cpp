@@ -6,6 +6,9 @@ namespace phoenix::replication::agents::detail {
 
 tier_backend::pending_update cache_backend::update(field_operation& change, consistency_level /*wanted*/,
                                                    net::monotonic_time deadline) {
+    if (change.is_removal()) {
+        return context_.cache.remove(cell_.key(), context_.time_left(deadline));
+    }
     const net::nanoseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
     if (!change.is_blind()) {
         return compare_and_swap(&change, ttl, deadline);
@@ -26,6 +29,28 @@ net::task<result<>> cache_backend::compare_and_swap(field_operation* change, net
         }
         if (context_.loop.now() >= deadline) {
             throw refusal(errc::conflict, "other nodes kept changing the field");
+        }
+        co_await net::yield();
+    }
+}
+
+net::task<result<bool>> cache_backend::expire_after(std::optional<std::chrono::microseconds> time,
+                                                    consistency_level /*wanted*/,
+                                                    net::monotonic_time deadline) {
+    const net::nanoseconds ttl =
+        time ? std::max(*time, std::chrono::microseconds(1)) : std::chrono::microseconds(0);
+    for (;;) {
+        std::optional<cache_entry> found =
+            co_await context_.cache.get(cell_.key(), context_.time_left(deadline));
+        if (!found) {
+            // The owner may merely have failed to answer. Its entry must not outlast the time.
+            result<> removed = co_await context_.cache.remove(cell_.key(), context_.time_left(deadline));
+            co_return result<bool>(std::move(removed), false);
+        }
+        result<> stored = co_await context_.cache.put_if(cell_.key(), found->version, std::move(found->value),
+                                                         ttl, context_.time_left(deadline));
+        if (stored.error != errc::conflict || context_.loop.now() >= deadline) {
+            co_return result<bool>(std::move(stored), true);
         }
         co_await net::yield();
     }

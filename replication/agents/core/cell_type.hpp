@@ -32,12 +32,22 @@ template <class State>
     return bytes.empty() ? State() : crdt::decode<State>(bytes);
 }
 
+/// The parts that cell_type::amend() adds to a cell. All are optional.
+struct cell_amendment {
+    encoded_view state = {};
+    std::optional<tier_epoch> mark = {};
+    std::optional<std::uint64_t> deadline = {};
+    write_times times = {};
+};
+
 class cell_type {
 public:
     struct summary {
         std::optional<tier_epoch> mark;
         /// In cluster time.
         std::uint64_t deadline;
+        /// Ignores the deadline.
+        bool is_empty = true;
     };
 
     virtual ~cell_type() = default;
@@ -50,9 +60,17 @@ public:
 
     [[nodiscard]] virtual bool has_delta(const stored_object& object) const = 0;
 
-    /// Joins a state into a cell, and raises the cell's mark, in one local change. Throws like object_store::edit().
-    virtual void join(object_store& store, std::string_view key, encoded_view state,
-                      const std::optional<tier_epoch>& mark) const = 0;
+    [[nodiscard]] virtual const write_times& times(const stored_object& object) const = 0;
+
+    /// Makes one local change. Throws like object_store::edit().
+    virtual void amend(object_store& store, std::string_view key, const cell_amendment& added) const = 0;
+
+    [[nodiscard]] virtual bool is_removable() const noexcept = 0;
+
+    [[nodiscard]] virtual bool is_empty(encoded_view state) const = 0;
+
+    /// Returns the tombstones that the removal of a state leaves. Precondition: is_removable().
+    [[nodiscard]] virtual encoded_state removed(encoded_view state, const crdt::replica_id& writer) const = 0;
 
     /// Returns the join of `state` and the cell's state; nothing if that equals `state`.
     [[nodiscard]] virtual std::optional<encoded_state> extend(encoded_view state,
@@ -76,27 +94,51 @@ public:
     }
 
     [[nodiscard]] summary summarize(const stored_object& object) const override {
-        return {cell_in(object).mark(), cell_in(object).deadline()};
+        return {cell_in(object).mark(), cell_in(object).deadline(), cell_in(object).is_empty()};
     }
 
     [[nodiscard]] bool has_delta(const stored_object& object) const override {
         return typed_object<cell<State>>::from(object).has_delta();
     }
 
-    void join(object_store& store, std::string_view key, encoded_view state,
-              const std::optional<tier_epoch>& mark) const override {
-        const auto added = decode_state<State>(state);
+    [[nodiscard]] const write_times& times(const stored_object& object) const override {
+        return cell_in(object).times();
+    }
+
+    void amend(object_store& store, std::string_view key, const cell_amendment& added) const override {
+        const auto state = decode_state<State>(added.state);
         store.edit<cell<State>>(key, [&](const typename cell<State>::editor& target) {
-            if (!state.empty()) {
-                target.change(0, cell<State>::never, [&](State& mine, State& delta) {
-                    mine.join(added);
-                    delta.join(added);
+            if (added.mark && added.mark->stage == epoch_stage::removed) {
+                target.join_removals(state);
+            } else if (!added.state.empty()) {
+                target.change(0, cell<State>::never, 0, [&](State& mine, State& delta) {
+                    mine.join(state);
+                    delta.join(state);
                 });
             }
-            if (mark) {
-                target.raise_mark(*mark);
+            if (added.mark) {
+                target.raise_mark(*added.mark);
             }
+            if (added.deadline) {
+                target.set_deadline(*added.deadline);
+            }
+            target.add_times(added.times);
         });
+    }
+
+    [[nodiscard]] bool is_removable() const noexcept override { return crdt::removable<State>; }
+
+    [[nodiscard]] bool is_empty(encoded_view state) const override {
+        return is_empty_state(decode_state<State>(state));
+    }
+
+    [[nodiscard]] encoded_state removed(encoded_view state,
+                                        [[maybe_unused]] const crdt::replica_id& writer) const override {
+        auto decoded = decode_state<State>(state);
+        if constexpr (crdt::removable<State>) {
+            (void)decoded.remove_all(writer);
+        }
+        return crdt::encode(decoded);
     }
 
     [[nodiscard]] std::optional<encoded_state> extend(encoded_view state,

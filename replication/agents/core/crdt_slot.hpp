@@ -49,7 +49,7 @@ private:
 
         void apply_to_cell(const cell_change& context) final {
             context.store.edit<cell<T>>(slot_.key(), [&](const typename cell<T>::editor& target) {
-                target.change(context.now, context.deadline,
+                target.change(context.now, context.deadline, context.time,
                               [&](T& state, T& delta) { change(state, delta, target.here); });
             });
         }
@@ -83,6 +83,12 @@ private:
     void reset_local(const stored_object* object) override {
         local_ = object != nullptr ? cell_type_of<T>::cell_in(*object).state() : T();
     }
+
+    [[nodiscard]] std::size_t local_memory() const override {
+        return sizeof(*this) + crdt::heap_meter()(local_);
+    }
+
+    [[nodiscard]] bool has_local_value() const override { return !is_empty_state(local_); }
 
     T local_;
     T decoded_;

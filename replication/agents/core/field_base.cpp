@@ -20,22 +20,28 @@ field_status status_of(detail::field_slot* slot) {
     detail::field_context& context = tiers.context;
     tiers.cell.refresh();
     field_status made{tiers.cell.epoch().where, tiers.cell.epoch().number, move_phase::settled, {}};
-    if (tiers.cell.epoch().number == 0) {
+    const detail::raft_field* const found = context.agreed.find(slot->key());
+    const bool is_removing = tiers.cell.epoch().stage == detail::epoch_stage::removed;
+    if (tiers.cell.epoch().stage == detail::epoch_stage::forgotten ||
+        (made.epoch == 0 && (found == nullptr || (!is_removing && found->awaited.empty())))) {
         return made;
     }
-    const detail::raft_field* const found = context.agreed.find(slot->key());
+    const auto phase_after = [&](tier before) {
+        return made.epoch == 0         ? move_phase::removing
+               : before > made.current ? move_phase::demoting
+                                       : move_phase::promoting;
+    };
     if (found == nullptr || found->epoch != tiers.cell.epoch()) {
         // The cell has shown the epoch before this node's copy of the group.
         const tier before = found != nullptr ? found->epoch.where : slot->definition().declared.consistency();
-        made.phase = before > tiers.cell.epoch().where ? move_phase::demoting : move_phase::promoting;
+        made.phase = phase_after(before);
         return made;
     }
     const std::vector<node_id> members =
         context.schema.knows_members() ? context.schema.members() : found->awaited;
     std::ranges::set_intersection(found->awaited, members, std::back_inserter(made.awaited));
     if (!made.awaited.empty()) {
-        made.phase =
-            found->previous > tiers.cell.epoch().where ? move_phase::demoting : move_phase::promoting;
+        made.phase = phase_after(found->previous);
     }
     return made;
 }
@@ -63,6 +69,13 @@ void check_move(detail::field_slot* slot, tier to) {
         throw refusal(errc::schema_mismatch, why);
     }
     tiers.cell.refresh();
+    const auto* const agreed = context.agreed.records().find(slot->key());
+    if (tiers.cell.has_deadline() ||
+        (tiers.local.has_value() && tiers.local.deadline() != net::no_deadline) ||
+        (agreed != nullptr && agreed->deadline && !agreed->value.is_empty)) {
+        throw refusal(errc::invalid_request,
+                      "a field with a deadline cannot move: call persist() or remove() first");
+    }
     if (to == tier::consensus && tiers.cell.epoch().where != tier::consensus) {
         // The other half of the limit is for the changes of other nodes.
         constexpr std::size_t bytes_max = raft::command_bytes_max / 2;
@@ -128,17 +141,6 @@ net::task<result<>> move_field(detail::field_slot* slot, tier to, move_phase dir
     }
 }
 
-net::task<result<>> remove_cached(detail::field_slot* slot, net::nanoseconds timeout) {
-    detail::field_tiers& tiers = slot->tiers();
-    if (tiers.cell.epoch().where != tier::cache) {
-        co_return slot->named(
-            result<>::rejected(errc::invalid_request, "only a field with policy::cache can be removed"));
-    }
-    result<> removed = co_await tiers.context.cache.remove(slot->key(), timeout);
-    tiers.context.count(tier::cache, removed.outcome);
-    co_return slot->named(std::move(removed));
-}
-
 } // namespace
 
 net::task<result<>> field_base::promote(tier to, net::nanoseconds timeout) {
@@ -163,8 +165,17 @@ std::vector<node_id> field_base::replicas() const {
     return tiers.current().replicas();
 }
 
-net::task<result<>> field_base::remove(net::nanoseconds timeout) {
-    return remove_cached(&any_slot(), timeout);
+net::task<result<>> field_base::remove(const consistency_level& wanted, net::nanoseconds timeout) {
+    return any_slot().remove(detail::removal_scope::field, wanted, timeout);
+}
+
+net::task<result<bool>> field_base::expire_after(std::chrono::microseconds time,
+                                                 const consistency_level& wanted, net::nanoseconds timeout) {
+    return any_slot().expire_after(time, wanted, timeout);
+}
+
+net::task<result<bool>> field_base::persist(const consistency_level& wanted, net::nanoseconds timeout) {
+    return any_slot().expire_after(std::nullopt, wanted, timeout);
 }
 
 void field_base::throw_unbound() {
@@ -174,7 +185,9 @@ void field_base::throw_unbound() {
 
 std::string to_string(const field_status& status) {
     std::string text(to_string(status.current));
-    if (!status.is_settled()) {
+    if (status.phase == move_phase::removing) {
+        text.insert(0, "returning to ");
+    } else if (!status.is_settled()) {
         text.insert(0, status.phase == move_phase::promoting ? "promoting to " : "demoting to ");
     }
     const char* separator = ", waiting for ";

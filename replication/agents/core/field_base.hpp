@@ -26,12 +26,13 @@ enum class move_phase : std::uint8_t {
     settled,   ///< all members use the field's tier
     promoting, ///< some members may still use a lower tier
     demoting,  ///< some members may not have learnt of the lower tier yet
+    removing,  ///< the field was removed, and some members may not have returned to its declared tier yet
 };
 
 /// The tier of a field, and the progress of its promotion or demotion, as one node sees them.
 struct field_status {
     tier current = tier::crdt;
-    /// The number of promotions and demotions so far.
+    /// The number of promotions and demotions since the agent was last removed.
     std::uint64_t epoch = 0;
     move_phase phase = move_phase::settled;
     /// The members that have not confirmed the epoch, ascending.
@@ -56,8 +57,8 @@ public:
 
     /// Moves this agent's field to a higher tier, on all nodes. Succeeds once the group has committed the new epoch.
     /// Until the status is settled, other nodes may still update the field in its old tier; no such change is lost.
-    /// Rejected until the previous move has settled, for a field in the cache or with a TTL, and for more than 256 KiB
-    /// in the tier `consensus`. Needs node::bootstrap().
+    /// Rejected until the previous move has settled, for a field in the cache or with a deadline, and for more than
+    /// 256 KiB in the tier `consensus`. Needs node::bootstrap().
     [[nodiscard]] net::task<result<>> promote(tier to, net::nanoseconds timeout = default_timeout);
 
     /// Like promote(), but to a lower tier. In the tier `local`, each node continues with its own copy of the value.
@@ -74,8 +75,26 @@ public:
     /// Waits until all members have confirmed the field's tier, or until the timeout. Returns the status.
     [[nodiscard]] net::task<field_status> until_settled(net::nanoseconds timeout = default_timeout) const;
 
-    /// Empties a field of the tier `cache`. Succeeds once no node can serve the old value. Rejected in other tiers.
-    [[nodiscard]] net::task<result<>> remove(net::nanoseconds timeout = default_timeout);
+    /// Empties the field, which stays in its tier. Completes like an update, and is accepted while the memory is full.
+    /// In the tiers `crdt` and `persistent`, updates that this node has not seen survive, and a type that is not
+    /// crdt::removable is rejected with errc::unsupported_type.
+    [[nodiscard]] net::task<result<>> remove(const consistency_level& wanted = consistency_level::local,
+                                             net::nanoseconds timeout = default_timeout);
+
+    [[nodiscard]] net::task<result<>> remove(net::nanoseconds timeout) {
+        return remove(consistency_level::local, timeout);
+    }
+
+    /// Makes the field expire after this time, at most 100 years. Completes like an update. The value is false if the
+    /// field is empty. Updates keep the deadline, unless the policy has a TTL or the tier is `cache`. Rejected for a
+    /// field that has moved, and for a type that could not have a TTL.
+    [[nodiscard]] net::task<result<bool>>
+    expire_after(std::chrono::microseconds time, const consistency_level& wanted = consistency_level::local,
+                 net::nanoseconds timeout = default_timeout);
+
+    /// Like expire_after(), but removes the deadline. Rejected if the policy has a TTL.
+    [[nodiscard]] net::task<result<bool>> persist(const consistency_level& wanted = consistency_level::local,
+                                                  net::nanoseconds timeout = default_timeout);
 
 protected:
     field_base() = default;

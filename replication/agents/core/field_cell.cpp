@@ -25,10 +25,22 @@ void refuse_if_unsupported(const Change& change) {
 
 void field_cell::learn(const tier_epoch& seen) noexcept {
     if (seen != epoch_ && (!is_recorded_ || seen > epoch_)) {
+        // The first write in the group, and the end of a removal, leave the value where it is.
+        const bool stays = seen.where == epoch_.where && seen.number == 0 &&
+                           (seen.where == tier::consensus || seen.stage == epoch_stage::forgotten);
         epoch_ = seen;
-        is_adopted = false;
+        is_adopted = is_adopted && stays;
     }
     is_recorded_ = true;
+}
+
+void field_cell::forget_epoch_if_gone() {
+    if (context_.agreed.find(key()) == nullptr && context_.group.is_readable() &&
+        !context_.host.is_loading()) {
+        is_adopted = is_adopted && epoch_.where == field_.declared.consistency();
+        epoch_ = {0, field_.declared.consistency()};
+        is_recorded_ = false;
+    }
 }
 
 const stored_object* field_cell::object() const {
@@ -65,6 +77,9 @@ void field_cell::refresh() {
         if (const raft_field* const found = context_.agreed.find_lasting(key())) {
             learn(found->epoch);
         }
+    }
+    if (is_recorded_ && !summary_.mark) [[unlikely]] {
+        forget_epoch_if_gone();
     }
 }
 
@@ -123,35 +138,51 @@ void field_cell::check_store() const {
     }
 }
 
+// An update keeps a chosen deadline, but not one from the TTL of an earlier release. Only chosen deadlines are odd.
+
+std::uint64_t field_cell::chosen_deadline(std::optional<std::chrono::microseconds> time) const {
+    return time ? (context_.store.wall_time() + static_cast<std::uint64_t>(time->count()) - 1) | 1U : never;
+}
+
+std::uint64_t field_cell::deadline_after_update(std::uint64_t now) const noexcept {
+    if (const std::optional<std::chrono::microseconds> ttl = field_.declared.ttl()) {
+        return (now + static_cast<std::uint64_t>(ttl->count())) / 2 * 2;
+    }
+    return has_deadline() && summary_.deadline % 2 == 1 && now < summary_.deadline ? summary_.deadline
+                                                                                   : never;
+}
+
 bool field_cell::apply(field_operation& change, bool is_awaited) {
     check_store();
     const stored_object* const before = object();
     const bool had_delta = is_awaited && before != nullptr && field_.cells->has_delta(*before);
-    const std::optional<std::chrono::microseconds> ttl = field_.declared.ttl();
-    // An earlier release of the program may have set a deadline, even if this one has no TTL.
-    const std::uint64_t now = ttl || summary_.deadline != never ? context_.store.wall_time() : 0;
-    const std::uint64_t deadline = ttl ? now + static_cast<std::uint64_t>(ttl->count()) : never;
+    const std::uint64_t now =
+        field_.declared.ttl() || summary_.deadline != never ? context_.store.wall_time() : 0;
+    const cell_change step{context_.store, before, now, deadline_after_update(now),
+                           context_.next_write_time()};
     context_.store.table().locate(*field_.stored, key(), index_);
-    refuse_if_unsupported([&] { change.apply_to_cell({context_.store, before, now, deadline}); });
+    refuse_if_unsupported([&] { change.apply_to_cell(step); });
     if (before != nullptr) {
         seen_change_ = before->changed();
-        summary_.deadline = deadline;
+        summary_ = field_.cells->summarize(*before);
     } else {
         find();
     }
     return is_awaited && !had_delta && index_ != no_index && field_.cells->has_delta(*object());
 }
 
-void field_cell::join(encoded_view state, const std::optional<tier_epoch>& mark) {
+void field_cell::join(encoded_view state, const std::optional<tier_epoch>& mark, write_times times) {
     check_store();
-    refuse_if_unsupported([&] { field_.cells->join(context_.store, key(), state, mark); });
+    refuse_if_unsupported([&] {
+        field_.cells->amend(context_.store, key(), {.state = state, .mark = mark, .times = std::move(times)});
+    });
     refresh();
 }
 
 void field_cell::seed() {
     const raft_field* const found = context_.agreed.find(key());
     if (found != nullptr && found->epoch == epoch_) {
-        const bool has_state = epoch_.where != tier::consensus;
+        const bool has_state = epoch_.where != tier::consensus || epoch_.stage == epoch_stage::removed;
         if (crdt::hybrid_clock& clock = context_.store.timestamps();
             clock.accepts(found->stamp, context_.store.wall_time())) {
             clock.restore(found->stamp);

@@ -29,8 +29,23 @@ public:
 
     [[nodiscard]] std::uint64_t last_change() const noexcept { return seen_change_; }
 
-    /// True if the cell has the mark of the present epoch.
-    [[nodiscard]] bool is_marked() const noexcept { return summary_.mark >= epoch_; }
+    /// True if the cell has the mark of the present epoch, or needs none.
+    [[nodiscard]] bool is_marked() const noexcept {
+        return summary_.mark >= epoch_ || epoch_.stage == epoch_stage::forgotten;
+    }
+
+    /// False if the cell is missing, empty or expired.
+    [[nodiscard]] bool has_value() const {
+        return !summary_.is_empty &&
+               (summary_.deadline == never || context_.store.wall_time() < summary_.deadline);
+    }
+
+    [[nodiscard]] bool has_deadline() const noexcept {
+        return !summary_.is_empty && summary_.deadline != never;
+    }
+
+    /// Returns the deadline for field_base::expire_after(), which later updates keep.
+    [[nodiscard]] std::uint64_t chosen_deadline(std::optional<std::chrono::microseconds> time) const;
 
     /// The value in the cell, and the value in this node's copy of the group.
     [[nodiscard]] field_source stored_value() const;
@@ -38,8 +53,8 @@ public:
 
     /// Returns true if the change has certainly made a delta: see field_host::acknowledge_writes().
     bool apply(field_operation& change, bool is_awaited);
-    void join(encoded_view state, const std::optional<tier_epoch>& mark);
-    /// Marks the cell with the group's epoch. After a demotion, also joins the group's state.
+    void join(encoded_view state, const std::optional<tier_epoch>& mark, write_times times = {});
+    /// Marks the cell with the group's epoch. After a demotion or a removal, also joins the group's state.
     void seed();
 
     /// Waits until the node has loaded its cells.
@@ -53,6 +68,9 @@ private:
 
     void find();
     void learn(const tier_epoch& seen) noexcept;
+    /// Returns to the declared tier if neither the cell nor the group has an epoch any more.
+    void forget_epoch_if_gone();
+    [[nodiscard]] std::uint64_t deadline_after_update(std::uint64_t now) const noexcept;
     void check_store() const;
 
     field_context& context_;

@@ -63,12 +63,35 @@ struct field_context {
     /// Owns the commits that several updates share. Null unless the service is running.
     net::scope* shared_commits = nullptr;
 
-    /// The open fields, by key. A slot removes itself when it is destroyed.
+    /// True once this process has caught up with the group. Before that, its copy may show epochs of fields that all
+    /// members have forgotten, and whose data must not return to the cells.
+    bool has_replayed = false;
+    /// Called when an update has left a shared field empty.
+    std::function<void(field_slot&)> on_emptied = {};
+
+    /// The open fields, by key. A slot removes itself when it is closed.
     std::map<std::string, std::weak_ptr<field_slot>, std::less<>> slots = {};
     /// Reused for encoding values.
     crdt::byte_writer buffer = {};
     /// The numbers of updates, by tier and by outcome.
     std::array<std::array<std::uint64_t, outcomes>, tiers> updates = {};
+
+    /// The state of the next two functions.
+    std::uint64_t last_write_time = 0;
+    std::uint64_t writers = 0;
+
+    /// Returns a time for write_times, which is later than all earlier results.
+    [[nodiscard]] std::uint64_t next_write_time() {
+        const std::uint64_t now = std::min(store.wall_time(), write_times::time_max / 1000) * 1000;
+        return last_write_time = std::max(now, last_write_time + 1);
+    }
+
+    /// Returns an incarnation for writes outside the store. It is above those of all processes. No cell has its dots,
+    /// not even as the tombstones of a removed agent with the same id, except with a probability of 2^-61.
+    [[nodiscard]] std::uint64_t next_writer() noexcept {
+        const std::array<std::uint64_t, 3> unique{store.self().node, store.self().incarnation, ++writers};
+        return (std::uint64_t{1} << 61) | (crdt::hash_bytes(std::as_bytes(std::span(unique))) >> 3);
+    }
 
     [[nodiscard]] net::nanoseconds time_left(net::monotonic_time deadline) const noexcept {
         return std::max(deadline - loop.now(), net::nanoseconds(0));

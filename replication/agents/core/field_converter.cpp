@@ -35,12 +35,14 @@ public:
     /// A local value is never encoded in the previous version.
     void apply_locally(const crdt::replica_id& /*writer*/) override {}
 
+    [[nodiscard]] bool is_modification() const noexcept override { return false; }
+
     void apply_to_cell(const cell_change& context) override {
         const cell<value_register>& before = cell_type_of<value_register>::cell_in(*context.before);
         const written_value next = rewritten(before.state());
         context.store.edit<cell<value_register>>(
             slot_.key(), [&](const cell<value_register>::editor& target) {
-                target.change(0, before.deadline(), [&](value_register& state, value_register& delta) {
+                target.change(0, before.deadline(), 0, [&](value_register& state, value_register& delta) {
                     delta.join(state.set(target.here, next, *state.written_at()));
                 });
             });

@@ -5,10 +5,14 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/agents/core/agent_search.hpp>
+#include <phoenix/replication/agents/core/cell_operations.hpp>
+#include <phoenix/replication/agents/core/field_tiers.hpp>
 #include <phoenix/replication/agents/core/value_register.hpp>
 #include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/keyspace/domain_settings.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <fmt/format.h>
@@ -28,6 +32,8 @@ constexpr std::string_view fields_component = "fields";
 constexpr std::chrono::milliseconds upkeep_interval(200);
 constexpr std::chrono::seconds upkeep_timeout(2);
 constexpr std::size_t cells_per_turn = 256;
+/// The number of confirmations that share their disk syncs and commits.
+constexpr std::size_t concurrent_confirmations = 64;
 constexpr std::size_t agent_id_bytes_max = 256;
 
 [[nodiscard]] std::vector<field_description> describe(const schema& declared) {
@@ -68,6 +74,9 @@ field_service::field_service(net::loop& owner, object_store& store, change_feed&
       context_{owner, *this, store, agreed_, group_, cache_, announcements_, commits_, watches_, has_disk} {
     agreed_.set_observer(watches_);
     cache_.set_observer(watches_);
+    context_.on_emptied = [this](field_slot& emptied) {
+        pass_on_times(emptied);
+    };
     const std::size_t voters = groups.options().bootstrap_expect != 0 ? groups.options().voters_max : 0;
     group_.follow_members(std::max(voters, highest_factor(schema_)));
 }
@@ -80,6 +89,7 @@ field_service::~field_service() {
 
 void field_service::attach(const node_context& node) {
     conflict_server_.serve(node.calls);
+    census_ = node.domains.census;
     context_.formats = &node.host.formats();
     converter_.declare(schema_, node.host.formats());
 }
@@ -92,7 +102,7 @@ net::task<> field_service::serve(net::scope& children, field_service* self) {
     self->context_.shared_commits = &children;
     const scope_exit guard([self] { self->context_.shared_commits = nullptr; });
     co_await net::when_all(self->watch_members(), self->confirm_moves(), self->watches_.run(),
-                           self->converter_.run());
+                           self->converter_.run(), self->kept_.run(self->census_));
 }
 
 // --- Slots.
@@ -113,11 +123,15 @@ std::shared_ptr<field_slot> field_service::open(const field_definition& field, s
     if (const auto found = context_.slots.find(key); found != context_.slots.end()) {
         return found->second.lock();
     }
-    const auto close = [](field_slot* slot) {
-        const std::unique_ptr<field_slot> owner(slot);
-        owner->close();
+    const auto close = [this](field_slot* closed) {
+        closed->close();
+        kept_.offer(std::unique_ptr<field_slot>(closed));
     };
-    std::shared_ptr<field_slot> made(field.make_slot(context_, field, agent).release(), close);
+    std::unique_ptr<field_slot> slot = kept_.take(key);
+    if (slot == nullptr) {
+        slot = field.make_slot(context_, field, agent);
+    }
+    std::shared_ptr<field_slot> made(slot.release(), close);
     context_.slots.emplace(std::move(key), made);
     return made;
 }
@@ -132,6 +146,55 @@ std::shared_ptr<field_slot> field_service::open_key(std::string_view key) {
     const std::size_t slash = key.find('/');
     const field_definition* const field = slash != key.npos ? find_field(key.substr(0, slash)) : nullptr;
     return field != nullptr ? open(*field, key.substr(slash + 1)) : nullptr;
+}
+
+// --- Whole agents.
+
+std::vector<const field_definition*> field_service::fields_of(std::string_view kind) const {
+    std::vector<const field_definition*> found;
+    for (const auto& each : schema_.fields()) {
+        if (each->name.starts_with(kind) && each->name[kind.size()] == '.') {
+            found.push_back(each.get());
+        }
+    }
+    return found;
+}
+
+net::task<result<agent_page>> field_service::list_ids(std::type_index state, std::string prefix,
+                                                      std::string cursor, std::size_t limit,
+                                                      consistency_level wanted, net::nanoseconds timeout) {
+    if (limit == 0 || limit > agent_page::ids_max) {
+        throw_error(errc::invalid_options,
+                    fmt::format("listing agents: expected a limit from 1 to {}, found {}",
+                                agent_page::ids_max, limit));
+    }
+    agent_search search(context_, kept_, [this](std::string_view key) { return open_key(key); },
+                        {fields_of(schema_.kind_of(state).name), std::move(prefix), std::move(cursor), limit,
+                         wanted, timeout});
+    co_return co_await search.run();
+}
+
+void field_service::pass_on_times(field_slot& emptied) {
+    const std::string_view name = emptied.definition().name;
+    try {
+        std::shared_ptr<field_slot> heir;
+        for (const field_definition* const field : fields_of(name.substr(0, name.find('.')))) {
+            const std::shared_ptr<field_slot> slot = open(*field, emptied.agent());
+            if (slot->has_value() && slot->is_shared() && slot->tiers().cell.object() != nullptr) {
+                heir = slot;
+                if (!slot->tiers().cell.has_deadline()) {
+                    break;
+                }
+            }
+        }
+        if (heir != nullptr) {
+            write_times times = emptied.times();
+            times.record(emptied.node(), context_.next_write_time());
+            field_amendment change(*heir, {.times = std::move(times)});
+            heir->tiers().cell.apply(change, false);
+        }
+    } catch (const std::runtime_error&) { // NOLINT(bugprone-empty-catch): the update itself has been applied
+    }
 }
 
 // --- Moves.
@@ -151,14 +214,17 @@ net::task<> field_service::excuse_former_members() {
     }
     const std::vector<node_id> members = announcements_.members();
     std::vector<std::vector<std::byte>> commands;
-    for (const std::string& key : agreed_.moving()) {
+    auto next = agreed_.moving().upper_bound(excused_until_);
+    for (std::size_t left = cells_per_turn; left > 0 && next != agreed_.moving().end(); --left, ++next) {
+        const std::string& key = *next;
         const raft_field& field = *agreed_.find(key);
         for (const node_id node : field.awaited) {
             if (!std::ranges::binary_search(members, node)) {
-                commands.push_back(raft_fields::encode(confirm_command{key, field.epoch.number, node}));
+                commands.push_back(raft_fields::encode(confirm_command{key, field.epoch, node}));
             }
         }
     }
+    excused_until_ = next != agreed_.moving().end() ? *std::prev(next) : std::string();
     for (std::vector<std::byte>& each : commands) {
         const result<raft::receipt> sent =
             co_await group_.propose_if_leading(std::move(each), upkeep_timeout);
@@ -172,6 +238,9 @@ void field_service::note_move(std::string_view key) {
     if (context_.slots.contains(key)) {
         moved_slots_.emplace(key);
         watches_.schedule(key);
+    }
+    if (agreed_.moving().contains(key)) {
+        unconfirmed_.emplace(key);
     }
     has_moved_.set();
 }
@@ -205,16 +274,28 @@ net::task<> field_service::confirm_moves() {
     for (;;) {
         co_await has_moved_.wait();
         has_moved_.reset();
-        const std::vector<std::string> keys(agreed_.moving().begin(), agreed_.moving().end());
+        std::set<std::string> keys = std::exchange(unconfirmed_, {});
         bool are_confirmed = co_await hand_over_stranded_changes();
-        for (const std::string& key : keys) {
-            const bool is_confirmed = co_await confirm_move(key);
-            are_confirmed = are_confirmed && is_confirmed;
+        while (!keys.empty()) {
+            std::vector<net::task<>> work;
+            while (!keys.empty() && work.size() < concurrent_confirmations) {
+                work.push_back(confirm_or_retry(keys.extract(keys.begin()).value(), &are_confirmed));
+            }
+            co_await net::when_all(std::move(work));
+            co_await net::yield();
         }
         if (!are_confirmed) {
             co_await net::sleep_for(upkeep_interval);
             has_moved_.set();
         }
+    }
+}
+
+net::task<> field_service::confirm_or_retry(std::string key, bool* are_confirmed) {
+    const bool is_confirmed = co_await confirm_move(key);
+    if (!is_confirmed) {
+        unconfirmed_.insert(std::move(key));
+        *are_confirmed = false;
     }
 }
 
@@ -298,7 +379,11 @@ void field_service::write_metrics(telemetry::metric_writer& out) const {
     }
     out.gauge("phoenix_fields_open", "Fields of the agents that are open on this node.")
         .add(context_.slots.size());
-    out.gauge("phoenix_fields_moving", "Fields whose promotion or demotion awaits a confirmation.")
+    out.gauge("phoenix_fields_kept_bytes", "Memory of the local fields that outlive their handles.")
+        .add(kept_.bytes());
+    out.gauge("phoenix_fields_in_group", "Fields that the Raft group holds or remembers.")
+        .add(agreed_.size());
+    out.gauge("phoenix_fields_moving", "Fields whose move or removal awaits a confirmation.")
         .add(agreed_.moving().size());
 }
 

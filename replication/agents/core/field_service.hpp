@@ -5,6 +5,7 @@
 #include <phoenix/replication/agents/agent_service.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
 #include <phoenix/replication/agents/core/field_converter.hpp>
+#include <phoenix/replication/agents/core/kept_fields.hpp>
 #include <phoenix/replication/agents/core/watch_list.hpp>
 #include <phoenix/replication/agents/exchange/conflict_server.hpp>
 #include <phoenix/replication/agents/schema.hpp>
@@ -60,6 +61,13 @@ private:
     std::shared_ptr<field_slot> open_slot(std::type_index state, std::size_t index,
                                           std::string_view id) override;
 
+    net::task<result<agent_page>> list_ids(std::type_index state, std::string prefix, std::string cursor,
+                                           std::size_t limit, consistency_level wanted,
+                                           net::nanoseconds timeout) override;
+
+    [[nodiscard]] std::vector<const field_definition*> fields_of(std::string_view kind) const;
+    /// Copies the write_times of a field that has become empty to another field, so that the agent's version grows.
+    void pass_on_times(field_slot& emptied);
     /// Returns the slot of a field, and creates it if the field is not open.
     [[nodiscard]] std::shared_ptr<field_slot> open(const field_definition& field, std::string_view agent);
     /// Returns null if the schema has no field of this name.
@@ -73,12 +81,18 @@ private:
     void note_move(std::string_view key);
     [[nodiscard]] net::task<> confirm_moves();
     [[nodiscard]] net::task<bool> hand_over_stranded_changes();
+    [[nodiscard]] net::task<> confirm_or_retry(std::string key, bool* are_confirmed);
     [[nodiscard]] net::task<bool> confirm_move(std::string key);
 
     const schema schema_;
     net::event has_moved_;
     /// The keys of the fields that have moved while they were open, until their local changes are handed over.
     std::set<std::string> moved_slots_;
+    /// The keys of the moving fields that this node may have to confirm.
+    std::set<std::string> unconfirmed_;
+    /// The key after which excuse_former_members() continues.
+    std::string excused_until_;
+    memory_census* census_ = nullptr;
     watch_list watches_;
     raft_fields agreed_;
     raft::group group_;
@@ -87,6 +101,7 @@ private:
     commit_exchange commits_;
     conflict_server conflict_server_;
     field_context context_;
+    kept_fields kept_;
     field_converter converter_{context_, [this](std::string_view key) {
                                    return open_key(key);
                                }};

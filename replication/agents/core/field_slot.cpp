@@ -1,5 +1,6 @@
 #include <phoenix/replication/agents/core/field_slot.hpp>
 
+#include <phoenix/replication/agents/core/cell_operations.hpp>
 #include <phoenix/replication/agents/core/field_tiers.hpp>
 #include <phoenix/replication/agents/core/watch_list.hpp>
 
@@ -26,9 +27,7 @@ field_slot::field_slot(field_context& context, const field_definition& field, st
     : context_(context), field_(field), key_(key_of(field.name, agent)),
       tiers_(std::make_unique<field_tiers>(context, *this)) {}
 
-field_slot::~field_slot() {
-    context_.slots.erase(key_);
-}
+field_slot::~field_slot() = default;
 
 std::string field_slot::key_of(std::string_view field, std::string_view agent) {
     return std::string(field).append("/").append(agent);
@@ -70,13 +69,19 @@ net::task<> field_slot::until_ready(net::monotonic_time deadline) {
     while (!is_ready()) {
         if (context_.host.is_loading() && where() != tier::consensus) {
             co_await tiers_->cell.until_loaded(deadline);
-        } else if (!context_.group.is_readable() && !tiers_->cell.is_marked()) {
-            // The state of a demoted field may be missing.
-            co_await tiers_->consensus.until_readable(deadline);
+        } else if (needs_group()) {
+            co_await tiers_->consensus.until_replayed(deadline);
         } else {
             adopt_epoch();
         }
     }
+}
+
+bool field_slot::needs_group() const noexcept {
+    // The state of a demoted field may be missing, or the epoch may have ended long ago.
+    const bool changes_cell = where() != tier::consensus || tiers_->local.has_changes();
+    return !tiers_->cell.is_marked() &&
+           (!context_.group.is_readable() || (changes_cell && !context_.has_replayed));
 }
 
 void field_slot::adopt_epoch() {
@@ -91,8 +96,7 @@ void field_slot::adopt_epoch() {
 }
 
 void field_slot::try_adopt_epoch() {
-    if (is_ready() || (context_.host.is_loading() && where() != tier::consensus) ||
-        (!context_.group.is_readable() && !tiers_->cell.is_marked())) {
+    if (is_ready() || (context_.host.is_loading() && where() != tier::consensus) || needs_group()) {
         return;
     }
     try {
@@ -113,6 +117,7 @@ bool field_slot::has_stranded_changes() {
 }
 
 void field_slot::close() noexcept {
+    context_.slots.erase(key_);
     try {
         if (has_stranded_changes()) {
             tiers_->local.hand_over();
@@ -130,6 +135,7 @@ net::task<bool> field_slot::confirm_epoch(net::nanoseconds timeout) {
     const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
     try {
         co_await tiers_->cell.until_loaded(deadline);
+        co_await tiers_->consensus.until_replayed(deadline);
         co_await until_ready(deadline);
         check_declaration();
         if (!context_.group.is_readable()) {
@@ -138,6 +144,12 @@ net::task<bool> field_slot::confirm_epoch(net::nanoseconds timeout) {
         const tier_epoch confirmed = tiers_->cell.epoch();
         // After a restart, the cell's mark tells this node the tier before the group can.
         tiers_->cell.seed();
+        if (confirmed.stage == epoch_stage::removed && where() == tier::local &&
+            field_.cells->is_removable()) {
+            // No node would ever read or remove the updates that were concurrent with the removal.
+            field_removal removal(*this);
+            tiers_->cell.apply(removal, false);
+        }
         if (context_.has_disk) {
             const result<acknowledgements> kept = co_await context_.host.acknowledge_writes(
                 *field_.stored, true, consistency_level::local.durable(), context_.time_left(deadline));
@@ -146,7 +158,7 @@ net::task<bool> field_slot::confirm_epoch(net::nanoseconds timeout) {
             }
         }
         co_await tiers_->consensus.commit_late_changes(deadline);
-        std::vector<std::byte> command = raft_fields::encode(confirm_command{key_, confirmed.number, node()});
+        std::vector<std::byte> command = raft_fields::encode(confirm_command{key_, confirmed, node()});
         const auto sent = co_await context_.group.propose(std::move(command), context_.time_left(deadline));
         co_return sent.is_ok();
     } catch (const refusal&) {
@@ -182,12 +194,20 @@ net::task<result<>> field_slot::update(std::unique_ptr<field_operation> change, 
             }
             check_declaration();
             check_level(wanted);
+            const bool had_value = has_shared_value();
             tier_backend::pending_update pending = tiers_->current().update(*change, wanted, deadline);
+            if (pending) {
+                status = co_await std::move(*pending);
+                tiers_->cell.refresh();
+            }
+            if (had_value && !has_shared_value() && status.outcome != outcome::rejected &&
+                !change->removes_agent()) [[unlikely]] {
+                context_.on_emptied(*this);
+            }
             if (!pending) {
                 context_.count(where(), outcome::ok);
                 co_return result<>();
             }
-            status = co_await std::move(*pending);
         } while (status.error == errc::stale);
     } catch (const refusal& why) {
         status = result<>::rejected(why.error, why.what());
@@ -198,6 +218,79 @@ net::task<result<>> field_slot::update(std::unique_ptr<field_operation> change, 
     }
     context_.count(where(), status.outcome);
     co_return named(std::move(status));
+}
+
+void field_slot::check_removal() {
+    if (field_.cells->is_removable()) {
+        return;
+    }
+    tiers_->cell.refresh();
+    if (where() == tier::consensus ? has_copies() : tiers_->cell.has_value()) {
+        throw refusal(
+            errc::unsupported_type,
+            fmt::format("expected a removable type, such as counter or set, found {}", field_.type));
+    }
+}
+
+net::task<result<>> field_slot::remove(removal_scope scope, consistency_level wanted,
+                                       net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+    result<> status;
+    try {
+        co_await until_ready(deadline);
+        if (where() == tier::consensus && !has_value()) {
+            co_await tiers_->consensus.catch_up(deadline);
+            co_await until_ready(deadline);
+        }
+    } catch (const refusal& why) {
+        context_.count(where(), outcome::rejected);
+        co_return named(result<>::rejected(why.error, why.what()));
+    }
+    if (scope == removal_scope::agent && !is_shared()) {
+        wanted = consistency_level::local;
+    }
+    // A write would make the group and the store remember a field that they do not have.
+    if (where() != tier::consensus || has_value() || (!wanted.is_local() && tiers_->consensus.is_known())) {
+        std::unique_ptr<field_operation> removal = std::make_unique<field_removal>(*this, scope);
+        status = co_await update(std::move(removal), wanted, context_.time_left(deadline));
+    }
+    const bool keeps_tier = scope == removal_scope::field && where() != field_.declared.consistency();
+    if (status.outcome == outcome::rejected || status.outcome == outcome::unknown || keeps_tier ||
+        where() == tier::cache) {
+        co_return status;
+    }
+    // The wait for a level may have used up the time.
+    const net::monotonic_time end = status ? deadline : net::later(context_.loop.now(), timeout);
+    const result<> released = co_await tiers_->consensus.release(end);
+    if (status && !released) {
+        status = named(result<>::unconfirmed(
+            released.error,
+            "the field is empty, but keeps its tier until it is removed again: " + released.reason));
+    }
+    co_return status;
+}
+
+net::task<result<bool>> field_slot::expire_after(std::optional<std::chrono::microseconds> time,
+                                                 consistency_level wanted, net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+    if (time) {
+        time = std::clamp<std::chrono::microseconds>(*time, {}, std::chrono::years(100));
+    }
+    try {
+        co_await until_ready(deadline);
+        check_declaration();
+        check_level(wanted);
+        if (tiers_->cell.epoch().number != 0) {
+            throw refusal(errc::invalid_request, moved_expiry_advice);
+        }
+        if (!time && field_.declared.ttl()) {
+            throw refusal(errc::invalid_request, "the field's policy has a TTL: use expire_after() instead");
+        }
+        const result<bool> found = co_await tiers_->current().expire_after(time, wanted, deadline);
+        co_return result<bool>(named(found), found.value);
+    } catch (const refusal& why) {
+        co_return named(result<>::rejected(why.error, why.what()));
+    }
 }
 
 net::task<result<>> field_slot::keep(std::uint64_t /*ticket*/, std::size_t /*write*/,
@@ -257,6 +350,34 @@ net::task<result<>> field_slot::until_held(net::monotonic_time deadline) {
         co_return failed_read(why);
     }
     co_return result<>();
+}
+
+bool field_slot::is_shared() const noexcept {
+    return where() != tier::local && where() != tier::cache;
+}
+
+bool field_slot::has_shared_value() const {
+    return where() == tier::consensus ? tiers_->consensus.has_committed_value()
+                                      : is_shared() && tiers_->cell.has_value();
+}
+
+bool field_slot::has_value() {
+    try_adopt_epoch();
+    if (where() == tier::consensus) {
+        return tiers_->consensus.has_value();
+    }
+    return where() == tier::local ? tiers_->local.has_value() : has_shared_value();
+}
+
+write_times field_slot::times() const {
+    write_times all;
+    if (const stored_object* const object = tiers_->cell.object()) {
+        all = field_.cells->times(*object).live();
+    }
+    if (const raft_field* const found = context_.agreed.find(key_)) {
+        all.join(found->times);
+    }
+    return all;
 }
 
 result<> field_slot::failed_read(const refusal& why) const {

@@ -16,6 +16,7 @@
 #include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/result.hpp>
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -101,6 +102,7 @@ struct cell_change {
     /// In cluster time: see cell::editor::change().
     std::uint64_t now;
     std::uint64_t deadline;
+    std::uint64_t time = 0;
 };
 
 /// An update, in the form that each tier needs. The functions may throw `refusal`.
@@ -120,6 +122,14 @@ public:
 
     /// False if the operation is accepted even while the memory is full.
     [[nodiscard]] virtual bool may_add_data() const noexcept { return true; }
+
+    /// False if the operation leaves the agent's version as it is.
+    [[nodiscard]] virtual bool is_modification() const noexcept { return true; }
+
+    [[nodiscard]] virtual bool is_removal() const noexcept { return false; }
+
+    /// True if the operation is a part of the removal of the whole agent.
+    [[nodiscard]] virtual bool removes_agent() const noexcept { return false; }
 };
 
 template <class Operation>
@@ -150,6 +160,8 @@ struct field_source {
     encoded_view bytes = {};
 };
 
+enum class removal_scope : std::uint8_t { field, agent };
+
 class field_slot {
 public:
     field_slot(field_context& context, const field_definition& field, std::string_view agent);
@@ -175,6 +187,18 @@ public:
     [[nodiscard]] net::task<result<>> update(std::unique_ptr<field_operation> change,
                                              consistency_level wanted, net::nanoseconds timeout);
 
+    /// See field_base::remove() and agent::remove(). Only the latter undoes a move, and ignores `wanted` in the tiers
+    /// that have no levels.
+    [[nodiscard]] net::task<result<>> remove(removal_scope scope, consistency_level wanted,
+                                             net::nanoseconds timeout);
+
+    /// Throws `refusal` if the field has a value that its type cannot remove.
+    void check_removal();
+
+    /// See field_base::expire_after(). Without `time`, removes the deadline.
+    [[nodiscard]] net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
+                                                       consistency_level wanted, net::nanoseconds timeout);
+
     /// Puts the key in front of the reason of a failure.
     result<> named(result<> status) const;
 
@@ -190,6 +214,15 @@ public:
     [[nodiscard]] std::optional<field_source> held();
 
     [[nodiscard]] net::task<result<>> until_held(net::monotonic_time deadline);
+
+    /// True if this node holds a value of the field. Ignores the cache.
+    [[nodiscard]] bool has_value();
+
+    /// True in the tiers whose values converge on all replicas: not in `local` and `cache`.
+    [[nodiscard]] bool is_shared() const noexcept;
+
+    /// Returns the times of the writes in these tiers, as of the last read or update.
+    [[nodiscard]] write_times times() const;
 
     /// Throws the error for a stored value that does not have the field's type.
     [[noreturn]] void throw_wrong_type() const;
@@ -212,7 +245,7 @@ public:
     /// True if this node has local changes from an earlier epoch. until_held() hands them over.
     [[nodiscard]] bool has_stranded_changes();
 
-    /// Hands such changes over without waiting. Call this before the slot is destroyed.
+    /// Hands such changes over without waiting. Call this when the last handle ends.
     void close() noexcept;
 
     // --- Subscribers (field_watch.hpp).
@@ -253,13 +286,22 @@ public:
     /// Replaces the local value by that of a cell; by the empty value if `object` is null.
     virtual void reset_local(const stored_object* object) = 0;
 
+    [[nodiscard]] virtual bool has_local_value() const = 0;
+
+    /// Estimates the bytes of the derived object and its local value.
+    [[nodiscard]] virtual std::size_t local_memory() const = 0;
+
 private:
     [[nodiscard]] tier where() const noexcept;
     /// True if the present tier can be used without until_ready().
     [[nodiscard]] bool is_ready();
     [[nodiscard]] net::task<> until_ready(net::monotonic_time deadline);
     [[nodiscard]] bool is_pending() const noexcept;
+    /// True if adopt_epoch() must wait for the group.
+    [[nodiscard]] bool needs_group() const noexcept;
     void adopt_epoch();
+    /// A quicker has_value() for the shared tiers, which ignores changes that are on their way between tiers.
+    [[nodiscard]] bool has_shared_value() const;
     void check_declaration() const;
     void check_level(const consistency_level& wanted) const;
     result<> failed_read(const refusal& why) const;

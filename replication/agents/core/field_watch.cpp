@@ -166,7 +166,7 @@ void field_watch::capture_value() {
         end = to_cluster_time(tiers_.local.deadline());
     } else if (source.at.where == tier::consensus) {
         // The group's time may stand still, so only the group can end the TTL.
-        has_expired = source.at.is_empty && slot_->definition().declared.ttl();
+        has_expired = source.at.number == 0 && slot_->definition().declared.ttl();
     } else if (const stored_object* const cell = tiers_.cell.object()) {
         end = cell->deadline();
         has_expired = end <= tiers_.context.store.wall_time();

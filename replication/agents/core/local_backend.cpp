@@ -7,17 +7,59 @@ namespace phoenix::replication::agents::detail {
 tier_backend::pending_update local_backend::update(field_operation& change, consistency_level /*wanted*/,
                                                    net::monotonic_time /*deadline*/) {
     expire();
-    changed_at_ = context_.loop.now();
-    if (const auto ttl = field_.declared.ttl()) {
-        deadline_ = net::later(changed_at_, *ttl);
+    if (change.is_removal()) [[unlikely]] {
+        remove(change);
+        return std::nullopt;
     }
+    if (const auto ttl = field_.declared.ttl()) {
+        check_memory(&change);
+        deadline_ = net::later(context_.loop.now(), *ttl);
+    } else if (deadline_ != net::no_deadline) [[unlikely]] {
+        check_memory(&change);
+        deadline_ = slot_.has_local_value() ? deadline_ : net::no_deadline;
+    }
+    changed_at_ = context_.loop.now();
     has_changes_ = true;
+    note_change();
+    change.apply_locally(writer_);
+    return std::nullopt;
+}
+
+void local_backend::note_change() {
     ++revision_;
     if (slot_.is_watched()) [[unlikely]] {
         context_.watches.schedule(slot_.key());
     }
-    change.apply_locally(writer_);
-    return std::nullopt;
+}
+
+void local_backend::remove(field_operation& removal) {
+    if (cell_.has_value()) {
+        // The next handle on a demoted field would begin with the cell's value again.
+        cell_.apply(removal, false);
+    }
+    removal.apply_locally(writer_);
+    has_changes_ = false;
+    deadline_ = net::no_deadline;
+    note_change();
+}
+
+net::task<result<bool>> local_backend::expire_after(std::optional<std::chrono::microseconds> time,
+                                                    consistency_level /*wanted*/,
+                                                    net::monotonic_time /*deadline*/) {
+    if (!has_value()) {
+        co_return result<bool>::ok(false);
+    }
+    if (time && deadline_ == net::no_deadline) {
+        check_memory();
+    }
+    deadline_ = time ? net::later(context_.loop.now(), *time) : net::no_deadline;
+    note_change();
+    co_return result<bool>::ok(true);
+}
+
+bool local_backend::has_value() {
+    expire();
+    return slot_.has_local_value();
 }
 
 field_source local_backend::held() {
@@ -50,23 +92,24 @@ encoded_state local_backend::export_state() {
 }
 
 void local_backend::hand_over() {
-    if (has_changes_) {
-        cell_.join(export_state(), std::nullopt);
-        has_changes_ = false;
+    expire();
+    if (has_changes_ && cell_.epoch().stage == epoch_stage::active) {
+        cell_.join(export_state(), std::nullopt,
+                   write_times().record(slot_.node(), context_.next_write_time()));
     }
+    has_changes_ = false;
 }
 
 void local_backend::begin_epoch() {
-    slot_.reset_local(cell_.epoch().where == tier::local ? cell_.object() : nullptr);
+    const bool is_demoted = cell_.epoch().where == tier::local && cell_.epoch().number != 0;
+    slot_.reset_local(is_demoted ? cell_.object() : nullptr);
     ++revision_;
+    deadline_ = net::no_deadline;
     writer_ = choose_writer();
 }
 
 crdt::replica_id local_backend::choose_writer() const noexcept {
-    // An incarnation is a time in microseconds, which leaves the bits from this one on free.
-    constexpr int epoch_shift = 52;
-    const crdt::replica_id& self = context_.store.self();
-    return {self.node, self.incarnation + ((cell_.epoch().number + 1) << epoch_shift)};
+    return {context_.store.self().node, context_.next_writer()};
 }
 
 } // namespace phoenix::replication::agents::detail

@@ -11,11 +11,15 @@ public:
 
     pending_update update(field_operation& change, consistency_level wanted,
                           net::monotonic_time deadline) override;
+    net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
+                                         consistency_level wanted, net::monotonic_time deadline) override;
     field_source held() override;
     net::task<field_source> read(consistency_level wanted, net::monotonic_time deadline) override;
     std::vector<node_id> replicas() const override;
 
     [[nodiscard]] bool has_changes() const noexcept { return has_changes_; }
+
+    [[nodiscard]] bool has_value();
 
     /// A number that grows by one with each update, expiry and epoch.
     [[nodiscard]] std::uint64_t revision() const noexcept { return revision_; }
@@ -24,13 +28,15 @@ public:
 
     /// Returns the value as a state for the cell.
     [[nodiscard]] encoded_state export_state();
-    /// Joins the changes into the cell, if there are any.
+    /// Joins the changes into the cell, if there are any. Drops them if the agent was removed.
     void hand_over();
     /// Starts the present epoch: with the cell's value if the field is local now, and otherwise empty.
     void begin_epoch();
 
 private:
     void expire();
+    void note_change();
+    void remove(field_operation& removal);
     /// Returns the writer of local changes. It is used for nothing else, so its dots are unique in the cell.
     [[nodiscard]] crdt::replica_id choose_writer() const noexcept;
 

@@ -88,6 +88,14 @@ net::task<> raft_backend::until_readable(net::monotonic_time deadline) {
     return or_refuse(context_.group.allow_stale_read(context_.time_left(deadline)));
 }
 
+net::task<> raft_backend::until_replayed(net::monotonic_time deadline) {
+    co_await until_readable(deadline);
+    if (!context_.has_replayed) {
+        co_await or_refuse(or_throw(context_.group.catch_up(context_.time_left(deadline))));
+        context_.has_replayed = true;
+    }
+}
+
 bool raft_backend::has_enough_voters() const noexcept {
     // A commit must need as many nodes as it would in a group that has `factor` voters. This also keeps a group that
     // was bootstrapped by mistake, and has found no other member, from answering.
@@ -126,6 +134,7 @@ net::task<> raft_backend::catch_up(net::monotonic_time deadline) {
         co_await until_enough_voters(deadline);
     }
     co_await or_refuse(or_throw(context_.group.catch_up(context_.time_left(deadline))));
+    context_.has_replayed = true;
     if (may_lack_cell()) {
         co_await cell_.until_loaded(deadline);
     }
@@ -151,6 +160,10 @@ crdt::timestamp raft_backend::stamp() {
 }
 
 std::optional<encoded_state> raft_backend::with_late_changes(encoded_view agreed) {
+    if (agreed.empty() && !cell_.has_value()) {
+        // The tombstones of a removed field must not bring it back into the group.
+        return std::nullopt;
+    }
     // A disputed field may have changes from a node that is configured wrongly. They wait until that is corrected.
     if (cell_.object() == nullptr || cell_.last_change() == committed_change_ || field_.declared.ttl() ||
         context_.schema.is_disputed(field_.index)) {
@@ -163,6 +176,14 @@ std::optional<encoded_state> raft_backend::with_late_changes(encoded_view agreed
     return joined;
 }
 
+encoded_view raft_backend::to_written_version(encoded_view state, encoded_value& buffer) const {
+    if (context_.store.version_of(*field_.stored) == field_.stored->id() || state.empty()) {
+        return state;
+    }
+    buffer = field_.values.conversion->down_exactly(text_of(state));
+    return view_of(buffer);
+}
+
 std::vector<std::byte> raft_backend::write_command_for(field_operation* change,
                                                        std::optional<encoded_state>& state) {
     const field_source source = cell_.raft_value();
@@ -170,18 +191,19 @@ std::vector<std::byte> raft_backend::write_command_for(field_operation* change,
     encoded_state next;
     if (change != nullptr) {
         // Each committed state is derived from the one before it, so all nodes can write as the same replica.
-        bytes = next = change->apply_to_raft(bytes, {0, cell_.epoch().number});
+        bytes = next = change->apply_to_raft(bytes, {0, writer_});
+        if (change->is_modification()) {
+            write_time_ = context_.next_write_time();
+        }
     }
     const std::uint64_t type = context_.store.version_of(*field_.stored);
+    const bool is_empty = field_.cells->is_empty(bytes);
     encoded_value previous;
-    if (type != field_.stored->id() && !bytes.empty()) {
-        previous = field_.values.conversion->down_exactly(text_of(bytes));
-        bytes = view_of(previous);
-    }
+    bytes = to_written_version(bytes, previous);
     const std::chrono::microseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
     std::vector<std::byte> command = raft_fields::encode(write_command{
         cell_.key(), slot_.node(), cell_.epoch(), source.at.number, static_cast<std::uint64_t>(ttl.count()),
-        type, bytes, stamp_, has_copies(), patience_in(context_.group)});
+        type, bytes, stamp_, has_copies(), patience_in(context_.group), is_empty, writer_, write_time_});
     if (change != nullptr) {
         state = std::move(next);
     }
@@ -208,6 +230,8 @@ net::task<> raft_backend::begin_commit(waiting_update* first) {
         }
         const raft_field* const found = context_.agreed.find(cell_.key());
         stamp_ = found != nullptr ? found->stamp : crdt::timestamp();
+        writer_ = found != nullptr && found->writer != 0 ? found->writer : context_.next_writer();
+        write_time_ = 0;
         shared->command = write_command_for(first->change, state);
     } catch (...) {
         if (first->number <= caught_up_for_) {
@@ -289,7 +313,9 @@ net::task<result<raft::log_index>> raft_backend::until_accepted(field_operation*
             }
         }
         if (!own.commit) {
-            if (may_lack_cell()) {
+            cell_.refresh();
+            if (may_lack_cell() ||
+                (!context_.has_replayed && cell_.object() != nullptr && !cell_.is_marked())) {
                 co_await catch_up(deadline);
             } else if (!has_enough_voters()) {
                 co_await until_enough_voters(deadline);
@@ -340,6 +366,92 @@ net::task<> raft_backend::commit_late_changes(net::monotonic_time deadline) {
         throw refusal(committed.error,
                       "changes from an earlier tier are not committed yet: " + committed.reason);
     }
+}
+
+// --- Removal and expiry.
+
+bool raft_backend::has_committed_value() const {
+    const raft_field* const found = context_.agreed.find(cell_.key());
+    return found != nullptr && !found->is_empty;
+}
+
+bool raft_backend::has_value() {
+    return has_copies() ? !field_.cells->is_empty(held().bytes) : has_committed_value();
+}
+
+bool raft_backend::is_known() const {
+    return cell_.epoch().stage == epoch_stage::active &&
+           (cell_.is_marked() || context_.agreed.find(cell_.key()) != nullptr);
+}
+
+std::vector<std::byte> raft_backend::remove_command_for_cell() const {
+    encoded_state tombstones;
+    if (cell_.epoch().where != tier::consensus && cell_.object() != nullptr) {
+        tombstones = field_.cells->extend({}, *cell_.object()).value_or(encoded_state());
+    }
+    encoded_value previous;
+    return raft_fields::encode(
+        remove_command{{cell_.key(), cell_.epoch(), field_.declared.consistency(), context_.schema.members()},
+                       context_.store.version_of(*field_.stored),
+                       to_written_version(tombstones, previous)});
+}
+
+net::task<result<>> raft_backend::release(net::monotonic_time deadline) {
+    try {
+        cell_.refresh();
+        if (is_known()) {
+            // A node knows all members once it has loaded.
+            co_await cell_.until_loaded(deadline);
+            co_await commit_late_changes(deadline);
+            cell_.refresh();
+        }
+        // A concurrent update keeps the field in its tier. In the tier `consensus`, the group checks this.
+        if (!is_known() || (cell_.epoch().where != tier::consensus && cell_.has_value())) {
+            co_return result<>();
+        }
+        if (cell_.is_adopted) {
+            std::vector<std::byte> command = remove_command_for_cell();
+            const auto sent =
+                co_await context_.group.propose(std::move(command), context_.time_left(deadline));
+            cell_.refresh();
+            if (!sent || raft_fields::verdict_of(sent) == verdict::accepted || !is_known()) {
+                co_return sent;
+            }
+        }
+        co_return result<>::rejected(errc::conflict, "the field has moved meanwhile");
+    } catch (const refusal& why) {
+        co_return result<>::rejected(why.error, why.what());
+    }
+}
+
+net::task<result<bool>> raft_backend::expire_after(std::optional<std::chrono::microseconds> time,
+                                                   consistency_level wanted, net::monotonic_time deadline) {
+    co_await until_enough_voters(deadline);
+    expire_command expiry{
+        cell_.key(), time ? std::max<std::uint64_t>(static_cast<std::uint64_t>(time->count()), 1) : 0, {}};
+    if (!field_.declared.ttl()) {
+        co_await cell_.until_loaded(deadline);
+        cell_.refresh();
+        if (cell_.has_value()) {
+            // The value from an earlier release would return at the deadline.
+            throw refusal(errc::invalid_request, moved_expiry_advice);
+        }
+        expiry.members = context_.schema.members();
+    }
+    std::vector<std::byte> command = raft_fields::encode(expiry);
+    const auto sent = co_await context_.group.propose(std::move(command), context_.time_left(deadline));
+    if (!sent || raft_fields::verdict_of(sent) == verdict::empty) {
+        co_return result<bool>(sent, false);
+    }
+    if (raft_fields::verdict_of(sent) != verdict::accepted) {
+        throw refusal(errc::invalid_request, moved_expiry_advice);
+    }
+    if (wanted.is_local()) {
+        co_return result<bool>::ok(true);
+    }
+    const auto applied =
+        co_await context_.commits.until_applied(sent.value.index, wanted, context_.time_left(deadline));
+    co_return result<bool>(applied, true);
 }
 
 } // namespace phoenix::replication::agents::detail

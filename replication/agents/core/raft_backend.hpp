@@ -12,6 +12,8 @@ public:
 
     pending_update update(field_operation& change, consistency_level wanted,
                           net::monotonic_time deadline) override;
+    net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
+                                         consistency_level wanted, net::monotonic_time deadline) override;
     field_source held() override;
     net::task<field_source> read(consistency_level wanted, net::monotonic_time deadline) override;
     std::vector<node_id> replicas() const override;
@@ -20,6 +22,10 @@ public:
     [[nodiscard]] net::task<> catch_up(net::monotonic_time deadline);
     /// Waits until this node's copy of the group is complete, although perhaps outdated.
     [[nodiscard]] net::task<> until_readable(net::monotonic_time deadline);
+    /// Like until_readable(), but also waits for field_context::has_replayed.
+    [[nodiscard]] net::task<> until_replayed(net::monotonic_time deadline);
+    /// Lets the group and the cells forget an empty field in any tier, which thus returns to its declared one.
+    [[nodiscard]] net::task<result<>> release(net::monotonic_time deadline);
     /// Commits the changes that have reached the cell from an earlier tier.
     [[nodiscard]] net::task<> commit_late_changes(net::monotonic_time deadline);
 
@@ -28,6 +34,11 @@ public:
     /// See field_slot.
     [[nodiscard]] crdt::timestamp stamp();
     [[nodiscard]] bool has_copies() const;
+    [[nodiscard]] bool has_value();
+
+    [[nodiscard]] bool has_committed_value() const;
+    /// True if the group or the cell has an epoch of the field, and has not begun to forget it.
+    [[nodiscard]] bool is_known() const;
 
 private:
     /// True if the field is still in this tier.
@@ -37,6 +48,9 @@ private:
     /// True if an earlier release may have left the field's value in a cell that this node has not loaded yet.
     [[nodiscard]] bool may_lack_cell() const;
     void mark_cell();
+    /// Returns a state in the version that the cluster writes. The result may refer to `buffer`.
+    [[nodiscard]] encoded_view to_written_version(encoded_view state, encoded_value& buffer) const;
+    [[nodiscard]] std::vector<std::byte> remove_command_for_cell() const;
     [[nodiscard]] std::optional<encoded_state> with_late_changes(encoded_view agreed);
     /// Applies `change`, if any, to `state`, and returns the command that stores the result. An absent state stands for
     /// the group's. After an exception, `state` is unchanged.
@@ -59,6 +73,9 @@ private:
     std::uint64_t committed_change_ = 0;
     /// The latest timestamp in the state that an update is computing.
     crdt::timestamp stamp_;
+    /// The values of write_command::writer and write_command::time for that state.
+    std::uint64_t writer_ = 0;
+    std::uint64_t write_time_ = 0;
     /// The bytes to which the result of held() refers if it includes late changes.
     encoded_state joined_;
     update_queue queue_;

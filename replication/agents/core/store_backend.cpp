@@ -1,5 +1,7 @@
 #include <phoenix/replication/agents/core/store_backend.hpp>
 
+#include <phoenix/replication/agents/core/cell_operations.hpp>
+
 #include <fmt/format.h>
 
 namespace phoenix::replication::agents::detail {
@@ -26,11 +28,7 @@ tier_backend::pending_update store_backend::update(field_operation& change, cons
     if (promised.is_durable() && context_.store.is_disk_full()) {
         throw refusal(errc::storage_full, "the disk of this node is full or has failed");
     }
-    if (context_.store.is_memory_full() && change.may_add_data()) [[unlikely]] {
-        throw refusal(errc::memory_full,
-                      "the objects of this node exceed their share of node_options::memory_max: "
-                      "free memory with shrink(), or raise the limit");
-    }
+    check_memory(&change);
     const bool is_awaited = !promised.is_local() || !wanted.is_local();
     const bool has_own_delta = cell_.apply(change, is_awaited);
     return is_awaited ? pending_update(confirm(has_own_delta, promised, wanted, deadline)) : std::nullopt;
@@ -54,6 +52,24 @@ net::task<result<>> store_backend::confirm(bool has_own_delta, consistency_level
                                                           context_.time_left(deadline));
     }
     co_return found;
+}
+
+net::task<result<bool>> store_backend::expire_after(std::optional<std::chrono::microseconds> time,
+                                                    consistency_level wanted, net::monotonic_time deadline) {
+    if (!field_.stored->is_expirable()) {
+        throw refusal(
+            errc::unsupported_type,
+            "a deadline needs a plain value or a removable CRDT, such as counter, set or map, but no record");
+    }
+    if (!cell_.has_value()) {
+        co_return result<bool>::ok(false);
+    }
+    field_amendment change(slot_, {.deadline = cell_.chosen_deadline(time)});
+    result<> status;
+    if (pending_update pending = update(change, wanted, deadline)) {
+        status = co_await std::move(*pending);
+    }
+    co_return result<bool>(std::move(status), true);
 }
 
 field_source store_backend::held() {

@@ -5,6 +5,9 @@
 
 namespace phoenix::replication::agents::detail {
 
+inline constexpr const char* moved_expiry_advice =
+    "a field that has moved cannot expire, because the tiers have different clocks";
+
 class tier_backend {
 public:
     /// Empty if an update has succeeded without waiting. A coroutine would cost more than the rest of such an update.
@@ -16,6 +19,11 @@ public:
     /// `change` must outlive the task. The error is errc::stale if the field has left the tier before the update.
     [[nodiscard]] virtual pending_update update(field_operation& change, consistency_level wanted,
                                                 net::monotonic_time deadline) = 0;
+
+    /// See field_slot::expire_after().
+    [[nodiscard]] virtual net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
+                                                               consistency_level wanted,
+                                                               net::monotonic_time deadline) = 0;
 
     /// Returns the value that this node holds, without asking other nodes.
     [[nodiscard]] virtual field_source held() = 0;
@@ -29,6 +37,15 @@ public:
 
 protected:
     ~tier_backend() = default;
+
+    /// Refuses to add data while the memory is full.
+    void check_memory(const field_operation* change = nullptr) const {
+        if (context_.store.is_memory_full() && (change == nullptr || change->may_add_data())) [[unlikely]] {
+            throw refusal(errc::memory_full,
+                          "the objects of this node exceed their share of node_options::memory_max: "
+                          "free memory with remove() or shrink(), or raise the limit");
+        }
+    }
 
     field_context& context_;
     field_slot& slot_;

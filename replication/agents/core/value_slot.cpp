@@ -153,9 +153,10 @@ void any_value_slot::any_operation::apply_to_cell(const cell_change& context) {
                                                                              : replace(value_register());
     const crdt::timestamp time = context.store.stamp();
     context.store.edit<cell<value_register>>(slot_.key(), [&](const cell<value_register>::editor& target) {
-        target.change(context.now, context.deadline, [&](value_register& state, value_register& delta) {
-            state.edit(target.here, delta, [&](auto stored) { stored.set(std::move(next), time); });
-        });
+        target.change(
+            context.now, context.deadline, context.time, [&](value_register& state, value_register& delta) {
+                state.edit(target.here, delta, [&](auto stored) { stored.set(std::move(next), time); });
+            });
     });
 }
 

@@ -236,6 +236,12 @@ private:
         local_source_ = bytes && !crdt::canonical_value<T> ? *bytes : encoded_value();
     }
 
+    [[nodiscard]] std::size_t local_memory() const override {
+        return sizeof(*this) + crdt::heap_meter()(local_);
+    }
+
+    [[nodiscard]] bool has_local_value() const override { return local_.has_value(); }
+
     std::optional<T> local_;
     /// The bytes from which `local_` was taken at a demotion, for their unknown members. Empty after set().
     encoded_value local_source_;

@@ -51,7 +51,15 @@ void memory_census::report_to(memory_census& node) {
 
 // --- The limit.
 
+void memory_census::set_other_bytes(std::size_t bytes) noexcept {
+    if (enforces_limit()) {
+        tracked_bytes_ = tracked_bytes_ + bytes - std::exchange(other_bytes_, bytes);
+        update_limit();
+    }
+}
+
 void memory_census::set_gauge(std::function<std::size_t()> gauge) {
+    set_other_bytes(0);
     gauge_ = std::move(gauge);
     for (account* const each : accounts_) {
         each->clear();

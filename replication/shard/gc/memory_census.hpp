@@ -78,6 +78,9 @@ public:
     /// Returns the results of the last pass, for each registered type.
     [[nodiscard]] std::vector<type_memory> types() const;
 
+    /// Sets the size of the data outside the stores that counts towards the objects' share.
+    void set_other_bytes(std::size_t bytes) noexcept;
+
     /// See node::set_memory_gauge().
     void set_gauge(std::function<std::size_t()> gauge);
 
@@ -161,8 +164,9 @@ private:
     /// The results of the last pass.
     type_totals types_;
     pinned_data pinned_;
-    /// The sum of the sizes in all accounts, in bytes.
+    /// The sum of the sizes in all accounts and of `other_bytes_`, in bytes.
     std::size_t tracked_bytes_ = 0;
+    std::size_t other_bytes_ = 0;
     /// track() skips large objects before this time.
     net::monotonic_time tracking_due_{};
     /// The last argument of object_store::set_exceeded_share().

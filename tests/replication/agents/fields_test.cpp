@@ -825,7 +825,6 @@ BOOST_AUTO_TEST_CASE(impossible_moves_are_rejected_with_advice) {
     BOOST_TEST(says(text_of(1, on(1).session.promote(tier::consensus)), {"rejected", "TTL"}));
     apply(1, on(1).name.set(std::string(300'000, 'x')));
     BOOST_TEST(says(text_of(1, on(1).name.promote(tier::consensus)), {"rejected", "262144 bytes"}));
-    BOOST_TEST(says(text_of(1, on(1).name.remove()), {"rejected", "policy::cache"}));
 }
 
 BOOST_AUTO_TEST_CASE(a_local_value_that_is_too_large_for_consensus_stays_local) {

@@ -89,7 +89,7 @@ BOOST_FIXTURE_TEST_CASE(a_refused_write_is_rejected_with_its_cause, result_lab) 
                     errc::limit_exceeded));
     BOOST_TEST(oversized->value() == 0);
     BOOST_TEST(ends(fields.own.set(1, consistency_level::all), outcome::rejected, errc::invalid_options));
-    BOOST_TEST(ends(fields.own.remove(), outcome::rejected, errc::invalid_request));
+    BOOST_TEST(ends(fields.own.remove(consistency_level::all), outcome::rejected, errc::invalid_options));
     BOOST_TEST(ends(fields.own.promote(agents::tier::cache), outcome::rejected, errc::invalid_request));
     BOOST_TEST(ends(fields.agreed.set(1, 10ms), outcome::rejected, errc::unavailable));
 }

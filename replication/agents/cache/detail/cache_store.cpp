@@ -47,7 +47,12 @@ void cache_store::insert(std::string_view key, stored added) {
     if (made.content.expiry != net::no_deadline) {
         timer.emplace(made.content.expiry, &made);
     }
+    std::set<std::string_view> own_key;
+    if (made.content.is_own) {
+        own_key.insert(made.key);
+    }
     index_.emplace(made.key, fresh.begin());
+    own_keys_.merge(own_key);
     if (!timer.empty()) {
         made.timer = expiries_.insert(timer.extract(timer.begin()));
     }
@@ -70,8 +75,26 @@ void cache_store::erase(std::string_view key) noexcept {
         expiries_.erase(gone->timer);
     }
     slot_bytes_ -= bytes_of(gone->key.size(), gone->content.entry.value.size());
+    if (gone->content.is_own) {
+        own_keys_.erase(gone->key);
+    }
     index_.erase(found);
     slots_.erase(gone);
+}
+
+std::vector<std::string> cache_store::own_keys(std::string_view prefix, std::string_view after,
+                                               std::size_t bytes_max, net::monotonic_time now) const {
+    std::vector<std::string> keys;
+    std::size_t bytes = 0;
+    for (auto key = own_keys_.lower_bound(std::max(prefix, after));
+         key != own_keys_.end() && key->starts_with(prefix) && bytes < bytes_max; ++key) {
+        const slot& found = *index_.at(*key);
+        if (*key != after && found.generation == flushes_ && now < found.content.expiry) {
+            keys.emplace_back(*key);
+            bytes += key->size();
+        }
+    }
+    return keys;
 }
 
 void cache_store::flush() noexcept {

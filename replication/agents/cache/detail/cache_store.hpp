@@ -56,6 +56,10 @@ public:
     /// Hides all entries and copies in constant time. collect() frees them.
     void flush() noexcept;
 
+    /// Returns the lowest keys of own entries that begin with `prefix` and follow `after`, until they reach this size.
+    [[nodiscard]] std::vector<std::string> own_keys(std::string_view prefix, std::string_view after,
+                                                    std::size_t bytes_max, net::monotonic_time now) const;
+
     [[nodiscard]] bool has_own_entries() const noexcept { return own_entries_ > 0; }
 
     // --- Leases. Their numbers ascend.
@@ -119,6 +123,7 @@ private:
     slot_list slots_;
     /// The keys refer to `slots_`.
     std::unordered_map<std::string_view, slot_list::iterator, key_hash> index_;
+    std::set<std::string_view> own_keys_;
     expiry_index expiries_;
 
     std::map<std::uint64_t, lease> leases_;

@@ -1,0 +1,198 @@
+#include <phoenix/replication/agents/core/agent_search.hpp>
+
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/replication/core/error.hpp>
+
+#include <algorithm>
+#include <iterator>
+
+namespace phoenix::replication::agents::detail {
+
+namespace {
+
+/// A step is the look at one key. Adding an id and opening a field count as several.
+constexpr std::size_t search_steps_per_turn = 4096;
+constexpr std::size_t steps_per_id = 4;
+constexpr std::size_t steps_per_slot = 16;
+
+[[nodiscard]] std::string_view agent_in(std::string_view key) noexcept {
+    return key.substr(key.find('/') + 1);
+}
+
+} // namespace
+
+net::task<result<agent_page>> agent_search::run() {
+    try {
+        co_await prepare();
+        std::vector<net::task<>> requests;
+        for (const field_definition* const field : query_.fields) {
+            if (field->declared.consistency() == tier::cache) {
+                for (const node_id owner : context_.schema.members()) {
+                    requests.push_back(find_in_cache(owner, field));
+                }
+            } else {
+                co_await find_in_memory(field);
+            }
+        }
+        co_await find_in_store();
+        co_await net::when_all(std::move(requests));
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+        co_return result<>::rejected(e.code(), std::string("listing agents: ") + e.what());
+    }
+    agent_page page;
+    page.ids.reserve(ids_.size());
+    while (!ids_.empty() && page.ids.size() < query_.limit) {
+        page.ids.push_back(std::move(ids_.extract(ids_.begin()).value()));
+        if (is_turn_over()) {
+            co_await net::next_turn();
+        }
+    }
+    if (!ids_.empty()) {
+        page.next = page.ids.back();
+    }
+    co_return result<agent_page>::ok(std::move(page));
+}
+
+net::task<> agent_search::prepare() {
+    try {
+        co_await net::with_deadline(context_.host.caught_up(), query_.timeout);
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out) {
+            throw;
+        }
+        throw_error(errc::not_ready, "this node is still loading");
+    }
+    if (!query_.wanted.is_local()) {
+        const auto fresh = co_await context_.host.read_barrier(query_.wanted, query_.timeout);
+        fresh.throw_if_failed();
+        // A cluster without consensus fields need not have the group.
+        const auto is_agreed = [](const field_definition* each) {
+            return each->declared.consistency() == tier::consensus;
+        };
+        if (!context_.group.status().members.voters.empty() ||
+            std::ranges::any_of(query_.fields, is_agreed)) {
+            co_await or_throw(context_.group.catch_up(query_.timeout));
+        }
+    }
+    // A caller that awaits one small page after the other must not keep the loop either.
+    co_await next_turn();
+}
+
+// --- The tiers.
+
+net::task<> agent_search::find_in_store() {
+    const object_store& store = context_.store;
+    for (std::size_t index = 0; (index = store.table().find_present(index)) != no_index; ++index) {
+        const stored_object& object = store.at(index);
+        const std::string_view key = object.key();
+        const auto holds = [&](const field_definition* field) {
+            return &object.type() == field->stored && key.substr(0, key.find('/')) == field->name;
+        };
+        if (const auto field = std::ranges::find_if(query_.fields, holds);
+            field != query_.fields.end() && wants(agent_in(key)) && !object.is_expired(store.wall_time())) {
+            const tier declared = (*field)->declared.consistency();
+            if ((declared == tier::crdt || declared == tier::persistent) &&
+                context_.agreed.find(key) == nullptr) {
+                add(agent_in(key));
+            } else {
+                examine(std::string(key));
+            }
+        }
+        if (is_turn_over()) {
+            co_await next_turn();
+        }
+    }
+}
+
+net::task<> agent_search::find_in_memory(const field_definition* field) {
+    const std::string prefix = field_slot::key_of(field->name, query_.prefix);
+    std::string from = std::max(prefix, field_slot::key_of(field->name, query_.cursor));
+    for (;;) {
+        // The maps are walked together, since a slot may pass from one to the other between two turns.
+        std::string key;
+        const auto look_at = [&](const auto& map) {
+            const auto next = map.lower_bound(from);
+            if (next != map.end() && (key.empty() || next->first < key)) {
+                key = next->first;
+            }
+        };
+        look_at(context_.agreed.records());
+        look_at(context_.slots);
+        look_at(kept_.entries());
+        if (!key.starts_with(prefix) || is_beyond(agent_in(key))) {
+            co_return;
+        }
+        if (wants(agent_in(key))) {
+            examine(key);
+        }
+        from = key + '\0';
+        steps_ += steps_per_id;
+        if (is_turn_over()) {
+            co_await next_turn();
+        }
+    }
+}
+
+net::task<> agent_search::find_in_cache(node_id owner, const field_definition* field) {
+    const std::string prefix = field_slot::key_of(field->name, query_.prefix);
+    std::string last = field_slot::key_of(field->name, query_.cursor);
+    while (!is_beyond(agent_in(last))) {
+        const std::vector<std::string> keys =
+            co_await context_.cache.keys_at(owner, prefix, last, query_.timeout);
+        if (keys.empty()) {
+            break;
+        }
+        for (const std::string& key : keys) {
+            if (wants(agent_in(key))) {
+                add(agent_in(key));
+            }
+        }
+        last = keys.back();
+        co_await net::next_turn();
+    }
+}
+
+// --- The page.
+
+bool agent_search::is_beyond(std::string_view id) const {
+    return ids_.size() > query_.limit && id >= *ids_.rbegin();
+}
+
+bool agent_search::wants(std::string_view id) const {
+    return id > query_.cursor && id.starts_with(query_.prefix) && !is_beyond(id) && !ids_.contains(id);
+}
+
+void agent_search::add(std::string_view id) {
+    steps_ += steps_per_id;
+    ids_.emplace(id);
+    if (ids_.size() > query_.limit + 1) {
+        ids_.erase(std::prev(ids_.end()));
+    }
+}
+
+void agent_search::examine(const std::string& key) {
+    steps_ += steps_per_slot;
+    if (const std::shared_ptr<field_slot> slot = open_(key); slot != nullptr && slot->has_value()) {
+        add(agent_in(key));
+    }
+}
+
+bool agent_search::is_turn_over() noexcept {
+    steps_ = steps_ < search_steps_per_turn ? steps_ + 1 : 0;
+    return steps_ == 0;
+}
+
+net::task<> agent_search::next_turn() {
+    co_await net::next_turn();
+    if (!context_.group.is_readable()) {
+        co_await context_.group.allow_stale_read(query_.timeout);
+    }
+    if (context_.host.is_loading()) {
+        throw_error(errc::not_ready, "this node has begun to load again");
+    }
+}
+
+} // namespace phoenix::replication::agents::detail

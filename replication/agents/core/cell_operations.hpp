@@ -1,0 +1,66 @@
+// The updates of a field that do not depend on its type.
+#pragma once
+
+#include <phoenix/replication/agents/core/field_slot.hpp>
+
+#include <utility>
+
+namespace phoenix::replication::agents::detail {
+
+class field_removal final : public field_operation {
+public:
+    explicit field_removal(field_slot& slot, removal_scope scope = removal_scope::field) noexcept
+        : slot_(slot), scope_(scope) {}
+
+    void apply_locally(const crdt::replica_id& /*writer*/) override { slot_.reset_local(nullptr); }
+
+    void apply_to_cell(const cell_change& context) override {
+        slot_.check_removal();
+        if (context.before != nullptr && !context.before->is_removed()) {
+            context.store.remove(context.before->index());
+        }
+    }
+
+    [[nodiscard]] encoded_state apply_to_raft(encoded_view state, const crdt::replica_id& writer) override {
+        slot_.check_removal();
+        return slot_.has_copies() ? slot_.definition().cells->removed(state, writer) : encoded_state();
+    }
+
+    [[nodiscard]] bool may_add_data() const noexcept override { return false; }
+
+    [[nodiscard]] bool is_removal() const noexcept override { return true; }
+
+    [[nodiscard]] bool removes_agent() const noexcept override { return scope_ == removal_scope::agent; }
+
+private:
+    field_slot& slot_;
+    removal_scope scope_;
+};
+
+/// Applies cell_type::amend() to a cell that exists. Only for field_cell::apply() and the store_backend.
+class field_amendment final : public field_operation {
+public:
+    field_amendment(const field_slot& slot, cell_amendment added) noexcept
+        : slot_(slot), added_(std::move(added)) {}
+
+    void apply_locally(const crdt::replica_id& /*writer*/) override {}
+
+    void apply_to_cell(const cell_change& context) override {
+        if (context.before != nullptr) {
+            slot_.definition().cells->amend(context.store, slot_.key(), added_);
+        }
+    }
+
+    [[nodiscard]] encoded_state apply_to_raft(encoded_view state,
+                                              const crdt::replica_id& /*writer*/) override {
+        return {state.begin(), state.end()};
+    }
+
+    [[nodiscard]] bool may_add_data() const noexcept override { return false; }
+
+private:
+    const field_slot& slot_;
+    cell_amendment added_;
+};
+
+} // namespace phoenix::replication::agents::detail
