@@ -175,12 +175,13 @@ private:
     std::uint64_t observed_ = 0;
     /// Begins with `own_`. The others belong to the shards of keyspaces.
     std::vector<account*> accounts_;
-    account own_{*this, context_.objects};
     /// The census of the node, which may be this one, and the account there.
     memory_census* root_ = this;
     std::optional<account> at_root_;
     /// This census, and those that report to it.
     std::vector<const memory_census*> shards_{this};
+    /// Declared last, since its constructor uses the other members.
+    account own_{*this, context_.objects};
 };
 
 } // namespace phoenix::replication
