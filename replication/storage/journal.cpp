@@ -45,6 +45,14 @@ journal::journal(net::loop& owner, std::string folder, const journal_options& op
       sync_due_(owner, work_), synchronized_(owner.now()) {
     replaces_from_ = before.next;
     follows_gap_ = before.does_tail_follow_gap;
+    if (next_ < before.next) {
+        // The copies share one segment. A second one would supersede the later originals before these are copied.
+        std::size_t bytes = 0;
+        for (const kept_record& each : before.tail) {
+            bytes += record_bytes(each.payload.size());
+        }
+        begin_segment(bytes);
+    }
     for (const kept_record& each : before.tail) {
         const std::array pieces{std::span<const std::byte>(each.payload)};
         enqueue(each.kind, pieces);

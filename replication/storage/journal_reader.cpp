@@ -232,6 +232,8 @@ public:
     /// All records up to number `durable` are durable. `last` is null if there is no segment.
     tail_keeper(std::uint64_t durable, const segment_file* last) noexcept : durable_(durable) {
         if (last != nullptr) {
+            // The records of a backlog do not tell that the earlier segments were synced.
+            durable_ = std::max(durable_, last->begin.durable);
             kept_from_ = last->begin.first;
             keep_bytes_ = last->file.bytes / 8 * 7;
         }

@@ -333,6 +333,19 @@ BOOST_AUTO_TEST_CASE(frequent_restarts_do_not_use_up_disk_space) {
     BOOST_TEST(here.content.used.size() <= 4U);
 }
 
+BOOST_AUTO_TEST_CASE(a_loss_of_power_while_a_restart_repeats_records_loses_none) {
+    // The records fill several segments, or one that is larger than those of the next process.
+    for (const std::uint64_t segment_bytes : {4096, 65'536}) {
+        journal_lab here;
+        here.options.segment_bytes = segment_bytes;
+        here.append_durably(texts(30, std::string(1000, 'x')));
+        here.options.segment_bytes = 4096;
+        here.start([](journal& log) { return log.until_durable(std::min(log.durable() + 8, log.last())); });
+        here.lose_power();
+        BOOST_TEST(here.read().size() == 30U);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(records_repeated_after_a_restart_may_exceed_the_backlog_limit) {
     journal_lab here;
     here.options.segment_bytes = 65'536;
