@@ -446,9 +446,9 @@ BOOST_AUTO_TEST_CASE(a_removed_member_does_not_hold_up_an_upgrade) {
     BOOST_TEST(lab.finalize(2) == "ok");
 }
 
-/// Each key has two copies, and no disk.
+/// Each key has two copies.
 struct keyspace_lab : release_lab {
-    keyspace_lab() : release_lab(with_features<first::feature>(), false) {}
+    explicit keyspace_lab(bool has_disks = false) : release_lab(with_features<first::feature>(), has_disks) {}
 
     template <class Feature>
     void run(const std::vector<node_id>& ids, const release& next) {
@@ -506,6 +506,16 @@ BOOST_AUTO_TEST_CASE(a_keyspace_keeps_its_objects_through_a_rollback_and_an_upgr
         BOOST_TEST(lab.has(1, key, second::feature{100}));
         BOOST_TEST(lab.has(2, key + key, second::feature{100}));
     }
+}
+
+BOOST_AUTO_TEST_CASE(an_upgrade_rewrites_the_files_of_idle_shards) {
+    keyspace_lab lab(true);
+    lab.run<first::feature>({1, 2, 3}, with_features<first::feature>());
+    BOOST_TEST(lab.write[1]("a", 100) == "ok");
+    lab.run<second::feature>({1, 2, 3}, with_conversion);
+    BOOST_TEST(lab.finalize(1) == "ok");
+    lab.run<second::feature>({1, 2, 3}, with_features<second::feature>(2));
+    BOOST_TEST(lab.has(1, "a", second::feature{100}));
 }
 
 BOOST_AUTO_TEST_CASE(an_upgrade_can_be_rolled_back_until_it_is_finalized) {
