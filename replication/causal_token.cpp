@@ -1,5 +1,5 @@
 // The text of a token is the base64url form (RFC 4648, without padding) of these bytes: the format number, the cluster,
-// the entries, the hashes of former entries, and a CRC-32C of all that.
+// the entries, the hashes of former entries, the id and the same fields for each shard, and a CRC-32C of all that.
 #include <phoenix/replication/causal_token.hpp>
 
 #include <phoenix/codec/crc32c.hpp>
@@ -66,6 +66,16 @@ causal_token::causal_token() noexcept = default;
 
 std::string causal_token::to_string() const {
     crdt::byte_writer out;
+    write(out);
+    for (const auto& [shard, encoded] : parts_) {
+        out.write_fixed64(shard);
+        out.write_raw(encoded);
+    }
+    out.write_fixed32(codec::crc32c(out.bytes()));
+    return to_base64(out.bytes());
+}
+
+void causal_token::write(crdt::byte_writer& out) const {
     out.write_byte(token_format);
     out.write_fixed64(cluster_);
     out.write_varint(batches_.size());
@@ -80,8 +90,6 @@ std::string causal_token::to_string() const {
         out.write_varint(each.below);
         out.write_fixed64(each.hash);
     }
-    out.write_fixed32(codec::crc32c(out.bytes()));
-    return to_base64(out.bytes());
 }
 
 causal_token causal_token::parse(std::string_view text) {
@@ -97,7 +105,15 @@ causal_token causal_token::parse(std::string_view text) {
     }
     try {
         crdt::byte_reader in(content);
-        return read(in);
+        causal_token token = read(in);
+        while (in.remaining() > 0) {
+            const std::uint64_t shard = in.read_fixed64();
+            if (!token.parts_.empty() && shard <= token.parts_.rbegin()->first) {
+                in.fail("ascending shards");
+            }
+            token.set_part(shard, read(in));
+        }
+        return token;
     } catch (const crdt::decode_error& e) {
         refuse_token(e.what());
     }
@@ -129,17 +145,37 @@ causal_token causal_token::read(crdt::byte_reader& in) {
         }
         token.former_.push_back(each);
     }
-    in.expect_end();
     if (token.cluster_ == 0 && token != causal_token()) {
         in.fail("a cluster");
     }
     return token;
 }
 
+causal_token causal_token::part(std::uint64_t shard) const {
+    const auto found = parts_.find(shard);
+    if (found == parts_.end()) {
+        return {};
+    }
+    const std::span<const std::byte> encoded(found->second);
+    crdt::byte_reader in(encoded);
+    return read(in);
+}
+
+void causal_token::set_part(std::uint64_t shard, const causal_token& issued) {
+    crdt::byte_writer out;
+    issued.write(out);
+    parts_[shard] = out.take();
+}
+
 void causal_token::merge(const causal_token& other) {
     if (cluster_ != 0 && other.cluster_ != 0 && cluster_ != other.cluster_) {
         throw_error(errc::invalid_token,
                     "merging tokens: expected tokens of one cluster, found two clusters");
+    }
+    for (const auto& [shard, encoded] : other.parts_) {
+        causal_token merged = part(shard);
+        merged.merge(other.part(shard));
+        set_part(shard, merged);
     }
     // Hashes cannot be compared with each other or with entries, so all of them stay.
     std::vector<former_entries> both;

@@ -7,7 +7,7 @@
 //
 // A token is a version vector. Each start of a node adds an entry to that vector. To keep tokens short, one hash
 // replaces the entries of a node's former incarnations, once all members agree on these entries
-// (docs/guides/consistency.md).
+// (docs/guides/consistency.md). A token has a further vector for each shard of a keyspace that its client has used.
 //
 // The text has a checksum against accidents, but no signature. A client that forges a token can only weaken its own
 // guarantees, or make its request wait until the timeout. Tokens are values, and belong to no thread.
@@ -19,6 +19,7 @@
 #include <compare>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -46,6 +47,12 @@ public:
     /// Adds everything that `other` names. Throws errc::invalid_token if the tokens are from different clusters.
     void merge(const causal_token& other);
 
+    /// Returns the part that concerns one shard of a keyspace, or the token of a new client if there is none.
+    [[nodiscard]] causal_token part(std::uint64_t shard) const;
+
+    /// Replaces that part by a token that a replica of the shard has issued.
+    void set_part(std::uint64_t shard, const causal_token& issued);
+
     friend bool operator==(const causal_token&, const causal_token&) = default;
 
 private:
@@ -60,7 +67,8 @@ private:
         friend std::strong_ordering operator<=>(const former_entries&, const former_entries&) = default;
     };
 
-    /// Throws crdt::decode_error.
+    /// These two leave out the parts of shards. read() throws crdt::decode_error.
+    void write(crdt::byte_writer& out) const;
     [[nodiscard]] static causal_token read(crdt::byte_reader& in);
 
     /// A hash of the cluster's name; 0 in the token of a new client.
@@ -68,6 +76,8 @@ private:
     crdt::version_vector batches_;
     /// Ascending, without duplicates. `batches_` has an entry for each pair of `node` and `below`.
     std::vector<former_entries> former_;
+    /// The encoded parts, by a hash of the keyspace and the shard.
+    std::map<std::uint64_t, std::vector<std::byte>> parts_;
 };
 
 } // namespace phoenix::replication

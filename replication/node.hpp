@@ -198,13 +198,6 @@ struct node_options {
     void validate() const;
 };
 
-/// One page of node::list().
-struct key_page {
-    std::vector<std::string> keys = {};
-    /// The cursor of the next page, valid until the node stops; 0 after the last page.
-    std::uint64_t next = 0;
-};
-
 class node {
 public:
     /// Binds the listen addresses. Sends nothing before run(). Throws std::system_error for an invalid option
@@ -463,7 +456,7 @@ public:
                                                                    net::nanoseconds timeout);
 
     /// Returns a token for everything that was written or could be read on this node so far.
-    /// It covers only ordinary objects: no placed objects, causal operations, presence or Raft groups.
+    /// It covers only ordinary objects. Requests to a keyspace extend a token by themselves (request_options).
     /// Never call it within batch(). Throws errc::limit_exceeded while a change is too large to be sent,
     /// and errc::unsupported_type while one needs a version of its type that a member lacks.
     [[nodiscard]] causal_token token();

@@ -34,10 +34,18 @@
 #include <string>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 namespace phoenix::replication {
 
 class node;
+
+/// One page of node::list() or keyspace::list().
+struct key_page {
+    std::vector<std::string> keys = {};
+    /// The cursor of the next page; 0 after the last page. That of node::list() is valid until the node stops.
+    std::uint64_t next = 0;
+};
 
 namespace detail {
 

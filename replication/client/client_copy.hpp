@@ -8,6 +8,7 @@
 #pragma once
 
 #include <phoenix/codec/client_messages.hpp>
+#include <phoenix/replication/client/copy_reader.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <cstdint>
@@ -35,33 +36,29 @@ public:
     [[nodiscard]] bool is_complete() const noexcept { return next_ == nullptr; }
 
     /// The entry of which only a part has arrived, if any.
-    [[nodiscard]] const std::optional<codec::copy_entry>& partial() const noexcept { return partial_; }
+    [[nodiscard]] const std::optional<codec::copy_entry>& partial() const noexcept {
+        return reader_.partial();
+    }
 
     /// Applies the entries. Throws errc::protocol_violation or crdt::decode_error.
     void apply(codec::client_objects message);
 
     /// Applies one whole entry, for example from a repair. Throws like apply().
-    void store(const codec::copy_entry& entry);
+    void store(const codec::copy_entry& entry) { copy_reader::store(target(), entry); }
 
     /// Packs some unused objects, and frees a part of the removed ones. Returns the time for the next call.
     [[nodiscard]] net::monotonic_time tidy(net::monotonic_time now) noexcept;
 
 private:
     [[nodiscard]] std::unique_ptr<object_store> make_store() const;
-    /// Joins the parts of large states, and leaves only whole entries in the message.
-    void assemble(codec::client_objects& message);
-    [[nodiscard]] const object_type& type_of(const codec::copy_entry& entry) const;
-    /// Applies an entry of the member's stream, which may continue or end `staged_`.
-    void take(const codec::copy_entry& entry);
+
+    [[nodiscard]] object_store& target() const noexcept { return is_complete() ? *current_ : *next_; }
 
     const type_registry& types_;
-    const std::uint64_t object_bytes_max_;
     const completion_handler on_complete_;
     std::unique_ptr<object_store> current_;
     std::unique_ptr<object_store> next_;
-    std::optional<codec::copy_entry> partial_;
-    /// The slices that are to replace an object; null if there are none.
-    std::unique_ptr<stored_object> staged_;
+    copy_reader reader_;
 };
 
 } // namespace phoenix::replication

@@ -33,7 +33,61 @@ copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::membe
     : source_(std::move(source)), types_(capabilities.types), bounds_(limits_of_client(capabilities)),
       whole_states_(whole_states), next_erasure_(source_->erasures_end()) {}
 
-std::uint64_t copy_stream::version_of(const object_type& type) const noexcept {
+copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds)
+    : source_(std::move(source)), bounds_(bounds), whole_states_(false), is_complete_(true),
+      covered_(source_->objects().changes()), next_erasure_(source_->erasures_end()),
+      selected_(std::in_place) {}
+
+void copy_stream::select(copy_topic topic) {
+    is_frame_due_ = true;
+    if (const object_type* const type = source_->objects().types().find(topic.type)) {
+        if (!std::ranges::binary_search(types_, topic.type)) {
+            types_.insert(std::ranges::lower_bound(types_, topic.type), topic.type);
+        }
+        topic.type = type->id();
+        selected_.value().insert(topic);
+        unsent_topics_.push_back(std::move(topic));
+    }
+}
+
+void copy_stream::deselect(copy_topic topic) {
+    if (const object_type* const type = source_->objects().types().find(topic.type)) {
+        topic.type = type->id();
+        selected_.value().erase(topic);
+    }
+}
+
+void copy_stream::step_in_topic() {
+    const object_store& objects = source_->objects();
+    const copy_topic& topic = unsent_topics_.front();
+    // A topic stays in the queue until the step after its last object, when that object has been sent.
+    if (topic_position_ >= (topic.is_prefix ? objects.indices() : 1)) {
+        unsent_topics_.pop_front();
+        topic_position_ = 0;
+        is_frame_due_ = true;
+        return;
+    }
+    const stored_object* const object =
+        topic.is_prefix ? objects.table().find_at(topic_position_)
+                        : objects.find_object(*objects.types().find(topic.type), topic.key);
+    ++topic_position_;
+    if (object == nullptr || !topic.covers(object->type().id(), object->key())) {
+        return;
+    }
+    if (const std::uint64_t version = version_of(object->type(), object->key()); version != 0) {
+        entry_ = unsent_entry{codec::copy_action::erase, version, std::string(object->key())};
+        if (crdt::byte_writer content; !object->is_removed() || object->write_content(content)) {
+            entry_->state = source_->state_of(*object, version);
+            entry_->action = codec::copy_action::replace;
+        }
+    }
+}
+
+std::uint64_t copy_stream::version_of(const object_type& type, std::string_view key) const {
+    // A series of slices is completed even if its object is no longer selected.
+    if (selected_ && !sliced_ && !selected_->covers(type.id(), key)) {
+        return 0;
+    }
     for (const std::uint64_t id : {type.id(), type.previous_id()}) {
         if (std::ranges::binary_search(types_, id)) {
             return id;
@@ -48,11 +102,14 @@ void copy_stream::step(const admission& admit) {
         if (sliced_ && sliced_->type == erased->type && sliced_->key == erased->key) {
             sliced_.reset();
         }
-        if (const std::uint64_t version = version_of(*erased->type);
+        if (const std::uint64_t version = version_of(*erased->type, erased->key);
             version != 0 && erased->changed > covered_) {
             entry_ = unsent_entry{codec::copy_action::erase, version, erased->key};
         }
         return;
+    }
+    if (!unsent_topics_.empty() && !sliced_) {
+        return step_in_topic();
     }
     if (!pass_) {
         pass_ = pass{source_->objects().changes(), source_->objects().indices(),
@@ -93,7 +150,7 @@ std::size_t copy_stream::next_index(pass& current) const noexcept {
 
 void copy_stream::visit(const stored_object& object) {
     using enum codec::copy_action;
-    const std::uint64_t version = version_of(object.type());
+    const std::uint64_t version = version_of(object.type(), object.key());
     if (version == 0) {
         return;
     }
@@ -205,7 +262,7 @@ std::optional<codec::frame> copy_stream::next(std::size_t window, const admissio
         return std::nullopt;
     }
     message.time_us = source_->objects().wall_time();
-    message.is_complete = is_complete_;
+    message.is_complete = is_complete_ && unsent_topics_.empty();
     codec::frame frame = codec::encode(message, bounds_);
     unacknowledged_bytes_ += unacknowledged_.emplace_back(frame.bytes().size());
     return frame;

@@ -13,6 +13,7 @@
 #include <phoenix/codec/client_messages.hpp>
 #include <phoenix/codec/member_messages.hpp>
 #include <phoenix/replication/client/copy_source.hpp>
+#include <phoenix/replication/client/topic_set.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -34,6 +35,19 @@ public:
 
     /// `capabilities` has the client's types and limits.
     copy_stream(std::shared_ptr<copy_source> source, const codec::member& capabilities, bool whole_states);
+
+    /// A stream of only those objects that select() names.
+    copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds);
+
+    /// Sends the present objects of a topic, even if they were sent before, and then their changes. The frames are not
+    /// `is_complete` until all of them are sent. The topic names a version of a type; an unknown type has no objects.
+    void select(copy_topic topic);
+    void deselect(copy_topic topic);
+
+    /// The number of topics that are selected, or that wait for their turn if these are more.
+    [[nodiscard]] std::size_t topics() const noexcept {
+        return selected_ ? std::max(selected_->size(), unsent_topics_.size()) : 0;
+    }
 
     /// Asks for the changes up to this number (object_store::changes) to be sent.
     void request(std::uint64_t changes) noexcept { wanted_ = std::max(wanted_, changes); }
@@ -96,11 +110,13 @@ private:
     };
 
     [[nodiscard]] bool has_work() const noexcept {
-        return !is_paused_ && (entry_ || pass_ || !covers(wanted_));
+        return !is_paused_ && (entry_ || pass_ || !unsent_topics_.empty() || !covers(wanted_));
     }
 
-    /// Returns the id of the latest version that the client reads; 0 if there is none.
-    [[nodiscard]] std::uint64_t version_of(const object_type& type) const noexcept;
+    /// Returns the id of the latest version that the client reads; 0 if it does not want the object.
+    [[nodiscard]] std::uint64_t version_of(const object_type& type, std::string_view key) const;
+    /// Visits one object for the first of `unsent_topics_`, which may set `entry_`.
+    void step_in_topic();
     /// Visits one erasure or object, which may set `entry_`.
     void step(const admission& admit);
     /// Returns no_index at the end of the pass.
@@ -123,6 +139,11 @@ private:
     std::uint64_t covered_ = 0;
     std::uint64_t wanted_ = 0;
     std::uint64_t next_erasure_;
+    /// Empty if the client wants all objects of its types.
+    std::optional<topic_set> selected_;
+    std::deque<copy_topic> unsent_topics_;
+    /// The progress of the search for the first of these topics.
+    std::size_t topic_position_ = 0;
     std::optional<pass> pass_;
     std::optional<unsent_entry> entry_;
     std::optional<sliced_object> sliced_;

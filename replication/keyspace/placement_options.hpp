@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 namespace phoenix::replication::placement {
 
@@ -18,6 +19,10 @@ struct space_options {
     std::uint32_t shards = 64;
     /// The replication factor: the number of nodes that hold each shard, 1 to 64.
     std::uint32_t factor = 3;
+    /// Returns the part of a key that decides its shard; an empty text stands for the whole key. If it finds a tag in a
+    /// prefix, all keys with that prefix must have the same tag. By default, the tag is the text between the first `{`
+    /// and the next `}`, as in Redis Cluster.
+    std::string_view (*tag_of)(std::string_view key) = nullptr;
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;
@@ -44,6 +49,17 @@ struct placement_options {
 
     /// A read without a result after this time is repeated at another holder. The time doubles with each attempt.
     net::nanoseconds read_retry_interval = std::chrono::milliseconds(250);
+
+    /// Maximum total size of the arguments and results that this node keeps for other nodes while they travel in
+    /// pieces, in bytes. This concerns those that are larger than half a frame.
+    std::size_t large_bytes_max = 256UL * 1024 * 1024;
+
+    /// Maximum number of one node's subscriptions and views in a keyspace. Use the same value on all nodes.
+    std::size_t watches_max = 1'000'000;
+
+    /// A replica drops the subscriptions of a node that has not renewed them for this time. While nothing changes, a
+    /// node renews them twice in this time, with one request for each watched shard.
+    net::nanoseconds watch_lease = std::chrono::seconds(60);
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;

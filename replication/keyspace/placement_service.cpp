@@ -328,6 +328,9 @@ void placement_options::validate() const {
     expect(move_bytes_per_second_max > 0, "move_bytes_per_second_max", "at least 1");
     expect(requests_max > 0, "requests_max", "at least 1");
     expect(read_retry_interval > net::nanoseconds(0), "read_retry_interval", "positive");
+    expect(large_bytes_max > 0, "large_bytes_max", "at least 1");
+    expect(watches_max > 0, "watches_max", "at least 1");
+    expect(watch_lease >= std::chrono::seconds(1), "watch_lease", "at least 1 s");
 }
 
 } // namespace phoenix::replication::placement

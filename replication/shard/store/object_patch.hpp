@@ -271,13 +271,25 @@ template <class T>
     });
 }
 
+/// Returns a function that turns the patches of any number of objects into events. The patches start from bottom.
+template <class T>
+[[nodiscard]] patch_callback events_by_key(typename event_source<T>::callback callback) {
+    using source_table =
+        std::unordered_map<std::string, event_source<T>, crdt::detail::key_hash<std::string>>;
+    return [sources = source_table(), notify = std::move(callback)](const shared_patch& patch) mutable {
+        const auto found = sources.try_emplace(patch->key).first;
+        found->second.apply(*patch, notify);
+        if (found->second.is_bottom()) {
+            sources.erase(found);
+        }
+    };
+}
+
 /// Reports the present objects under a prefix, and their changes.
 template <class T>
 [[nodiscard]] subscription watch_prefix(change_feed& changes, const object_type& type, std::string prefix,
                                         typename event_source<T>::callback callback,
                                         std::function<void()> on_loaded) {
-    using source_table =
-        std::unordered_map<std::string, event_source<T>, crdt::detail::key_hash<std::string>>;
     return event_subscriber<T>::make(std::move(callback), [&](auto guarded) {
         return follow(changes,
                       {.type = &type,
@@ -286,13 +298,7 @@ template <class T>
                        .wants_expiry = true,
                        .snapshot = &snapshot_of<T>,
                        .on_loaded = std::move(on_loaded)},
-                      [sources = source_table(), guarded](const shared_patch& patch) mutable {
-                          const auto found = sources.try_emplace(patch->key).first;
-                          found->second.apply(*patch, guarded);
-                          if (found->second.is_bottom()) {
-                              sources.erase(found);
-                          }
-                      });
+                      events_by_key<T>(std::move(guarded)));
     });
 }
 
