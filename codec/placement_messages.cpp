@@ -24,6 +24,8 @@ void check_placement(const placement_copies& message) {
 
 void check_placement(const placement_request& message, const limits& bounds) {
     require_at_most("placement_request.key", bounds.key_bytes_max, message.key.size());
+    require_at_most("placement_request.lifetime_us", placement_request::lifetime_us_max,
+                    message.lifetime_us.value_or(0));
 }
 
 void check_placement(const placement_reply& message, const limits& bounds) {
@@ -62,25 +64,32 @@ placement_copies placement_copies::read(std::span<const std::byte> payload, cons
 
 frame encode(const placement_request& message, const limits& bounds) {
     check_placement(message, bounds);
-    message_builder out(placement_request::kind, bounds, message.key.size() + message.argument.size());
+    message_builder out(placement_request::kind, bounds,
+                        message.key.size() + message.argument.size() + message.token.size());
     const auto key = out.column(std::as_bytes(std::span(message.key)));
     const auto argument = out.column(message.argument);
-    return out.finish(wire::CreatePlacementRequest(out.flat(), message.space,
-                                                   static_cast<std::uint8_t>(message.action), message.target,
-                                                   key, argument, message.copies, message.is_durable));
+    const auto token = out.column(std::as_bytes(std::span(message.token)));
+    return out.finish(wire::CreatePlacementRequest(
+        out.flat(), message.space, static_cast<std::uint8_t>(message.action), message.target, key, argument,
+        message.copies, message.is_durable, message.shard, token, message.lifetime_us.has_value(),
+        message.lifetime_us.value_or(0), message.transfer, message.offset));
 }
 
 placement_request placement_request::read(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::PlacementRequest>(kind, payload, bounds);
     placement_request message{
-
         .space = flat.space(),
-        .action = read_enum("placement_request.action", flat.action(), placement_action::shrink),
+        .action = read_enum("placement_request.action", flat.action(), placement_action::download),
         .target = flat.target(),
         .key = std::string(text(bytes(flat.key()))),
         .argument = owned(bytes(flat.argument())),
         .copies = flat.copies(),
-        .is_durable = flat.is_durable()};
+        .is_durable = flat.is_durable(),
+        .shard = flat.shard(),
+        .token = std::string(text(bytes(flat.token()))),
+        .lifetime_us = flat.has_lifetime() ? std::optional(flat.lifetime_us()) : std::nullopt,
+        .transfer = flat.transfer(),
+        .offset = flat.offset()};
     check_placement(message, bounds);
     return message;
 }
@@ -91,13 +100,15 @@ frame encode(const placement_reply& message, const limits& bounds) {
     const std::span missing(message.missing);
     message_builder out(placement_reply::kind, bounds,
                         nodes.size_bytes() + missing.size_bytes() + message.state.size() +
-                            message.error.size());
+                            message.error.size() + message.token.size());
     const auto flat_nodes = out.column(nodes);
     const auto flat_missing = out.column(missing);
     const auto state = out.column(message.state);
     const auto error = out.text(message.error);
+    const auto token = out.column(std::as_bytes(std::span(message.token)));
     return out.finish(wire::CreatePlacementReply(out.flat(), static_cast<std::uint8_t>(message.status),
-                                                 flat_nodes, flat_missing, state, error));
+                                                 flat_nodes, flat_missing, state, error, message.cause, token,
+                                                 message.remaining));
 }
 
 placement_reply placement_reply::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -106,7 +117,10 @@ placement_reply placement_reply::read(std::span<const std::byte> payload, const 
                             .nodes = owned(column("placement_reply.nodes", flat.nodes())),
                             .missing = owned(column("placement_reply.missing", flat.missing())),
                             .state = owned(bytes(flat.state())),
-                            .error = std::string(text(flat.error()))};
+                            .error = std::string(text(flat.error())),
+                            .cause = flat.cause(),
+                            .token = std::string(text(bytes(flat.token()))),
+                            .remaining = flat.remaining()};
     check_placement(message, bounds);
     return message;
 }

@@ -11,6 +11,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -85,14 +86,27 @@ struct placement_envelope {
     std::span<const std::byte> frames;
 };
 
-enum class placement_action : std::uint8_t { read, operate, remove, shrink };
+enum class placement_action : std::uint8_t {
+    read,
+    operate,
+    remove,
+    shrink,   ///< like `operate`, even if the memory is full
+    expire,   ///< sets a deadline
+    deadline, ///< reads a deadline
+    query,    ///< an operation that only reads
+    list,
+    watch,
+    upload,   ///< brings a piece of a large argument
+    download, ///< asks for a piece of a large result
+};
 
 struct placement_request {
     static constexpr frame_kind kind = frame_kind::placement_request;
+    static constexpr std::uint64_t lifetime_us_max = std::uint64_t{1} << 62;
 
     std::uint64_t space = 0;
     placement_action action = placement_action::read;
-    /// The id of the operation for `operate` and `shrink`; otherwise the id of the object's type.
+    /// The id of the operation for `operate`, `shrink` and `query`, of the stream for `watch`, or else of a type.
     std::uint64_t target = 0;
     std::string key = {};
     std::vector<std::byte> argument = {};
@@ -100,6 +114,19 @@ struct placement_request {
     std::uint32_t copies = 0;
     /// True if a replica counts only once the write is on its disk.
     bool is_durable = false;
+    std::uint32_t shard = 0;
+    /// The text of a causal token that the replica must reach first. If it is empty, the reply has no token either.
+    std::string token = {};
+    std::optional<std::uint64_t> lifetime_us = {};
+    /// A number that the request shares with its uploads and downloads.
+    std::uint64_t transfer = 0;
+    /// The number of bytes of the argument that were uploaded before, or those of the result that have arrived.
+    std::uint64_t offset = 0;
+
+    /// True if the request changes nothing, and so may be repeated.
+    [[nodiscard]] bool is_read() const noexcept {
+        return action == placement_action::read || action >= placement_action::deadline;
+    }
 
     [[nodiscard]] static placement_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const placement_request&, const placement_request&) = default;
@@ -120,9 +147,14 @@ struct placement_reply {
     /// Ids of the assigned replicas that have acknowledged the request, and of those that have not; both ascending.
     std::vector<std::uint64_t> nodes = {};
     std::vector<std::uint64_t> missing = {};
-    /// The encoded object that was read; empty if there is no such object.
+    /// The result. For `read`, it is the encoded object, or empty if there is none.
     std::vector<std::byte> state = {};
     std::string error = {};
+    /// The number of an error code (docs/reference/wire.md); 0 if the status says enough.
+    std::uint8_t cause = 0;
+    std::string token = {};
+    /// The number of bytes of the result that follow `state`.
+    std::uint64_t remaining = 0;
 
     [[nodiscard]] static placement_reply read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const placement_reply&, const placement_reply&) = default;

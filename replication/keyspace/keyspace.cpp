@@ -1,13 +1,18 @@
 #include <phoenix/replication/keyspace/keyspace.hpp>
 
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/keyspace/detail/key_routing.hpp>
+#include <phoenix/replication/keyspace/detail/key_scan.hpp>
+#include <phoenix/replication/keyspace/detail/request_actions.hpp>
 #include <phoenix/replication/keyspace/detail/request_client.hpp>
 #include <phoenix/replication/keyspace/detail/space_machine.hpp>
-#include <phoenix/replication/keyspace/rendezvous.hpp>
+#include <phoenix/replication/keyspace/detail/watch_client.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <iterator>
 
 namespace phoenix::replication::placement {
 
@@ -31,9 +36,9 @@ namespace {
 result<acknowledgements> result_in(const codec::placement_reply& reply, std::uint32_t copies, node_id self) {
     switch (reply.status) {
     case codec::reply_status::elsewhere:
-        return result<>::rejected(errc::unavailable, reply.error);
+        return result<>::rejected(detail::cause_of(reply, errc::unavailable), reply.error);
     case codec::reply_status::refused:
-        return result<>::rejected(errc::invalid_request, reply.error);
+        return result<>::rejected(detail::cause_of(reply, errc::invalid_request), reply.error);
     case codec::reply_status::full:
         return result<>::rejected(errc::memory_full, reply.error);
     case codec::reply_status::failed:
@@ -46,62 +51,207 @@ result<acknowledgements> result_in(const codec::placement_reply& reply, std::uin
         {from_wire(reply.nodes), from_wire(reply.missing), reply.nodes.size() - own});
 }
 
-[[nodiscard]] net::task<result<acknowledgements>>
-submit_write(detail::space_machine& space, detail::request_client& client, codec::placement_request& request,
-             consistency_level wanted, net::nanoseconds timeout) {
+[[nodiscard]] std::uint64_t token_part_of(const codec::placement_request& request) noexcept {
+    return request.space + request.shard;
+}
+
+/// Makes the token also name what a request has written or read. Returns false if the reply has no token.
+[[nodiscard]] bool extend_token(causal_token& token, const codec::placement_request& request,
+                                const codec::placement_reply& reply) {
+    if (reply.token.empty()) {
+        return false;
+    }
+    causal_token issued = causal_token::parse(reply.token);
+    // The replica had reached the part that was sent, but a concurrent request may have changed it since.
+    if (const causal_token present = token.part(token_part_of(request));
+        present.to_string() != request.token) {
+        issued.merge(present);
+    }
+    token.set_part(token_part_of(request), issued);
+    return true;
+}
+
+/// Completes a request, which must outlive the task, and has it carried out.
+[[nodiscard]] net::task<result<operation_reply>>
+submit_request(detail::space_machine& space, detail::request_client& client,
+               codec::placement_request& request, consistency_level wanted, net::nanoseconds timeout,
+               request_options extras) {
+    if (request.is_read() && wanted.is_durable()) {
+        throw_error(errc::invalid_options,
+                    "reading: expected a level without durable(), which is for writes");
+    }
+    const bool has_key = request.action != codec::placement_action::list;
+    request.space = space.id();
+    request.shard = has_key ? detail::shards_of(space.options(), request.key, false).first : request.shard;
     request.copies = copies_for(wanted, space.options());
     request.is_durable = wanted.is_durable();
-    const codec::placement_reply reply = co_await client.call(space, request, timeout);
-    result<acknowledgements> written = result_in(reply, request.copies, space.shared().self.node);
+    if (extras.lifetime) {
+        request.lifetime_us = static_cast<std::uint64_t>(
+            std::clamp<std::int64_t>(extras.lifetime->count(), 0, codec::placement_request::lifetime_us_max));
+    }
+    if (extras.token != nullptr) {
+        request.token = extras.token->part(token_part_of(request)).to_string();
+        // Tokens come from clients, and a replica closes the link over one that it cannot read.
+        if (request.token.size() > causal_token::text_bytes_max) {
+            co_return result<>::rejected(errc::invalid_token,
+                                         "the token exceeds causal_token::text_bytes_max");
+        }
+    }
+    codec::placement_reply reply = co_await client.call(space, request, timeout);
+    result<acknowledgements> met = result_in(reply, request.copies, space.shared().self.node);
+    operation_reply answer{std::move(met.value), std::move(reply.state)};
+    if (extras.token != nullptr && has_key && !extend_token(*extras.token, request, reply) && met) {
+        met = result<>::unconfirmed(errc::limit_exceeded,
+                                    "the replica has a withheld change, which no token can name");
+    }
     space_counters& counted = space.counters();
-    ++(written.outcome == outcome::rejected  ? counted.writes_rejected
-       : written.outcome == outcome::unknown ? counted.writes_unknown
+    if (!request.is_read()) {
+        ++(met.outcome == outcome::rejected  ? counted.writes_rejected
+           : met.outcome == outcome::unknown ? counted.writes_unknown
                                              : counted.writes_applied);
-    co_return written;
+    } else if (met) {
+        ++counted.reads_answered;
+    } else {
+        ++counted.reads_failed;
+        met.outcome = outcome::rejected;
+        answer.value.clear();
+    }
+    co_return result<operation_reply>(std::move(met), std::move(answer));
 }
 
 } // namespace
 
-net::task<result<acknowledgements>> keyspace::operate(std::uint64_t id, bool may_add_data, std::string key,
+// --- Writes.
+
+net::task<result<operation_reply>> keyspace::call_raw(std::uint64_t id, operation_kind kind, std::string key,
                                                       bytes argument, consistency_level wanted,
-                                                      net::nanoseconds timeout) {
-    codec::placement_request request{.action = may_add_data ? codec::placement_action::operate
-                                                            : codec::placement_action::shrink,
-                                     .target = id,
-                                     .key = std::move(key),
-                                     .argument = std::move(argument)};
-    co_return co_await submit_write(space_, client_, request, wanted, timeout);
+                                                      net::nanoseconds timeout, request_options extras) {
+    const codec::placement_action action = kind == operation_kind::update   ? codec::placement_action::operate
+                                           : kind == operation_kind::shrink ? codec::placement_action::shrink
+                                                                            : codec::placement_action::query;
+    codec::placement_request request{
+        .action = action, .target = id, .key = std::move(key), .argument = std::move(argument)};
+    co_return co_await submit_request(space_, client_, request, wanted, timeout, extras);
 }
 
-net::task<result<acknowledgements>> keyspace::remove_object(const object_type& type, std::string key,
-                                                            consistency_level wanted,
-                                                            net::nanoseconds timeout) {
+net::task<result<acknowledgements>> keyspace::acknowledgements_of(net::task<result<operation_reply>> write) {
+    result<operation_reply> written = co_await std::move(write);
+    co_return result<acknowledgements>(written, std::move(written.value.acknowledged));
+}
+
+net::task<result<acknowledgements>> keyspace::remove_raw(const object_type& type, std::string key,
+                                                         consistency_level wanted, net::nanoseconds timeout,
+                                                         request_options extras) {
     codec::placement_request request{.action = codec::placement_action::remove,
-                                     .target = space_.shared().common_version(type),
+                                     .target = shared_.common_version(type),
                                      .key = std::move(key)};
-    co_return co_await submit_write(space_, client_, request, wanted, timeout);
+    co_return co_await acknowledgements_of(submit_request(space_, client_, request, wanted, timeout, extras));
 }
 
-net::task<result<keyspace::bytes>> keyspace::read_object(const object_type& type, std::string key,
-                                                         consistency_level wanted, net::nanoseconds timeout) {
-    codec::placement_request request{.action = codec::placement_action::read,
-                                     .target = space_.shared().common_version(type),
-                                     .key = std::move(key)};
-    if (wanted.is_durable()) {
-        throw_error(errc::invalid_options,
-                    "reading: expected a level without durable(), which is for writes");
-    }
-    request.copies = copies_for(wanted, options());
-    codec::placement_reply reply = co_await client_.call(space_, request, timeout);
-    const result<acknowledgements> fresh = result_in(reply, request.copies, space_.shared().self.node);
-    ++(fresh ? space_.counters().reads_answered : space_.counters().reads_failed);
-    if (!fresh) {
-        co_return result<>::rejected(fresh.error, fresh.reason);
-    }
-    const bool is_previous = request.target != type.id() && !reply.state.empty();
-    co_return result<bytes>::ok(is_previous ? type.conversion()->from_previous(reply.state)
-                                            : std::move(reply.state));
+net::task<result<bool>> keyspace::change_deadline(const object_type& type, std::string key,
+                                                  std::uint64_t cluster_time, consistency_level wanted,
+                                                  net::nanoseconds timeout, request_options extras) {
+    codec::placement_request request{.action = codec::placement_action::expire,
+                                     .target = shared_.common_version(type),
+                                     .key = std::move(key),
+                                     .argument = crdt::encode(cluster_time)};
+    const auto written = co_await submit_request(space_, client_, request, wanted, timeout, extras);
+    co_return result<bool>(written, written.value.value == crdt::encode(true));
 }
+
+// --- Reads.
+
+net::task<result<keyspace::bytes>> keyspace::read_raw(const object_type& type, std::string key,
+                                                      consistency_level wanted, net::nanoseconds timeout,
+                                                      request_options extras) {
+    codec::placement_request request{.action = codec::placement_action::read,
+                                     .target = shared_.common_version(type),
+                                     .key = std::move(key)};
+    auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
+    bytes& state = found.value.value;
+    if (request.target != type.id() && !state.empty()) {
+        state = type.conversion()->from_previous(state);
+    }
+    co_return result<bytes>(found, std::move(state));
+}
+
+net::task<result<std::optional<std::uint64_t>>>
+keyspace::read_deadline(const object_type& type, std::string key, consistency_level wanted,
+                        net::nanoseconds timeout, request_options extras) {
+    codec::placement_request request{.action = codec::placement_action::deadline,
+                                     .target = shared_.common_version(type),
+                                     .key = std::move(key)};
+    const auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
+    result<std::optional<std::uint64_t>> time(found, std::nullopt);
+    if (!found.value.value.empty()) {
+        time.value = crdt::decode<std::uint64_t>(found.value.value);
+    }
+    co_return time;
+}
+
+net::task<result<key_page>> keyspace::list_raw(const object_type* type, std::string prefix,
+                                               std::uint64_t cursor, std::size_t limit,
+                                               consistency_level wanted, net::nanoseconds timeout,
+                                               request_options extras) {
+    if (limit == 0) {
+        throw_error(errc::invalid_options, "listing objects: expected a limit of at least 1, found 0");
+    }
+    constexpr std::uint64_t positions = detail::key_scan::positions;
+    const detail::shard_range shards = detail::shards_of(options(), prefix, true);
+    cursor = std::max(cursor, shards.first * positions);
+    std::uint64_t position = cursor % positions;
+    codec::placement_request request{.action = codec::placement_action::list,
+                                     .key = std::move(prefix),
+                                     .shard = static_cast<std::uint32_t>(cursor / positions)};
+    key_page page;
+    while (request.shard < shards.end && page.keys.size() < limit) {
+        request.target = type != nullptr ? shared_.common_version(*type) : 0;
+        request.argument = crdt::encode(detail::key_scan::query(position, limit - page.keys.size()));
+        const auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
+        if (!found) {
+            co_return result<>::rejected(found.error, found.reason);
+        }
+        auto part = crdt::decode<detail::key_scan::page>(found.value.value);
+        if (part.second < positions && (part.second <= position || part.first.empty())) {
+            co_return result<>::rejected(errc::protocol_violation,
+                                         "expected a page that advances the listing");
+        }
+        std::ranges::move(part.first, std::back_inserter(page.keys));
+        position = part.second < positions ? part.second : 0;
+        request.shard += position == 0 ? 1U : 0U;
+    }
+    page.next = request.shard < shards.end ? request.shard * positions + position : 0;
+    co_return result<key_page>::ok(std::move(page));
+}
+
+// --- Events.
+
+subscription keyspace::watch_raw(const object_type& type, std::string key, change_callback callback) {
+    return watches_.watch(type, std::move(key), std::move(callback));
+}
+
+subscription keyspace::follow(replication::detail::follow_request request,
+                              replication::detail::patch_callback callback) {
+    return watches_.follow(std::move(request), std::move(callback));
+}
+
+net::task<result<>> keyspace::until_served(std::string key, bool is_prefix, net::nanoseconds timeout) {
+    space_.expect_node();
+    const net::nanoseconds pause = std::chrono::milliseconds(10);
+    const net::monotonic_time late = net::later(shared_.node.loop->now(), timeout);
+    for (detail::shard_range rest = detail::shards_of(options(), key, is_prefix); rest.first < rest.end;) {
+        if (client_.choose(space_, rest.first, 0)) {
+            ++rest.first;
+        } else if (late <= shared_.node.loop->now()) {
+            co_return result<>::rejected(errc::unavailable, space_.describe_unserved(rest.first));
+        } else {
+            co_await net::sleep_for(pause);
+        }
+    }
+    co_return result<>();
+}
+
+// --- The layout and the operations.
 
 const type_registry& keyspace::types() const {
     space_.expect_node();
@@ -113,12 +263,17 @@ const object_store* keyspace::find_store(std::uint32_t shard) const {
     return copy != nullptr ? &copy->data().objects() : nullptr;
 }
 
+object_store* keyspace::serving_store(std::string_view key) {
+    const detail::shard_replica& shard = space_.shard(shard_of(key));
+    return shard.serves() ? &shard.copy()->data().objects() : nullptr;
+}
+
 const space_options& keyspace::options() const noexcept {
     return space_.options();
 }
 
 std::uint32_t keyspace::shard_of(std::string_view key) const noexcept {
-    return placement::shard_of(key, options().shards);
+    return detail::shards_of(options(), key, false).first;
 }
 
 void keyspace::repair_now() {
@@ -133,12 +288,18 @@ shard_status keyspace::status(std::uint32_t shard) const {
     return space_.shard(shard).status();
 }
 
-std::uint64_t keyspace::add_operation(const std::string& name, operation_body body) {
+std::uint64_t keyspace::define_raw(const std::string& name, operation_body body) {
     const std::uint64_t id = crdt::bytes_hash(name);
-    if (!operations_.try_emplace(id, std::move(body)).second) {
+    if (!shared_.operations.try_emplace(id, std::move(body)).second) {
         throw_error(errc::invalid_options, "defining operation '" + name + "': expected an unused name");
     }
     return id;
+}
+
+void keyspace::add_deadline_setter(detail::deadline_setter setter) {
+    if (std::ranges::count(shared_.deadline_setters, setter) == 0) {
+        shared_.deadline_setters.push_back(setter);
+    }
 }
 
 } // namespace phoenix::replication::placement

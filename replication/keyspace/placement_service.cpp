@@ -1,8 +1,11 @@
 #include <phoenix/replication/keyspace/placement_service.hpp>
 
+#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/keyspace/detail/request_actions.hpp>
 #include <phoenix/replication/keyspace/detail/request_client.hpp>
 #include <phoenix/replication/keyspace/detail/space_machine.hpp>
+#include <phoenix/replication/keyspace/detail/watch_client.hpp>
 #include <phoenix/replication/keyspace/placement_options.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
 #include <phoenix/replication/rpc.hpp>
@@ -21,9 +24,11 @@ namespace phoenix::replication::placement {
 struct placement_service::parts {
     struct hosted_space {
         hosted_space(parts& all, const space_options& options)
-            : machine(all.shared, options), handle(machine, all.client, all.shared.operations) {}
+            : machine(all.shared, options), watches(machine, all.client),
+              handle(all.shared, machine, all.client, watches) {}
 
         detail::space_machine machine;
+        detail::watch_client watches;
         keyspace handle;
     };
 
@@ -41,10 +46,34 @@ struct placement_service::parts {
         return *space;
     }
 
+    [[nodiscard]] subscription serve(const wire_method& method) {
+        return shared.calls->serve<codec::placement_request>(
+            method, [this](const rpc_call& call, codec::placement_request request) {
+                detail::space_machine& space = announced(request.space);
+                const net::monotonic_time now = shared.node.loop->now();
+                if (auto reply = shared.bodies.receive(now, call.id.link,
+                                                       shared.calls->limits_for(call.id.link), request)) {
+                    detail::send_reply(shared, call.id, *std::move(reply));
+                } else {
+                    space.accept(now, call, std::move(request));
+                }
+            });
+    }
+
+    [[nodiscard]] static net::task<> run_watches(net::scope& children, parts* all) {
+        all->is_running = true;
+        for (auto& each : all->spaces) {
+            children.spawn(each.second.watches.run());
+        }
+        co_await children.join();
+    }
+
     detail::service_state shared;
     detail::request_client client{shared};
     std::map<std::uint64_t, hosted_space> spaces;
     subscription serving;
+    subscription serving_watches;
+    bool is_running = false;
     leaving_step leaving = leaving_step::none;
     /// The node's condition at the last observe_node(): the changes of its member list, its number of peers, its
     /// identity, its phase, whether it was fenced, and `leaving`.
@@ -56,6 +85,7 @@ struct placement_service::parts {
 placement_service::placement_service(const placement_options& options) : parts_(std::make_unique<parts>()) {
     options.validate();
     parts_->shared.options = options;
+    parts_->shared.bodies.set_limit(options.large_bytes_max);
     parts_->shared.request_tick = [this] {
         request_tick();
     };
@@ -66,7 +96,8 @@ placement_service::~placement_service() = default;
 keyspace& placement_service::add_space(const space_options& options) {
     options.validate();
     const shard_log* const log = parts_->shared.node.log;
-    if (parts_->observed || !parts_->shared.links.empty() || (log != nullptr && !log->accepts_spaces())) {
+    if (parts_->is_running || parts_->observed || !parts_->shared.links.empty() ||
+        (log != nullptr && !log->accepts_spaces())) {
         throw_error(errc::invalid_options,
                     "adding keyspace '" + options.name + "': expected a node that does not run yet");
     }
@@ -100,11 +131,12 @@ void placement_service::attach(const node_context& node) {
     parts_->shared.self = node.self;
     parts_->shared.detector = &node.detector;
     parts_->shared.calls = node.calls.service();
-    parts_->serving = node.calls.service()->serve<codec::placement_request>(
-        parts_->shared.method(), [this](const rpc_call& served, codec::placement_request request) {
-            detail::space_machine& space = parts_->announced(request.space);
-            space.accept(parts_->shared.node.loop->now(), served, std::move(request));
-        });
+    parts_->serving = parts_->serve(parts_->shared.method());
+    parts_->serving_watches = parts_->serve(detail::watch_method);
+}
+
+net::task<> placement_service::run() {
+    return net::with_scope(&parts::run_watches, parts_.get());
 }
 
 void placement_service::detach() noexcept {
@@ -166,6 +198,7 @@ void placement_service::link_down(net::monotonic_time now, link_id link) noexcep
     for (auto& [id, space] : parts_->spaces) {
         space.machine.link_down(now, link);
     }
+    parts_->shared.bodies.link_down(link);
     parts_->shared.links.erase(link);
 }
 
@@ -188,6 +221,7 @@ void placement_service::receive(net::monotonic_time now, link_id link, const cod
 void placement_service::tick(net::monotonic_time now, protocol_output& out) {
     detail::service_state& shared = parts_->shared;
     observe_node(now);
+    shared.bodies.expire(now);
     for (auto& [id, space] : parts_->spaces) {
         space.machine.tick(now, out);
     }
@@ -197,7 +231,7 @@ void placement_service::tick(net::monotonic_time now, protocol_output& out) {
 }
 
 net::monotonic_time placement_service::next_tick() const noexcept {
-    net::monotonic_time next = net::no_deadline;
+    net::monotonic_time next = parts_->shared.bodies.next_expiry();
     for (const auto& [id, space] : parts_->spaces) {
         next = std::min(next, space.machine.next_tick());
     }
@@ -213,7 +247,8 @@ std::uint64_t placement_service::bulk_window() const noexcept {
         std::min<std::uint64_t>(shared.options.requests_max, std::uint64_t{1} << 32);
     std::uint64_t bytes = 2 * requests * shared.node.shard.delta.frames.frame_bytes_max;
     for (const auto& [id, space] : parts_->spaces) {
-        bytes += space.machine.options().shards * channel;
+        // Each shard can also have the replies to two polls, of half a frame each.
+        bytes += space.machine.options().shards * (channel + shared.node.shard.delta.frames.frame_bytes_max);
     }
     return bytes;
 }

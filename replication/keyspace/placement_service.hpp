@@ -34,6 +34,7 @@ private:
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void attach(const node_context& node) override;
     void detach() noexcept override;
+    [[nodiscard]] net::task<> run() override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;

@@ -192,6 +192,25 @@ public:
             }));
     }
 
+    /// Like the functions above, for objects of a keyspace of this node, whether it is their replica or not. Such a view
+    /// follows the replicas like keyspace::on_change(), and flush() does not wait for that. Throws errc::unavailable if
+    /// a shard has no replica within `timeout`.
+    template <crdt::delta_crdt T, std::same_as<placement::keyspace> Space>
+    [[nodiscard]] view<T> view_of(Space& space, std::string key,
+                                  net::nanoseconds timeout = std::chrono::seconds(30)) {
+        return view<T>(open_placed<T>(space, {.key = std::move(key)}, timeout, [] {
+            return std::make_unique<detail::object_copy<stored_type<T>>>(stored_type<T>());
+        }));
+    }
+
+    template <crdt::delta_crdt T, std::same_as<placement::keyspace> Space>
+    [[nodiscard]] prefix_view<T> view_of_prefix(Space& space, std::string prefix,
+                                                net::nanoseconds timeout = std::chrono::seconds(30)) {
+        return prefix_view<T>(
+            open_placed<T>(space, {.key = std::move(prefix), .is_prefix = true}, timeout,
+                           [] { return std::make_unique<detail::prefix_copy<stored_type<T>>>(); }));
+    }
+
     // --- Writes that do not wait. The result is `ok` if the write is queued, and otherwise `rejected` with
     // errc::overloaded or errc::stopping. flush() and thread_options::on_write_failure report later failures.
 
@@ -259,6 +278,26 @@ private:
         request.snapshot = &detail::snapshot_of<T>;
         return detail::follow(changes, std::move(request),
                               [&sink](const detail::shared_patch& patch) { sink.add(patch); });
+    }
+
+    template <class T, class Space, class MakeCopy>
+    [[nodiscard]] std::shared_ptr<const detail::view_state>
+    open_placed(Space& space, const detail::follow_request& topic, net::nanoseconds timeout,
+                MakeCopy make_copy) {
+        type_registry::declare_opened<T>();
+        wait_until_caught_up();
+        call([&](node&) { return or_throw(space.until_served(topic.key, topic.is_prefix, timeout)); }).get();
+        return open_view([&space, topic, make_copy](node& owner, change_feed&, detail::view_sink& sink) {
+            detail::follow_request request = topic;
+            request.type = &owner.objects().types().at<stored_type<T>>();
+            request.snapshot = &detail::snapshot_of<stored_type<T>>;
+            request.on_loaded = [&sink] {
+                sink.complete();
+            };
+            sink.begin(make_copy());
+            return space.follow(std::move(request),
+                                [&sink](const detail::shared_patch& patch) { sink.add(patch); });
+        });
     }
 
     template <class T>

@@ -348,17 +348,29 @@ inline placement_copies some(random_frames& from) {
 template <>
 inline placement_request some(random_frames& from) {
     return {from.number(),
-            static_cast<placement_action>(from.below(4)),
+            static_cast<placement_action>(from.below(11)),
             from.number(),
             from.text(from.below(20)),
             from.bytes(from.below(40)),
-            static_cast<std::uint32_t>(from.below(9))};
+            static_cast<std::uint32_t>(from.below(9)),
+            from.below(2) == 0,
+            static_cast<std::uint32_t>(from.below(4096)),
+            from.text(from.below(20)),
+            from.below(2) == 0 ? std::optional<std::uint64_t>(from.below(3)) : std::nullopt,
+            from.number(),
+            from.number()};
 }
 
 template <>
 inline placement_reply some(random_frames& from) {
-    return {static_cast<reply_status>(from.below(5)), from.some_types(), from.some_types(),
-            from.bytes(from.below(40)), from.text(from.below(20))};
+    return {static_cast<reply_status>(from.below(5)),
+            from.some_types(),
+            from.some_types(),
+            from.bytes(from.below(40)),
+            from.text(from.below(20)),
+            static_cast<std::uint8_t>(from.below(12)),
+            from.text(from.below(20)),
+            from.number()};
 }
 
 template <>

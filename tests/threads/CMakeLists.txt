@@ -1,1 +1,1 @@
-phoenix_boost_tests(threads phoenix::threads phoenix::agents phoenix_asio)
+phoenix_boost_tests(threads phoenix::threads phoenix::agents phoenix::keyspace phoenix_asio)

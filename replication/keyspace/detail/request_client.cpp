@@ -1,12 +1,15 @@
 #include <phoenix/replication/keyspace/detail/request_client.hpp>
 
+#include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/cluster/failure_detector.hpp>
+#include <phoenix/replication/keyspace/detail/request_actions.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
 
 #include <algorithm>
 #include <chrono>
+#include <span>
 #include <string>
 #include <tuple>
 #include <utility>
@@ -32,18 +35,34 @@ request_client::call(space_machine& space, codec::placement_request& request, ne
     space.expect_node();
     net::loop& owner = *shared_.node.loop;
     const net::monotonic_time deadline = net::later(owner.now(), timeout);
-    const std::uint32_t shard = shard_of(request.key, space.options().shards);
-    const bool is_read = request.action == codec::placement_action::read;
+    const std::uint32_t shard = request.shard;
+    request.space = space.id();
+    const bool is_read = request.is_read();
     net::nanoseconds patience = is_read ? shared_.options.read_retry_interval : timeout;
     net::nanoseconds pause = retry_pause_min;
     std::optional<codec::placement_reply> last;
     for (std::size_t attempts = 0; owner.now() < deadline; pause = std::min(2 * pause, retry_pause_max)) {
         if (const std::optional<link_id> link = choose(space, shard, attempts)) {
             const net::monotonic_time until = std::min(deadline, net::later(owner.now(), patience));
-            codec::placement_reply reply = co_await attempt(space, *link, request, until);
+            space.counters().forwarded += *link != own_link ? 1 : 0;
+            request.transfer = next_number();
+            codec::placement_reply reply;
+            if (request.argument.size() > large_bodies::piece_bytes(shared_.calls->limits_for(*link))) {
+                reply = co_await upload(*link, request, deadline);
+            } else {
+                reply = co_await attempt(*link, request, until);
+            }
+            if (reply.remaining > 0) {
+                reply = co_await download(*link, request, std::move(reply), deadline);
+            }
             const bool is_met = reply.status == reply_status::done && reply.nodes.size() >= request.copies;
             if (is_read ? is_met || reply.status == reply_status::refused
                         : reply.status != reply_status::elsewhere) {
+                co_return reply;
+            }
+            // The reply to another wait for the token might come too late, and leave the outcome unknown.
+            if (cause_of(reply, errc::unavailable) == net::errc::timed_out &&
+                deadline - owner.now() < timeout / 4) {
                 co_return reply;
             }
             // A reply that names the missing replicas says more than a later timeout.
@@ -86,19 +105,62 @@ std::optional<link_id> request_client::choose(const space_machine& space, std::u
     return std::get<link_id>(ranked[attempts % choices]);
 }
 
-net::task<codec::placement_reply> request_client::attempt(space_machine& space, link_id link,
-                                                          codec::placement_request& request,
-                                                          net::monotonic_time deadline) {
-    request.space = space.id();
-    space.counters().forwarded += link != own_link ? 1 : 0;
+net::task<codec::placement_reply> request_client::upload(link_id link, codec::placement_request& request,
+                                                         net::monotonic_time deadline) {
+    const std::size_t piece_bytes = large_bodies::piece_bytes(shared_.calls->limits_for(link));
+    std::vector<std::byte> whole = std::exchange(request.argument, std::vector<std::byte>());
+    codec::placement_request piece = request;
+    request.argument = std::move(whole);
+    for (;; piece.offset += piece_bytes) {
+        const std::span<const std::byte> rest = std::span(request.argument).subspan(piece.offset);
+        const std::span<const std::byte> next = rest.first(std::min(rest.size(), piece_bytes));
+        const bool is_last = next.size() == rest.size();
+        piece.action = is_last ? request.action : codec::placement_action::upload;
+        piece.argument.assign(next.begin(), next.end());
+        codec::placement_reply reply = co_await attempt(link, piece, deadline);
+        if (!is_last && reply.status == reply_status::failed) {
+            reply.status = reply_status::elsewhere;
+        }
+        if (is_last || reply.status != reply_status::done) {
+            co_return reply;
+        }
+    }
+}
+
+net::task<codec::placement_reply> request_client::download(link_id link,
+                                                           const codec::placement_request& request,
+                                                           codec::placement_reply reply,
+                                                           net::monotonic_time deadline) {
+    if (reply.remaining > shared_.node.shard.delta.frames.object_bytes_max) {
+        co_return failure_reply(request.is_read() ? reply_status::refused : reply_status::failed,
+                                errc::limit_exceeded, "the result exceeds frames.object_bytes_max");
+    }
+    codec::placement_request next{
+        .space = request.space, .action = codec::placement_action::download, .transfer = request.transfer};
+    while (reply.remaining > 0) {
+        next.offset = reply.state.size();
+        const codec::placement_reply piece = co_await attempt(link, next, deadline);
+        if (piece.state.empty() || piece.state.size() > reply.remaining) {
+            co_return own_reply(reply_status::failed, "a piece of the result is missing: " + piece.error);
+        }
+        reply.state.insert(reply.state.end(), piece.state.begin(), piece.state.end());
+        reply.remaining -= piece.state.size();
+    }
+    co_return reply;
+}
+
+net::task<codec::placement_reply>
+request_client::attempt(link_id link, const codec::placement_request& request, net::monotonic_time deadline) {
+    if (link != own_link && !shared_.links.contains(link)) {
+        co_return own_reply(reply_status::elsewhere, "the link to the replica has closed");
+    }
     const wire_method method = shared_.method();
     result<codec::placement_reply> reply =
         co_await shared_.calls->call<codec::placement_reply>(link, method, request, deadline);
     if (reply) {
         co_return std::move(reply.value);
     }
-    const bool has_no_effect =
-        reply.outcome == outcome::rejected || request.action == codec::placement_action::read;
+    const bool has_no_effect = reply.outcome == outcome::rejected || request.is_read();
     if (has_no_effect && reply.error == errc::limit_exceeded) {
         co_return own_reply(reply_status::refused, reply.reason);
     }

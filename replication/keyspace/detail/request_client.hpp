@@ -22,16 +22,28 @@ public:
     [[nodiscard]] net::task<codec::placement_reply>
     call(space_machine& space, codec::placement_request& request, net::nanoseconds timeout);
 
-private:
     /// Returns the link for a request's next attempt; nothing if no node can take it now.
     [[nodiscard]] std::optional<link_id> choose(const space_machine& space, std::uint32_t shard,
                                                 std::size_t attempts) const;
+
+    /// Returns a number above 0 that this process has not used for a transfer or a poll.
+    [[nodiscard]] std::uint64_t next_number() noexcept { return ++last_number_; }
+
+private:
+    /// Sends all pieces of a large argument but the last, and then the request with that piece.
+    [[nodiscard]] net::task<codec::placement_reply> upload(link_id link, codec::placement_request& request,
+                                                           net::monotonic_time deadline);
+    /// Completes a reply that has only the first piece of its result.
+    [[nodiscard]] net::task<codec::placement_reply> download(link_id link,
+                                                             const codec::placement_request& request,
+                                                             codec::placement_reply reply,
+                                                             net::monotonic_time deadline);
     /// Sends the request once, and waits for the reply until `deadline`.
-    [[nodiscard]] net::task<codec::placement_reply> attempt(space_machine& space, link_id link,
-                                                            codec::placement_request& request,
-                                                            net::monotonic_time deadline);
+    [[nodiscard]] net::task<codec::placement_reply>
+    attempt(link_id link, const codec::placement_request& request, net::monotonic_time deadline);
 
     service_state& shared_;
+    std::uint64_t last_number_ = 0;
 };
 
 } // namespace phoenix::replication::placement::detail

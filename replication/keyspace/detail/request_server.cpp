@@ -1,6 +1,8 @@
 #include <phoenix/replication/keyspace/detail/request_server.hpp>
 
+#include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/keyspace/detail/request_actions.hpp>
 
 #include <fmt/format.h>
 
@@ -13,53 +15,63 @@ namespace phoenix::replication::placement::detail {
 using codec::placement_action;
 using codec::reply_status;
 
+namespace {
+
+constexpr std::size_t listed_per_turn = 4096;
+
+[[nodiscard]] codec::placement_reply moving_reply() {
+    return {.status = reply_status::elsewhere, .error = "the shard is moving"};
+}
+
+} // namespace
+
 void request_server::accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request) {
+    if (request.action == placement_action::watch) {
+        return shard_.serves() ? shard_.copy()->watches().accept(now, call, request)
+                               : send_reply(shared_, call.id, moving_reply());
+    }
     // The rest of the caller's time is for the round trip.
     const net::monotonic_time deadline = net::later(now, call.timeout - call.timeout / 8);
-    const auto added = requests_.insert(requests_.end(), {call.id, std::move(request), deadline});
+    const net::monotonic_time begins_by =
+        std::min(deadline, net::later(now, shared_.options.read_retry_interval));
+    causal_token awaited = request.token.empty() ? causal_token() : causal_token::parse(request.token);
+    const auto added = requests_.insert(
+        requests_.end(), {call.id, std::move(request), deadline, std::move(awaited), begins_by});
     shared_.calls->on_cancel(call.id, [this, added] { requests_.erase(added); });
 }
 
 net::monotonic_time request_server::serve(net::monotonic_time now) {
     // All new writes are applied before a batch is closed, so that they share it.
-    requests_.remove_if([this](open_request& each) {
-        auto failure = std::exchange(each.has_begun, true) ? std::nullopt : begin(each);
+    requests_.remove_if([&](open_request& each) {
+        auto failure = each.has_begun ? std::nullopt : begin(now, each);
         if (failure) {
-            send(each.call, *std::move(failure));
+            send(now, each, *std::move(failure));
             return true;
         }
         return false;
     });
-    net::monotonic_time due = net::no_deadline;
+    net::monotonic_time due =
+        shard_.copy() != nullptr ? shard_.copy()->watches().serve(now, shard_.serves()) : net::no_deadline;
+    std::size_t budget = listed_per_turn;
     requests_.remove_if([&](open_request& each) {
-        codec::placement_reply reply = count(each);
-        const bool is_met = reply.nodes.size() >= each.request.copies;
-        const bool is_throttled = each.request.action != placement_action::read && shard_.is_throttled();
-        if ((!is_met || is_throttled || each.awaits_disk) && each.deadline > now) {
-            due = std::min(due, each.deadline);
-            return false;
+        auto reply = each.has_begun ? finish(now, each, budget) : std::nullopt;
+        if (reply) {
+            send(now, each, *std::move(reply));
+            return true;
         }
-        if (is_met && each.awaits_disk) {
-            reply = {.status = reply_status::failed, .error = "the write has not reached the disk in time"};
-        } else if (is_met && each.request.action == placement_action::read) {
-            try {
-                reply.state = read(each.request);
-            } catch (const std::exception& e) {
-                reply = {.status = reply_status::refused, .error = e.what()};
-            }
-        }
-        send(each.call, std::move(reply));
-        return true;
+        due = std::min(due, each.has_begun ? each.deadline : each.begins_by);
+        return false;
     });
-    return due;
+    return budget == 0 ? net::later(now, net::nanoseconds(1)) : due;
 }
 
-std::optional<codec::placement_reply> request_server::begin(open_request& open) {
+std::optional<codec::placement_reply> request_server::begin(net::monotonic_time now, open_request& open) {
     const codec::placement_request& request = open.request;
     if (!shard_.serves()) {
-        return codec::placement_reply{.status = reply_status::elsewhere, .error = "the shard is moving"};
+        return moving_reply();
     }
-    const object_store& objects = shard_.copy()->data().objects();
+    replication::detail::shard& data = shard_.copy()->data();
+    object_store& objects = data.objects();
     if (request.action == placement_action::operate && objects.is_memory_full()) {
         return codec::placement_reply{
             .status = reply_status::full,
@@ -69,49 +81,66 @@ std::optional<codec::placement_reply> request_server::begin(open_request& open) 
     }
     const std::uint64_t before = objects.changes();
     try {
-        if (request.action == placement_action::read) {
-            static_cast<void>(type_of(request));
-        } else {
-            open.has_own_delta = write(request);
-            const auto& data = shard_.copy()->data();
+        if (!data.tokens().has_reached(open.awaited)) {
+            if (data.tokens().is_outdated(open.awaited)) {
+                throw_error(errc::invalid_token,
+                            "expected a recent token, found one of retired incarnations");
+            }
+            if (now < open.begins_by) {
+                return std::nullopt;
+            }
+            return failure_reply(reply_status::elsewhere, net::errc::timed_out,
+                                 fmt::format("node {} lacks writes that the token names", shared_.self.node));
+        }
+        open.has_begun = true;
+        open.source = data.self();
+        if (request.action == placement_action::list) {
+            open.scan.emplace(request.target != 0 ? &requested_type(shared_, request.target) : nullptr,
+                              request.key, crdt::decode<key_scan::query>(request.argument));
+        } else if (!request.is_read()) {
+            operation_effect effect = carry_out(shared_, objects, data.subscribers().changes(), request);
+            open.has_own_delta = effect.has_own_delta;
+            open.value = std::move(effect.value);
             open.awaits_disk = data.has_disk() && (objects.has_strict_changes() || data.is_disk_behind());
+            // The level may take long, and the argument may be large.
+            open.request.argument = std::vector<std::byte>();
         }
         return std::nullopt;
     } catch (const std::exception& e) {
-        return codec::placement_reply{.status = objects.changes() == before ? reply_status::refused
-                                                                            : reply_status::failed,
-                                      .error = e.what()};
+        return objects.changes() == before ? refusal_of(e)
+                                           : failure_reply(reply_status::failed, {}, e.what());
     }
 }
 
-bool request_server::write(const codec::placement_request& request) {
-    object_store& objects = shard_.copy()->data().objects();
-    if (request.action == placement_action::remove) {
-        const stored_object* const found = objects.find_object(type_of(request), request.key);
-        if (found == nullptr || found->is_removed()) {
-            return false;
+std::optional<codec::placement_reply> request_server::finish(net::monotonic_time now, open_request& open,
+                                                             std::size_t& budget) {
+    const bool is_read = open.request.is_read();
+    if (!is_read) {
+        issue_token(open);
+    } else if (!shard_.serves() || open.source != shard_.copy()->data().self()) {
+        return moving_reply();
+    }
+    codec::placement_reply reply = count(open);
+    const bool is_met = reply.nodes.size() >= open.request.copies;
+    const bool is_throttled = !is_read && shard_.is_throttled();
+    if ((!is_met || is_throttled || open.awaits_disk) && open.deadline > now) {
+        return std::nullopt;
+    }
+    if (is_met && open.awaits_disk) {
+        return failure_reply(reply_status::failed, {}, "the write has not reached the disk in time");
+    }
+    if (is_met && is_read) {
+        try {
+            if (!read(open, budget)) {
+                return std::nullopt;
+            }
+        } catch (const std::exception& e) {
+            return refusal_of(e);
         }
-        objects.remove(found->index());
-        return true;
     }
-    const auto found = shared_.operations.find(request.target);
-    if (found == shared_.operations.end()) {
-        throw_error(errc::unknown_type,
-                    fmt::format("node {} does not know the operation: expected define() on every member",
-                                shared_.self.node));
-    }
-    return found->second(objects, request.key, request.argument);
-}
-
-const object_type& request_server::type_of(const codec::placement_request& request) const {
-    const object_type* const type = shared_.node.types.find(request.target);
-    if (type == nullptr) {
-        throw_error(
-            errc::unknown_type,
-            fmt::format("node {} does not know the type: expected it to be registered on every member",
-                        shared_.self.node));
-    }
-    return *type;
+    reply.state = std::move(open.value);
+    reply.token = open.token.value_or("");
+    return reply;
 }
 
 codec::placement_reply request_server::count(open_request& open) {
@@ -120,7 +149,7 @@ codec::placement_reply request_server::count(open_request& open) {
     const consistency_level wanted = open.request.is_durable ? count.durable() : count;
     const bool needs_peers = open.request.copies > (shard_.counts_here() ? 1U : 0U);
     acknowledgements members{{shared_.self.node}, {}};
-    if (open.request.action == placement_action::read) {
+    if (open.request.is_read()) {
         if (needs_peers) {
             members = data.reads().count(open.poll);
             data.reads().ask_linked(open.poll);
@@ -143,20 +172,39 @@ codec::placement_reply request_server::count(open_request& open) {
     return {.nodes = to_wire(found.nodes), .missing = to_wire(found.missing)};
 }
 
-std::vector<std::byte> request_server::read(const codec::placement_request& request) const {
-    crdt::byte_writer state;
-    if (const stored_object* const found =
-            shard_.copy()->data().objects().find_object(type_of(request), request.key)) {
-        object_store::write_state(*found, request.target, state);
+bool request_server::read(open_request& open, std::size_t& budget) {
+    replication::detail::shard& data = shard_.copy()->data();
+    if (!open.scan) {
+        open.value = carry_out(shared_, data.objects(), data.subscribers().changes(), open.request).value;
+        issue_token(open);
+    } else if (open.scan->advance(data.objects(), budget)) {
+        open.value = crdt::encode(open.scan->found());
+    } else {
+        return false;
     }
-    return {state.bytes().begin(), state.bytes().end()};
+    return true;
 }
 
-void request_server::send(call_id call, codec::placement_reply reply) {
-    constexpr std::size_t error_bytes_max = 256;
-    reply.error.resize(std::min(
-        {reply.error.size(), error_bytes_max, std::size_t{shared_.node.shard.delta.frames.text_bytes_max}}));
-    shared_.calls->reply(call, reply);
+void request_server::issue_token(open_request& open) {
+    if (open.token || open.request.token.empty()) {
+        return;
+    }
+    try {
+        open.token = shard_.copy()->data().token().to_string();
+    } catch (const std::system_error&) {
+        // No token can name a withheld change. The caller reports that the token is missing.
+        open.token.emplace();
+    }
+}
+
+void request_server::send(net::monotonic_time now, const open_request& open, codec::placement_reply reply) {
+    if (const link_id link = open.call.link; link != own_link && !reply.state.empty()) {
+        shared_.bodies.split(now, {link, open.request.transfer}, shared_.calls->limits_for(link), reply);
+        if (reply.status != reply_status::done && !open.request.is_read()) {
+            reply.status = reply_status::failed;
+        }
+    }
+    send_reply(shared_, open.call, std::move(reply));
 }
 
 } // namespace phoenix::replication::placement::detail

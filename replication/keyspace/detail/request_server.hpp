@@ -4,6 +4,7 @@
 // that it has loaded its copy and will keep it. Not thread-safe.
 #pragma once
 
+#include <phoenix/replication/keyspace/detail/key_scan.hpp>
 #include <phoenix/replication/keyspace/detail/shard_replica.hpp>
 
 #include <list>
@@ -28,7 +29,12 @@ private:
         call_id call;
         codec::placement_request request;
         net::monotonic_time deadline;
+        /// The request begins once the copy has reached this token. At `begins_by`, it is left to another replica.
+        causal_token awaited;
+        net::monotonic_time begins_by;
         bool has_begun = false;
+        /// The identity of the copy at that time. It changes if the copy drops its objects to load them again.
+        crdt::replica_id source = {};
         /// False if a write may have changed nothing. It then relies on an earlier write, which any node may have made.
         bool has_own_delta = false;
         /// True until a write is on this node's disk, if its type asks for that, or if the disk is behind.
@@ -37,17 +43,24 @@ private:
         std::optional<write_mark> mark = {};
         batch_vector relied_on = {};
         read_tracker::poll poll = {};
+        std::optional<key_scan> scan = {};
+        /// The result, and the text of the token for the reply.
+        std::vector<std::byte> value = {};
+        std::optional<std::string> token = {};
     };
 
-    /// Checks a request, and applies it if it is a write. Returns a reply if the request has failed.
-    [[nodiscard]] std::optional<codec::placement_reply> begin(open_request& open);
-    /// Returns false if the write may have changed nothing.
-    [[nodiscard]] bool write(const codec::placement_request& request);
-    [[nodiscard]] const object_type& type_of(const codec::placement_request& request) const;
+    /// Begins a request unless it must wait for its token, and applies it if it is a write. Returns a reply if the
+    /// request has failed.
+    [[nodiscard]] std::optional<codec::placement_reply> begin(net::monotonic_time now, open_request& open);
+    /// Returns the reply to a request that has begun, once it is ready. `budget` limits the objects of listings.
+    [[nodiscard]] std::optional<codec::placement_reply> finish(net::monotonic_time now, open_request& open,
+                                                               std::size_t& budget);
     /// Returns the replicas that have acknowledged the request so far.
     [[nodiscard]] codec::placement_reply count(open_request& open);
-    [[nodiscard]] std::vector<std::byte> read(const codec::placement_request& request) const;
-    void send(call_id call, codec::placement_reply reply);
+    /// Sets the value of a read. Returns false if it needs a further call.
+    [[nodiscard]] bool read(open_request& open, std::size_t& budget);
+    void issue_token(open_request& open);
+    void send(net::monotonic_time now, const open_request& open, codec::placement_reply reply);
 
     service_state& shared_;
     shard_replica& shard_;

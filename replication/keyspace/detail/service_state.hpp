@@ -4,6 +4,7 @@
 #include <phoenix/codec/placement_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/keyspace/detail/large_bodies.hpp>
 #include <phoenix/replication/keyspace/domain_settings.hpp>
 #include <phoenix/replication/keyspace/placement_options.hpp>
 #include <phoenix/replication/keyspace/placement_service.hpp>
@@ -30,6 +31,9 @@ struct service_state {
     placement_options options;
     domain_settings node;
     std::map<std::uint64_t, operation_body> operations;
+    /// One for each type that can expire and has an operation.
+    std::vector<deadline_setter> deadline_setters;
+    large_bodies bodies;
     /// Null until the service is added to a node.
     std::shared_ptr<rpc_service> calls;
     std::function<void()> request_tick;

@@ -95,6 +95,7 @@ net::task<> shard_copy::serve(net::scope& children, shard_copy* self) {
 
 void shard_copy::drop() noexcept {
     data_.close();
+    watches_.clear();
     is_dropped_ = true;
     work_.set();
 }

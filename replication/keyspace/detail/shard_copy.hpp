@@ -8,6 +8,7 @@
 
 #include <phoenix/replication/cluster/departure.hpp>
 #include <phoenix/replication/keyspace/detail/service_state.hpp>
+#include <phoenix/replication/keyspace/detail/watch_server.hpp>
 #include <phoenix/replication/shard/shard.hpp>
 
 #include <functional>
@@ -62,6 +63,8 @@ public:
 
     [[nodiscard]] replication::detail::shard& data() noexcept { return data_; }
 
+    [[nodiscard]] watch_server& watches() noexcept { return watches_; }
+
     [[nodiscard]] const member_list& members() const noexcept { return list_; }
 
     void add_member(node_id node);
@@ -84,6 +87,7 @@ private:
     member_list list_;
     member_exchange exchange_;
     replication::detail::shard data_;
+    watch_server watches_{space_.shared, data_};
     /// Begins with `exchange_`.
     std::vector<protocol*> protocols_;
     std::map<link_id, channel> channels_;

@@ -1,6 +1,8 @@
 #include <phoenix/replication/keyspace/detail/space_machine.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/keyspace/detail/key_routing.hpp>
+#include <phoenix/replication/keyspace/detail/request_actions.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
 
 #include <fmt/format.h>
@@ -164,7 +166,16 @@ void space_machine::receive(net::monotonic_time now, link_id link,
 }
 
 void space_machine::accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request) {
-    const std::uint32_t shard = shard_of(request.key, options().shards);
+    const std::uint32_t shard = request.shard;
+    const bool is_prefix =
+        request.action == codec::placement_action::list || request.action == codec::placement_action::watch;
+    if (const shard_range range = shards_of(options(), request.key, is_prefix);
+        shard < range.first || shard >= range.end) {
+        return send_reply(
+            shared(), call.id,
+            {.status = codec::reply_status::refused,
+             .error = "the key is in another shard: expected equal space_options on all members"});
+    }
     schedule(shard, at_once);
     slots_[shard].requests.accept(now, call, std::move(request));
 }

@@ -31,6 +31,9 @@ public:
 
     [[nodiscard]] bool has_reached(const causal_token& token) const { return find_missing(token).empty(); }
 
+    /// True if `token` names retired batches, and it can no longer be proved that this node has them.
+    [[nodiscard]] bool is_outdated(const causal_token& token) const;
+
     [[nodiscard]] net::task<result<>> reach(causal_token token, net::nanoseconds timeout);
 
     /// Must be called before the node drops its state, so that later tokens still cover what clients have seen.
@@ -46,8 +49,6 @@ public:
 private:
     /// Raises `raft_below_` as far as the members agree with `seen`.
     void raise_agreed(const batch_vector& seen);
-    /// True if `token` names retired batches, and it can no longer be proved that this node has them.
-    [[nodiscard]] bool is_outdated(const causal_token& token) const;
     /// Describes the first part of `token` that this node lacks. Returns an empty text if it lacks nothing.
     [[nodiscard]] std::string find_missing(const causal_token& token) const;
 

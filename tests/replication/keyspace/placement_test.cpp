@@ -840,15 +840,12 @@ BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
     BOOST_TEST((undefined.error == errc::invalid_request));
     BOOST_TEST((undefined.outcome == outcome::rejected && mentions(undefined.reason, "define()")));
 
-    const std::string large(1'100'000, 'x');
     const result<acknowledgements> unsent =
-        here.finish(1, space.update(here[1].add, far, large, consistency_level::local, 1s));
-    BOOST_TEST((unsent.outcome == outcome::rejected && mentions(unsent.reason, "at most 1048576")));
-    BOOST_TEST(static_cast<bool>(
-        here.finish(1, space.update(here[1].add, near, large, consistency_level::local, 1s))));
-    const auto unread = here.finish(2, here[2].space.read<word_set>(near, consistency_level::local, 1s));
-    BOOST_TEST((unread.outcome == outcome::rejected && unread.error == errc::invalid_request &&
-                mentions(unread.reason, "frame_bytes_max")));
+        here.increment(1, "{" + far + "}" + std::string(70'000, 'x'), consistency_level::local);
+    BOOST_TEST((unsent.outcome == outcome::rejected && mentions(unsent.reason, "at most 65536")));
+    const auto immortal =
+        here.finish(1, space.update(here[1].add, far, "tea", consistency_level::local, 1s, {.lifetime = 1s}));
+    BOOST_TEST((immortal.error == errc::invalid_request && mentions(immortal.reason, "crdt::expiring")));
     BOOST_TEST(here.peer(1).links() == 1U);
 }
 

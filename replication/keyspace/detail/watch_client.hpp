@@ -1,0 +1,43 @@
+// The subscriptions of this node to one keyspace.
+//
+// The node keeps a copy of the watched objects in a store of their own, which a shard_watch for each shard fills. The
+// subscribers use the change_feed of that store. So they notice neither moves nor reloads, and get the same events on
+// replicas and on other nodes. Use the client only on the loop's thread.
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/client/topic_set.hpp>
+#include <phoenix/replication/keyspace/detail/request_client.hpp>
+
+#include <memory>
+#include <string>
+
+namespace phoenix::replication::placement::detail {
+
+class watch_client {
+public:
+    /// Both arguments must outlive the client. The subscriptions may outlive it.
+    watch_client(const space_machine& space, request_client& client);
+
+    /// See keyspace::follow() and keyspace::watch_raw().
+    [[nodiscard]] subscription follow(replication::detail::follow_request request,
+                                      replication::detail::patch_callback callback);
+    [[nodiscard]] subscription watch(const object_type& type, std::string key, change_callback callback);
+
+    /// Owns the copies, and calls the subscribers. Runs until it is cancelled.
+    [[nodiscard]] net::task<> run();
+
+private:
+    struct agenda;
+    struct subscriber;
+    class mirror;
+
+    [[nodiscard]] std::shared_ptr<subscriber> add(replication::detail::follow_request request);
+
+    const space_machine& space_;
+    request_client& client_;
+    const std::shared_ptr<agenda> agenda_;
+};
+
+} // namespace phoenix::replication::placement::detail

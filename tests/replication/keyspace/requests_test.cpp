@@ -1,0 +1,185 @@
+// Tokens, cursors and subscriptions of keyspaces while the replicas change, and the limits of requests.
+#include "behaviour_lab.hpp"
+
+namespace phoenix::replication::testing::behaviour {
+
+namespace {
+
+[[nodiscard]] placed_adapter& placed_at(const behaviour_lab& lab, node_id id) {
+    return dynamic_cast<placed_adapter&>(lab.at(id));
+}
+
+/// Returns the replica to which `user` sends its requests.
+[[nodiscard]] node_id preferred_replica(behaviour_lab& lab) {
+    placed_adapter& user = placed_at(lab, lab.user);
+    return lab.finish(lab.user, user.space.remove<words>("{t}none", consistency_level::local, 1s))
+        .value.nodes.at(0);
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_SUITE(placed_requests_test)
+
+BOOST_AUTO_TEST_CASE(a_token_a_cursor_and_subscriptions_survive_the_move_of_the_only_copy) {
+    behaviour_lab lab(placed_kind(false, 1));
+    const node_id former = lab.replicas[0];
+    event_log near;
+    event_log far;
+    const subscription on_replica = lab.at(former).on_change(lab.key, near.handler());
+    const subscription elsewhere = lab.at(lab.user).on_change(lab.key, far.handler());
+    causal_token token;
+    for (const char* const key : {"{t}d", "{t}c", "{t}b", "{t}a"}) {
+        BOOST_TEST(lab.add(lab.user, key, "tea", consistency_level::local, &token).is_ok());
+    }
+    const key_page first = lab.finish(former, lab.at(former).list("{t}", 0, 2)).value_or_throw();
+    while (lab.at(former).is_replica_of(lab.key)) {
+        BOOST_TEST_REQUIRE(lab.ids().size() < 12U);
+        lab.add_node();
+        lab.settle();
+    }
+    lab.world.run_for(3s);
+    BOOST_TEST(lab.add(former, lab.key, "rum", consistency_level::local, &token).is_ok());
+    key_page rest = lab.finish(lab.user, lab.at(lab.user).list("{t}", first.next, 9)).value_or_throw();
+    BOOST_TEST((rest.keys.size() == 2 && rest.next == 0));
+    rest.keys.insert(rest.keys.end(), first.keys.begin(), first.keys.end());
+    BOOST_TEST(spell(rest.keys) == " {t}a {t}b {t}c {t}d");
+    lab.pause();
+    BOOST_TEST(near.take() == "added {t}a +tea; changed {t}a +rum");
+    BOOST_TEST(far.take() == "added {t}a +tea; changed {t}a +rum");
+}
+
+BOOST_AUTO_TEST_CASE(a_subscriber_does_not_go_back_in_time_at_a_lagging_replica) {
+    behaviour_lab lab(placed_kind(false, 2));
+    const node_id first = preferred_replica(lab);
+    const node_id second(lab.replicas[0] + lab.replicas[1] - first);
+    event_log events;
+    const subscription watching = lab.at(lab.user).on_change(lab.key, events.handler());
+    lab.world.clog(lab.machine(first), lab.machine(second));
+    BOOST_TEST(lab.add(first, lab.key, "tea").is_ok());
+    lab.pause();
+    lab.node_at(lab.user).cut(first);
+    lab.world.run_for(1s);
+    lab.world.unclog(lab.machine(first), lab.machine(second));
+    BOOST_TEST(lab.add(second, lab.key, "rum").is_ok());
+    lab.pause();
+    BOOST_TEST(events.take() == "added {t}a +tea; changed {t}a +rum");
+}
+
+BOOST_AUTO_TEST_CASE(a_subscriber_leaves_a_dead_replica_and_learns_that_a_write_died_with_it) {
+    node_options options;
+    options.placement.watch_lease = 1s;
+    behaviour_lab lab(placed_kind(false, 2), options);
+    const node_id first = preferred_replica(lab);
+    const node_id second(lab.replicas[0] + lab.replicas[1] - first);
+    event_log events;
+    const subscription watching = lab.at(lab.user).on_change(lab.key, events.handler());
+    lab.world.run_for(3s);
+    lab.node_at(second).cut(first);
+    BOOST_TEST(lab.add(first, lab.key, "tea").is_ok());
+    lab.pause();
+    lab.world.isolate(lab.machine(first));
+    lab.world.run_for(8s);
+    BOOST_TEST(events.take() == "added {t}a +tea; removed {t}a -tea");
+}
+
+BOOST_AUTO_TEST_CASE(overlapping_subscriptions_begin_and_end_independently) {
+    behaviour_lab lab(placed_kind(false));
+    state_adapter& user = lab.at(lab.user);
+    lab.put(lab.key, "tea");
+    lab.put("{t}b", "gin");
+    event_log ignored;
+    event_log events;
+    subscription prefix = user.on_prefix("{t}", ignored.handler(), {});
+    subscription twin = user.on_change(lab.key, ignored.handler());
+    lab.pause();
+    const subscription kept = user.on_change(lab.key, events.handler());
+    lab.pause();
+    prefix.end();
+    twin.end();
+    lab.pause();
+    lab.remove(lab.user, "{t}b");
+    lab.put(lab.key, "rum");
+    lab.pause();
+    BOOST_TEST(events.take() == "added {t}a +tea; changed {t}a +rum");
+    prefix = user.on_prefix("{t}", events.handler(), [&] { prefix.end(); });
+    lab.pause();
+    BOOST_TEST(events.take() == "added {t}a +rum +tea");
+    BOOST_TEST(!prefix.is_active());
+}
+
+BOOST_AUTO_TEST_CASE(listings_and_subscriptions_cover_more_objects_than_one_turn_or_one_request) {
+    behaviour_lab lab(placed_kind(false, 1));
+    placement::keyspace& space = placed_at(lab, lab.user).space;
+    const auto name = [](std::size_t number) {
+        return "{t}" + std::to_string(number);
+    };
+    const std::uint64_t fill =
+        placed_at(lab, lab.replicas[0]).space.define_raw("fill", [&](const placement::operation_call& call) {
+            for (std::size_t number = 0; number < 4200; ++number) {
+                object<words>(call.objects, call.changes, name(number)).update([](auto all) {
+                    all.add("tea");
+                });
+            }
+            return placement::operation_effect{.value = crdt::encode(call.objects.size())};
+        });
+    const auto filled = lab.finish(lab.user, space.call_raw(fill, placement::operation_kind::update, lab.key,
+                                                            {}, consistency_level::all, 1s));
+    BOOST_TEST(crdt::decode<std::size_t>(filled.value_or_throw().value) == 4200U);
+    BOOST_TEST(lab.finish(lab.user, lab.at(lab.user).list("", 0, 9999)).value.keys.size() == 4200U);
+
+    std::size_t calls = 0;
+    std::vector<subscription> all;
+    all.push_back(space.on_change_prefix<words>("{t}41", [&](const words& found) { calls += found.size(); }));
+    const object_type& type = *lab.node_at(lab.user).objects().types().all().front();
+    while (all.size() <= 1100) {
+        all.push_back(space.watch_raw(type, name(all.size()),
+                                      [&](const change& seen) { calls += seen.state<words>()->size(); }));
+    }
+    lab.pause();
+    BOOST_TEST(calls == 111U + 1100U);
+}
+
+BOOST_AUTO_TEST_CASE(a_write_can_set_a_lifetime_and_tokens_of_several_shards_merge) {
+    behaviour_lab lab(placed_kind(false, 1));
+    placed_adapter& user = placed_at(lab, lab.user);
+    causal_token one;
+    causal_token other;
+    const placement::request_options extras{.token = &one, .lifetime = 1s};
+    BOOST_TEST(lab.finish(lab.user, user.space.update(user.add_word, lab.key, "tea", consistency_level::all,
+                                                      1s, extras))
+                   .is_ok());
+    BOOST_TEST(lab.deadline(lab.key).has_value());
+    std::string far = "x";
+    while (user.space.shard_of(far) == user.space.shard_of(lab.key)) {
+        far += "x";
+    }
+    causal_token both = one;
+    BOOST_TEST(lab.add(lab.user, far, "tea", consistency_level::all, &other).is_ok());
+    BOOST_TEST(lab.read(lab.user, far, consistency_level::local, &both) == " tea");
+    BOOST_TEST((one != both && other != both));
+    one.merge(other);
+    BOOST_TEST((causal_token::parse(one.to_string()) == both));
+}
+
+BOOST_AUTO_TEST_CASE(large_bodies_and_subscriptions_are_bounded) {
+    node_options options;
+    options.placement.large_bytes_max = 700'000;
+    options.placement.watches_max = 1;
+    behaviour_lab lab(placed_kind(false, 1), options);
+    const result<> refused = lab.add(lab.user, lab.key, std::string(800'000, 'x'));
+    BOOST_TEST((refused.outcome == outcome::rejected && refused.error == errc::limit_exceeded));
+    lab.put(lab.key, std::string(600'000, 'x'));
+    BOOST_TEST(lab.read(lab.user, lab.key).size() == 600'001U);
+    lab.put(lab.key, std::string(600'000, 'y'));
+    BOOST_TEST(lab.read(lab.user, lab.key) == "rejected");
+
+    event_log events;
+    subscription only = lab.at(lab.user).on_change("a", events.handler());
+    BOOST_CHECK_THROW((void)lab.at(lab.user).on_change("b", events.handler()), std::system_error);
+    only.end();
+    BOOST_CHECK_NO_THROW((void)lab.at(lab.user).on_change("b", events.handler()));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing::behaviour
