@@ -339,17 +339,41 @@ net::task<> use_upgrade(node& node) {
 }
 
 net::task<> use_keyspace(node& node) {
+    using basket = set<std::string>;
     placement::keyspace& carts = node.open_keyspace({.name = "carts", .shards = 8, .factor = 3});
     const auto put = [](auto items, const std::string& item) {
         items.add(item);
     };
-    const auto add = carts.define<cart, std::string>("add", put);
+    const auto add = carts.define<basket, std::string>("add", put);
     co_await settle();
 
-    const auto added = co_await carts.update(add, "cart:17", "tea", consistency_level::majority, 1s);
-    const result<cart> found = co_await carts.read<cart>("cart:17", consistency_level::majority, 1s);
+    const consistency_level majority = consistency_level::majority;
+    const auto added = co_await carts.update(add, "cart:17", "tea", majority, 1s);
+    const result<basket> found = co_await carts.read<basket>("cart:17", majority, 1s);
     BOOST_TEST(to_string(added) == "ok");
     BOOST_TEST(found.value_or_throw().contains("tea"));
+
+    const result<bool> exists = co_await carts.expire_after<basket>("cart:17", 30min, majority, 1s);
+    const placement::request_options for_an_hour{.lifetime = 1h};
+    const auto renewed = co_await carts.update(add, "cart:17", "rum", majority, 1s, for_an_hour);
+    BOOST_TEST((exists.value && renewed.is_ok()));
+
+    causal_token token; // or causal_token::parse(cookie)
+    const placement::request_options session{.token = &token};
+    const auto quick = co_await carts.update(add, "cart:17", "gin", consistency_level::local, 1s, session);
+    const auto mine = co_await carts.read<basket>("cart:17", consistency_level::local, 1s, session);
+    BOOST_TEST((quick.is_ok() && mine.value.contains("gin")));
+
+    std::size_t total = 0;
+    const auto count_items = [&total](const basket&, const change_event<basket>& event) {
+        total = total + event.added.size() - event.removed.size();
+    };
+    const subscription watching = carts.on_change_prefix<basket>("cart:", count_items);
+    co_await settle();
+    BOOST_TEST(total == 3U);
+
+    const result<key_page> page = co_await carts.list<basket>("cart:", 0, 1000, majority, 1s);
+    BOOST_TEST(page.value.keys == std::vector<std::string>{"cart:17"});
 }
 
 net::task<> use_causal(node& node) {

@@ -179,7 +179,7 @@ public:
 struct state_kind {
     std::string name;
     std::function<std::unique_ptr<state_adapter>(node&)> open;
-    /// Whether behaviour_lab::user is a replica of behaviour_lab::key.
+    /// True if behaviour_lab::user is a replica of behaviour_lab::key.
     bool is_user_a_replica = true;
     std::function<std::unique_ptr<node>(net::loop&, const node_options&)> make_node =
         [](net::loop& loop, const node_options& options) {
