@@ -316,9 +316,17 @@ public:
     [[nodiscard]] object_store* serving_store(std::string_view key);
 
 private:
+    /// The default types (types.hpp) need no registration. The program names all others itself.
+    template <class T>
+    static void declare_if_default() noexcept {
+        if constexpr (!std::is_same_v<stored_type<T>, T>) {
+            type_registry::declare_opened<T>();
+        }
+    }
+
     template <class T>
     [[nodiscard]] const object_type& type_of() const {
-        type_registry::declare_opened<T>();
+        declare_if_default<T>();
         return types().at<stored_type<T>>();
     }
 
@@ -352,7 +360,7 @@ private:
     template <class T, class Argument, class Body>
     [[nodiscard]] operation<T, Argument> add_operation(const std::string& name, Body body) {
         using stored = stored_type<T>;
-        type_registry::declare_opened<T>();
+        declare_if_default<T>();
         if constexpr (expirable<stored>) {
             add_deadline_setter(&set_deadline<T>);
         }
