@@ -60,6 +60,8 @@ def replication_layer(path):
         name = VOCABULARY.get(parts[1].partition(".")[0])
         if name is None:
             return TOP, "node"
+    elif parts[-1] == "placement_status.hpp": # a part of node_status.hpp, and bound by the same rule
+        name = VOCABULARY["node_status"]
     else:
         name = "/".join(parts[1:3]) if parts[1] == "shard" and len(parts) > 3 else parts[1]
     return next((layer for layer, names in enumerate(REPLICATION) if name in names), None), name

@@ -18,6 +18,8 @@ if is_variable('phoenix_peer')
   test('peers/quoted_examples', python, args: ['-B', files('quoted_examples.py'), example_programs['hits']],
     timeout: 300, suite: 'peers', depends: [example_programs['rpc'], example_programs['embed-node'],
       example_programs['custom-state'], example_programs['echo']])
+  test('peers/session_store_example', python,
+    args: ['-B', files('session_store_example.py'), example_programs['session-store']], timeout: 300, suite: 'peers')
   agent_node = executable('agent_node', 'agent_node.cpp', dependencies: phoenix_replication_dep)
   test('peers/agent_kills', python, args: ['-B', files('agent_kills.py'), agent_node, phoenix_peer, '--rounds', '3'],
     timeout: 300, suite: 'peers')

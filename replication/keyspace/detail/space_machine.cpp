@@ -51,6 +51,13 @@ space_machine::space_machine(service_state& shared, const space_options& options
 
 void space_machine::reassign(net::monotonic_time now, bool was_alone) {
     is_census_due_ = true;
+    for (const node_id node : shared().members) {
+        if (shared().has_started && !space_.zones.empty() && node != shared().self.node &&
+            !std::ranges::binary_search(members_, node)) {
+            newcomers_[node] = net::later(now, shared().options.load_timeout);
+        }
+    }
+    members_ = shared().members;
     space_.candidates = find_candidates();
     space_.zones = find_zones();
     const std::uint64_t zones = space_.zones.empty() ? 0 : crdt::bytes_hash(space_.zones);
@@ -72,7 +79,9 @@ std::vector<node_id> space_machine::find_candidates() const {
     }
     is_leaving[shared().self.node] = shared().is_leaving;
     std::vector<node_id> found = shared().members;
-    std::erase_if(found, [&](node_id node) { return is_leaving[node]; });
+    std::erase_if(found, [&](node_id node) {
+        return is_leaving[node] || (newcomers_.contains(node) && zone_of(node) == 0);
+    });
     // If all members want to leave, one of them must wait until the others are gone.
     if (found.empty() && !shared().members.empty()) {
         found.push_back(shared().members.front());
@@ -80,14 +89,18 @@ std::vector<node_id> space_machine::find_candidates() const {
     return found;
 }
 
+std::uint64_t space_machine::zone_of(node_id node) const {
+    const auto& rows = shared().node.members->rows();
+    const auto row = rows.find(node);
+    return row != rows.end() ? row->second.zone.id : 0;
+}
+
 std::vector<std::uint64_t> space_machine::find_zones() const {
     std::vector<std::uint64_t> zones;
-    const auto& rows = shared().node.members->rows();
     for (std::size_t index = 0; index < space_.candidates.size(); ++index) {
-        if (const auto row = rows.find(space_.candidates[index]);
-            row != rows.end() && row->second.zone.id != 0) {
+        if (const std::uint64_t zone = zone_of(space_.candidates[index]); zone != 0) {
             zones.resize(space_.candidates.size());
-            zones[index] = row->second.zone.id;
+            zones[index] = zone;
         }
     }
     return zones;
@@ -148,6 +161,8 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
         slots_[each.group].shard.receive(now, link, each);
     }
     if (message.view != 0 && (from.view != message.view || from.is_leaving != message.is_leaving)) {
+        // A node's row precedes its announcements.
+        newcomers_.erase(shared().links.at(link).replica.node);
         from.view = message.view;
         from.is_leaving = message.is_leaving;
         is_census_due_ = true;
@@ -234,9 +249,11 @@ void space_machine::take_census() {
 }
 
 void space_machine::tick(net::monotonic_time now, protocol_output& out) {
+    const auto is_over = [now](const auto& each) {
+        return each.second <= now;
+    };
     const bool has_changed =
-        std::erase_if(departed_, [now](const auto& each) { return each.second <= now; }) > 0 ||
-        is_census_due_;
+        std::erase_if(departed_, is_over) + std::erase_if(newcomers_, is_over) > 0 || is_census_due_;
     if (has_changed) {
         if (find_candidates() != space_.candidates) {
             reassign(now, false);
@@ -312,6 +329,9 @@ net::monotonic_time space_machine::next_tick() const noexcept {
     }
     net::monotonic_time next = timers_.empty() ? net::no_deadline : timers_.begin()->first;
     for (const auto& [node, until] : departed_) {
+        next = std::min(next, until);
+    }
+    for (const auto& [node, until] : newcomers_) {
         next = std::min(next, until);
     }
     return next;

@@ -96,6 +96,8 @@ private:
     void schedule(std::uint32_t shard, net::monotonic_time due);
     [[nodiscard]] std::vector<node_id> find_candidates() const;
     [[nodiscard]] std::vector<std::uint64_t> find_zones() const;
+    /// Returns 0 if the node has no zone, or if it is unknown.
+    [[nodiscard]] std::uint64_t zone_of(node_id node) const;
     /// Returns the replicas of a shard and the awaited members, as the end of an error message.
     [[nodiscard]] std::string describe_replicas(std::uint32_t number) const;
     /// Recounts the awaited members, and makes all shards due.
@@ -111,6 +113,11 @@ private:
     /// Leaving members whose link has closed after they had freed all copies, and the time until which they do not
     /// count as candidates. Such a node closes its links a moment before this node adopts the list without it.
     std::map<node_id, net::monotonic_time> departed_;
+    /// The members at the last reassign().
+    std::vector<node_id> members_;
+    /// New members of a cluster with zones, and the time until which they are no candidates unless their zone is known.
+    /// A node enters the list a moment before its zone arrives, and would displace replicas of all zones meanwhile.
+    std::map<node_id, net::monotonic_time> newcomers_;
     announcements outgoing_;
     /// True if a link, a view or the member list has changed since the last tick.
     bool is_census_due_ = false;

@@ -320,6 +320,24 @@ BOOST_AUTO_TEST_CASE(a_zone_outlasts_the_absence_of_its_node_and_changes_with_it
     BOOST_TEST(here[3].space.status().holding == 8U);
 }
 
+BOOST_AUTO_TEST_CASE(a_newcomer_disturbs_no_replica_of_another_zone) {
+    placement_lab here(2, 2);
+    const auto configure = [](node_options& options, const char* zone) {
+        options.zone = zone;
+        options.raft.directory = "/";
+        options.raft.log.journal.segment_bytes = 16UL * 1024;
+        options.raft_members = {.address = "10.0.0." + std::to_string(options.id) + ":7000"};
+        options.bootstrap_expect = 2;
+    };
+    configure(here.peer(1).options, "east");
+    configure(here.peer(2).options, "west");
+    here.world().run_for(10s);
+    configure(here.add().options, "east");
+    here.settle();
+    BOOST_TEST(here[3].space.status().holding > 0U);
+    BOOST_TEST(here[2].space.status().counters.loaded == 8U);
+}
+
 BOOST_AUTO_TEST_CASE(any_node_reads_and_writes_any_key_but_only_the_replicas_keep_it) {
     placement_lab here(5, 3);
     here.settle();
@@ -737,6 +755,34 @@ BOOST_AUTO_TEST_CASE(idle_shards_send_nothing_and_still_collect_and_repair) {
     here.expect_silence();
     BOOST_TEST(here[1].space.status().counters.collected_objects == 1U);
     BOOST_TEST(here[1].space.status(here[1].space.shard_of("set")).convergence.compared_us > removed_at);
+}
+
+BOOST_AUTO_TEST_CASE(a_shard_sleeps_until_a_deadline_and_expiry_also_works_through_a_relay) {
+    placement_lab here(3, 3, 1);
+    for (const node_id id : {1, 2, 3}) {
+        here.peer(id).add_types = [](type_registry& types) {
+            types.add<replication::counter>("visits");
+        };
+    }
+    const auto visit = here[2].space.define<replication::counter, bool>(
+        "visit", [](auto count, bool) { count.increment(); });
+    here.settle();
+    for (const std::chrono::seconds lifetime : {150s, 320s}) {
+        const std::string key = std::to_string(lifetime.count());
+        BOOST_TEST(here.finish(2, here[2].space.update(visit, key, true, consistency_level::all, 1s,
+                                                       {.lifetime = lifetime}))
+                       .is_ok());
+    }
+    here.expect_silence();
+    BOOST_TEST(here[3].space.status().objects == 2U);
+    here.world().run_for(20s);
+    BOOST_TEST(here[3].space.status().objects == 1U);
+
+    here.expect_silence();
+    here.peer(1)->cut(3);
+    here.world().run_for(50s);
+    BOOST_TEST(here[3].space.status().objects == 0U);
+    BOOST_TEST(here[1].space.status().counters.expired_objects == 2U);
 }
 
 BOOST_AUTO_TEST_CASE(shards_sleep_while_a_replica_is_down_and_the_status_names_it) {
