@@ -283,6 +283,8 @@ std::uint64_t shard_log::growth_max() const noexcept {
 }
 
 void shard_log::request_release() {
+    // Under load, the previous release may never complete, so it ends with the snapshots that it has.
+    is_manifest_due_ = is_manifest_due_ || (has_manifest_ && first_needed() > first_record_);
     journal_base_ = journal_->bytes();
     release_target_ = journal_->last() + 1;
     if (std::ranges::none_of(shards_, [](const auto& each) { return each.second->delays_release(); })) {

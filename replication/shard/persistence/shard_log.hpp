@@ -185,7 +185,7 @@ private:
     std::vector<dropped_copy> drops_;
     std::uint64_t next_copy_ = 1;
     bool has_manifest_ = false;
-    /// True until this process has written a manifest, if it needs one. No snapshot is written before that.
+    /// True if a manifest must precede the next snapshot, as the first one of each process does.
     bool is_manifest_due_ = false;
 
     /// The record from which a restart would read the journal.

@@ -265,6 +265,18 @@ BOOST_AUTO_TEST_CASE(idle_shards_neither_pin_the_journal_nor_write_further_snaps
     BOOST_TEST(lab.held(1) == 40U);
 }
 
+BOOST_AUTO_TEST_CASE(the_journal_is_released_even_if_some_snapshot_is_always_due) {
+    disk_lab lab(1, 1);
+    lab.peer(1).options.durability.snapshot_after_bytes = 16'384;
+    lab.settle();
+    for (int round = 0; round < 150; ++round) {
+        BOOST_TEST_REQUIRE(lab.write(12, 1000));
+    }
+    BOOST_TEST(lab.disk(1).journal_bytes < 1'000'000U);
+    lab.restart_all();
+    BOOST_TEST(lab.held(1) == 12U);
+}
+
 BOOST_AUTO_TEST_CASE(a_dropped_copy_frees_its_file_and_its_records_never_reach_a_later_copy) {
     disk_lab lab(1, 1);
     lab.settle();
