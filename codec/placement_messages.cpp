@@ -55,7 +55,7 @@ placement_copies placement_copies::read(std::span<const std::byte> payload, cons
     placement_copies message{flat.space(), flat.groups(), flat.factor(), flat.view(), {}, flat.is_leaving()};
     for (const auto& row : rows<wire::PlacementCopy>("placement_copies.copies", flat.copies())) {
         message.copies.push_back({row.group(),
-                                  read_enum("placement_copies.stage", row.stage(), copy_stage::loaded),
+                                  read_enum("placement_copies.stage", row.stage(), copy_stage::standing_in),
                                   row.is_holder() != 0, row.serves() != 0, row.incarnation(), row.offer()});
     }
     check_placement(message);

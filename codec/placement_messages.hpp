@@ -24,6 +24,7 @@ enum class copy_stage : std::uint8_t {
     empty,   ///< the replica waits for its first data, or is receiving that data from a single node
     loading, ///< the replica is catching up with all other replicas
     loaded,  ///< the replica has caught up
+    standing_in, ///< the replica is no longer assigned, but counts towards levels until its successors have their data
 };
 
 /// One node's replica of one shard.

@@ -147,7 +147,8 @@ codec::placement_reply request_server::count(open_request& open) {
     replication::detail::shard& data = shard_.copy()->data();
     const consistency_level count = consistency_level::nodes(open.request.copies);
     const consistency_level wanted = open.request.is_durable ? count.durable() : count;
-    const bool needs_peers = open.request.copies > (shard_.counts_here() ? 1U : 0U);
+    const bool needs_peers =
+        open.request.copies > (shard_.counts_here() || shard_.is_standing_in() ? 1U : 0U);
     acknowledgements members{{shared_.self.node}, {}};
     if (open.request.is_read()) {
         if (needs_peers) {
@@ -168,7 +169,7 @@ codec::placement_reply request_server::count(open_request& open) {
             open.awaits_disk &&
             !own_disk.is_met_by(data.writes().acknowledged(*open.mark, own_disk, open.relied_on));
     }
-    const acknowledgements found = shard_.among_replicas(members);
+    const acknowledgements found = shard_.towards_levels(members);
     return {.nodes = to_wire(found.nodes), .missing = to_wire(found.missing)};
 }
 

@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <iterator>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -32,9 +33,11 @@ void shard_replica::reassign(net::monotonic_time now, bool was_alone) {
     const service_state& shared = space_.shared;
     const std::vector<node_id> before = std::exchange(
         replicas_, replicas_of(space_.id, number_, space_.candidates, space_.options.factor, space_.zones));
+    const bool was_counted = counts_here() || is_standing_in();
     const bool was_replica =
         std::exchange(is_replica_, shared.has_started && !shared.is_retiring &&
                                        std::ranges::binary_search(replicas_, shared.self.node));
+    is_standing_in_ = was_counted && !is_replica_ && !shared.is_retiring && !was_alone;
     if (copy_ == nullptr || copy_->data().is_stopping()) {
         return;
     }
@@ -45,7 +48,8 @@ void shard_replica::reassign(net::monotonic_time now, bool was_alone) {
         return data.begin_stop();
     }
     // Writes may have met their level without this copy while it was not a replica, or while its node was unknown.
-    if (is_replica_ && (!was_replica || was_alone || (data.is_loading() && replicas_ != before))) {
+    if (is_replica_ &&
+        (!(was_replica || was_counted) || was_alone || (data.is_loading() && replicas_ != before))) {
         load_deadline_ = net::later(now, shared.options.load_timeout);
         data.suspend();
         data.life().begin(now);
@@ -144,7 +148,9 @@ void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
     update_members(now);
     update_channels(now);
     const service_state& shared = space_.shared;
-    if (is_replica_ || !shared.has_started || shared.is_retiring || (!is_empty_ && !has_loaded_peer())) {
+    is_standing_in_ = is_standing_in() && needs_stand_in();
+    if (is_replica_ || is_standing_in_ || !shared.has_started || shared.is_retiring ||
+        (!is_empty_ && !has_loaded_peer())) {
         if (std::exchange(departure_, std::nullopt)) {
             copy_->data().accept_writes();
         }
@@ -296,7 +302,8 @@ bool shard_replica::may_finish_loading() const {
     }
     std::set<node_id> loaded;
     for (const auto& [link, peer] : peers_) {
-        if (peer.has_data() && !copy_->channels().contains(link)) {
+        if (peer.theirs.stage == copy_stage::standing_in ||
+            (peer.has_data() && !copy_->channels().contains(link))) {
             return false;
         }
         // Levels do not wait for former replicas, so their copies may lack an acknowledged write.
@@ -320,6 +327,21 @@ bool shard_replica::may_finish_loading() const {
 
 // --- Dropping.
 
+bool shard_replica::needs_stand_in() const {
+    std::size_t filled = 0;
+    bool is_any_filling = false;
+    bool is_any_waiting = false;
+    for (const auto& [link, peer] : peers_) {
+        if (std::ranges::binary_search(replicas_, peer.node)) {
+            filled += peer.has_data() ? 1 : 0;
+            is_any_filling = is_any_filling || !peer.has_data();
+            is_any_waiting = is_any_waiting || peer.theirs.stage == copy_stage::loading;
+        }
+    }
+    // The replicas that this node cannot reach may never come, and must not hold up the others.
+    return filled < std::min(space_.majority(), replicas_.size()) && (is_any_filling || !is_any_waiting);
+}
+
 bool shard_replica::is_handed_over() {
     replication::detail::shard& data = copy_->data();
     // No other node relies on an empty copy.
@@ -329,7 +351,11 @@ bool shard_replica::is_handed_over() {
     if (!departure_) {
         departure_.emplace();
     }
-    return among_replicas(data.depart(*departure_)).missing.empty() && !replicas_.empty();
+    const std::vector<node_id> confirmed = data.depart(*departure_).nodes;
+    return !replicas_.empty() && std::ranges::all_of(replicas_, [&](node_id node) {
+        const shard_peer* const peer = find_peer(node);
+        return peer != nullptr && peer->is_loaded_replica() && std::ranges::binary_search(confirmed, node);
+    });
 }
 
 void shard_replica::drop_copy(net::monotonic_time now) {
@@ -532,29 +558,38 @@ codec::placement_copy shard_replica::describe() const noexcept {
     if (stage() == copy_stage::absent) {
         return {.group = number_};
     }
-    return {number_, stage(), is_replica_, serves(), incarnation_};
+    return {number_, is_standing_in() ? copy_stage::standing_in : stage(), is_replica_, serves(),
+            incarnation_};
 }
 
-acknowledgements shard_replica::among_replicas(const acknowledgements& members) const {
-    acknowledgements found;
-    for (const node_id node : replicas_) {
-        const auto keeps_shard = [&](const auto& each) {
-            return each.second.peer ==
-                       crdt::replica_id{node, copy_->data().progress().incarnation_of(node)} &&
-                   peers_.at(each.first).is_loaded_replica();
-        };
-        const bool is_self = node == space_.shared.self.node;
-        const bool counts = std::ranges::binary_search(members.nodes, node) &&
-                            (is_self ? counts_here() : std::ranges::any_of(copy_->channels(), keeps_shard));
-        (counts ? found.nodes : found.missing).push_back(node);
-        found.others += counts && !is_self ? 1 : 0;
+const shard_peer* shard_replica::find_peer(node_id node) const {
+    for (const auto& [link, channel] : copy_->channels()) {
+        if (channel.peer == crdt::replica_id{node, copy_->data().progress().incarnation_of(node)}) {
+            return &peers_.at(link);
+        }
     }
+    return nullptr;
+}
+
+acknowledgements shard_replica::towards_levels(const acknowledgements& members) const {
+    const auto counts = [this](node_id node) {
+        if (node == space_.shared.self.node) {
+            return counts_here() || is_standing_in();
+        }
+        const shard_peer* const peer = find_peer(node);
+        return peer != nullptr &&
+               (peer->theirs.stage == copy_stage::standing_in ||
+                (peer->is_loaded_replica() && std::ranges::binary_search(replicas_, node)));
+    };
+    acknowledgements found;
+    std::ranges::copy_if(members.nodes, std::back_inserter(found.nodes), counts);
+    std::ranges::set_difference(replicas_, found.nodes, std::back_inserter(found.missing));
     return found;
 }
 
 bool shard_replica::serves() const noexcept {
     return stage() == copy_stage::loaded && !space_.shared.is_retiring && !departure_ &&
-           (is_replica_ || !has_loaded_peer());
+           (is_replica_ || is_standing_in_ || !has_loaded_peer());
 }
 
 bool shard_replica::has_loaded_peer() const noexcept {

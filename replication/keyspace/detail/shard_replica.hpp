@@ -8,6 +8,9 @@
 // after the replicas have confirmed that they keep the shard. A confirmation counts only if it was made after this node
 // gave up the shard. So two nodes never both drop a shard, each relying on the other's copy.
 //
+// If most replicas change at once, the former ones stand in for them, and count towards levels. No copy finishes loading
+// beside a stand-in. So a majority of the new replicas has every write that a majority of the former ones acknowledged.
+//
 // Collection and expiry wait for the copy's members: the replicas, and every node that any copy has had a channel to. A
 // member is removed once it confirms that it has no copy, or when it is removed from the cluster.
 // tests/models/shard_moves.py is a model of these rules. Use the class only on the loop's thread.
@@ -91,13 +94,18 @@ public:
     /// Ascending.
     [[nodiscard]] const std::vector<node_id>& replicas() const noexcept { return replicas_; }
 
-    /// True if this node's copy counts towards a level.
+    /// True if this node is a replica, and has loaded.
     [[nodiscard]] bool counts_here() const noexcept {
         return is_replica_ && stage() == codec::copy_stage::loaded;
     }
 
-    /// Restricts the acknowledgements of the copy's members to the replicas that have loaded, and will keep the shard.
-    [[nodiscard]] acknowledgements among_replicas(const acknowledgements& members) const;
+    /// True if this node is no longer a replica, but its copy still counts towards a level.
+    [[nodiscard]] bool is_standing_in() const noexcept {
+        return is_standing_in_ && stage() == codec::copy_stage::loaded;
+    }
+
+    /// Restricts the acknowledgements of the copy's members to the replicas that have loaded, and to the stand-ins.
+    [[nodiscard]] acknowledgements towards_levels(const acknowledgements& members) const;
 
     /// True if this node accepts requests. A former replica does so until a replica has loaded.
     [[nodiscard]] bool serves() const noexcept;
@@ -138,6 +146,10 @@ private:
     [[nodiscard]] codec::copy_stage stage() const noexcept;
     [[nodiscard]] codec::placement_copy describe() const noexcept;
 
+    /// Returns what the latest copy of another member has announced; null if there is no channel to that copy.
+    [[nodiscard]] const shard_peer* find_peer(node_id node) const;
+    /// True while too few replicas have received the shard to form a majority.
+    [[nodiscard]] bool needs_stand_in() const;
     [[nodiscard]] bool has_loaded_peer() const noexcept;
 
     // --- shard_host
@@ -191,6 +203,8 @@ private:
     std::vector<node_id> replicas_;
     /// True if this node is among `replicas_`, has started, and is not retiring.
     bool is_replica_ = false;
+    /// True only while the copy has counted towards levels without a break since this node was a replica.
+    bool is_standing_in_ = false;
     shard_peers peers_;
     /// The result of describe() at the last announce().
     codec::placement_copy announced_;

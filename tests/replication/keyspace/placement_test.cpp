@@ -587,6 +587,30 @@ BOOST_AUTO_TEST_CASE(the_only_copy_stays_and_takes_writes_until_the_new_holder_h
     BOOST_TEST(here[former].space.status(shard).objects == 0U);
 }
 
+BOOST_AUTO_TEST_CASE(a_shard_keeps_its_majority_while_most_of_its_replicas_move) {
+    for (const std::uint32_t factor : {1U, 3U}) {
+        placement_lab here(3, factor);
+        here.settle();
+        here.fill();
+        here.limits.moves_max = 1;
+        here.limits.move_bytes_per_second_max = 400;
+        for (int added = 0; added < 3; ++added) {
+            here.add();
+        }
+        here.world().run_for(500ms);
+        here.fill();
+        for (const std::string& key : placement_lab::keys()) {
+            BOOST_TEST(here.read(6, key) == 2);
+        }
+        BOOST_TEST(here[4].space.status().loading + here[5].space.status().loading +
+                       here[6].space.status().loading >
+                   0U);
+        here.world().run_for(60s);
+        here.settle();
+        here.expect_placed({1, 2, 3, 4, 5, 6}, 2);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(former_replicas_form_no_majority_for_a_loading_copy) {
     placement_lab here(4, 3);
     here.settle();
