@@ -1,7 +1,12 @@
 // The garbage collection of a sequence_tree. docs/internals/garbage-collection.md explains why it keeps the order.
 #include <phoenix/crdt/core/sequence_tree.hpp>
+#include <phoenix/crdt/reclaimer.hpp>
 
 #include <algorithm>
+#include <memory>
+#include <new>
+
+#include <sys/mman.h>
 
 namespace phoenix::crdt::detail {
 
@@ -83,6 +88,34 @@ std::vector<sequence_span> sequence_tree::content(const causal_context& context)
 }
 
 // --- Dropping tombstones.
+
+struct sequence_tree::discarded {
+    static constexpr std::size_t nodes_per_step = 16UL * 1024;
+
+    [[nodiscard]] bool is_large() const noexcept { return tree.nodes_.size() > nodes_per_step; }
+
+    bool free_some() noexcept {
+        for (int chunks = 0; chunks < 128; ++chunks) {
+            tree.by_dot_.drop_some();
+        }
+        // The nodes are one block, and the kernel takes about 10 ms to free 100 MB. So its pages are returned first.
+        constexpr std::size_t page_bytes_max = 64UL * 1024;
+        tree.nodes_.resize(tree.nodes_.size() - nodes_per_step);
+        void* unused = std::to_address(tree.nodes_.end());
+        if (std::size_t bytes = nodes_per_step * sizeof(node);
+            std::align(page_bytes_max, 0, unused, bytes) != nullptr) {
+            ::madvise(unused, bytes - bytes % page_bytes_max, MADV_DONTNEED);
+        }
+        return is_large();
+    }
+
+    sequence_tree tree;
+};
+
+void sequence_tree::replace_by(sequence_tree&& next) noexcept {
+    const reclaimed_ptr<discarded> former(new (std::nothrow) discarded{std::move(*this)});
+    *this = std::move(next);
+}
 
 sequence_tree::position sequence_tree::common_ancestor(position one, position other) const noexcept {
     const auto is_common = [&](std::uint64_t depth) {

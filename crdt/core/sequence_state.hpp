@@ -272,7 +272,7 @@ void sequence_state<Derived, Value>::collect(const Derived& stable, const replic
     values_.renumber(former);
     start_ = std::max(start_, seen_.max(here));
     seen_ = std::move(rebuilt.seen_);
-    tree_ = std::move(rebuilt.tree_);
+    tree_.replace_by(std::move(rebuilt.tree_));
 }
 
 template <class Derived, class Value>

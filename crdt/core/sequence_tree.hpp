@@ -270,7 +270,12 @@ public:
         return meter.counts_garbage || size() >= nodes_.size() ? all : all / nodes_.size() * size();
     }
 
+    /// Like a move assignment, but leaves a large former tree to the current reclaimer.
+    void replace_by(sequence_tree&& next) noexcept;
+
 private:
+    struct discarded;
+
     enum class measure : std::uint8_t { right_depth, left_depth, depth };
 
     struct node {

@@ -50,6 +50,13 @@ public:
         }
     }
 
+    /// Erases up to `chunk_size` of the last entries.
+    void drop_some() noexcept {
+        if (!empty()) {
+            chunks_.erase(chunks_.end() - 1);
+        }
+    }
+
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(chunks_); }
 
 private:

@@ -1,4 +1,5 @@
 // Replicas of a sequence collect tombstones at different times, and still read like replicas that never collect.
+#include <phoenix/crdt/reclaimer.hpp>
 #include <phoenix/crdt/sequence.hpp>
 
 #include "laws_hold.hpp"
@@ -193,6 +194,21 @@ BOOST_AUTO_TEST_CASE(a_queue_forgets_its_erased_ancestors_and_their_writers) {
         BOOST_TEST(queue.context().count() == 11U);
         BOOST_TEST(queue.context().slot_count() == 5U);
     }
+}
+
+BOOST_AUTO_TEST_CASE(many_collected_tombstones_are_freed_in_steps) {
+    page queue;
+    for (int item = 0; item < 50'000; ++item) {
+        (void)queue.insert(alice, 0, 'x');
+    }
+    (void)queue.erase(alice, 3, queue.size() - 3);
+    reclaimer garbage;
+    const reclaimer::scope deferring(garbage);
+    queue.collect(queue, alice);
+    while (garbage.free_some()) {
+    }
+    BOOST_TEST(garbage.steps() == 3U);
+    BOOST_TEST(queue.text() == "xxx");
 }
 
 BOOST_AUTO_TEST_CASE(a_replaced_letter_stays_before_text_that_was_appended_concurrently) {
