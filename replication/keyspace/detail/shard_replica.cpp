@@ -456,9 +456,12 @@ std::optional<departure> shard_replica::find_departure(const codec::member& row)
     if (cluster.number() == 0 && !cluster.configured().empty()) {
         return cluster.is_listed(node) ? std::nullopt : std::optional(departure::for_good);
     }
-    // A node that a Raft-managed list does not mention may have joined since.
     const auto known = cluster.rows().find(node);
-    if (known == cluster.rows().end() || known->second.listing % 2 == 0) {
+    if (known == cluster.rows().end()) {
+        // No member knew this node when it announced its view. It has joined since, or a faulty peer has made it up.
+        return departure::for_now;
+    }
+    if (known->second.listing % 2 == 0) {
         return std::nullopt;
     }
     return known->second.is_dismissed ? departure::for_good : departure::for_now;
