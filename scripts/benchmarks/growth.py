@@ -13,8 +13,9 @@ def result(name, unit, lines):
 
 
 def measure(_, given, find_programs):
-    measured = Measured(rounds=f"{given.repeat}, in virtual time", note="Each node increments a counter ten times a second.")
-    sizes = (3, 10) if given.quick else (3, 10, 25, 50, 100)
+    measured = Measured(rounds=f"{given.repeat}, in virtual time",
+                        note="Each node increments a counter ten times a second. Placed writes: 10,000 a second in all.")
+    sizes = (3, 10) if given.quick else (3, 5, 10, 25, 50, 100)
     options = [word for size in sizes if (given.only or "") in f"{size} nodes" for word in ("--nodes", str(size))]
     if options:
         found = measure_lines(Programs(find_programs(), 1800), PROGRAM, given.repeat, measured, lambda _: options)

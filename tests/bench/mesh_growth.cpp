@@ -1,4 +1,4 @@
-// The cost of a full mesh as it grows: forming, writes, idling and a restart.
+// The cost of a full mesh as it grows: forming, writes, idling and a restart. A second mesh measures placed writes.
 //
 //   phoenix_bench_mesh_growth [--cpu N] [--round-trip MILLISECONDS] [--nodes N]...
 //
@@ -17,6 +17,7 @@
 #include <cstdio>
 #include <exception>
 #include <functional>
+#include <optional>
 #include <stdexcept>
 #include <string>
 #include <vector>
@@ -28,8 +29,9 @@ using namespace std::chrono_literals;
 
 class full_mesh {
 public:
-    full_mesh(std::size_t size, const net::sim::plan& network)
-        : report_(std::to_string(size) + " nodes"), nodes_(size), world_(1, network) {
+    full_mesh(std::size_t size, const net::sim::plan& network, bool has_keyspace)
+        : report_(std::to_string(size) + " nodes"), nodes_(size), spaces_(has_keyspace ? size : 0),
+          world_(1, network) {
         for (std::size_t index = 0; index < size; ++index) {
             world_.add_node([this, index](net::sim::node& machine) { return serve(machine, index); });
         }
@@ -53,7 +55,19 @@ public:
         });
     }
 
+    /// The load is the same for all sizes: 10,000 writes per second, from all nodes in turn, each to a majority.
+    void measure_placed() {
+        constexpr std::size_t writes = 20'000;
+        settle();
+        write_placed(writes / 10);
+        report_cost("a placed write, in all", writes, [this] { write_placed(writes); });
+        report_cost("as much time without writes, in all", writes,
+                    [&] { world_.run_for(writes * placed_interval); });
+    }
+
 private:
+    static constexpr std::chrono::microseconds placed_interval{100};
+
     [[nodiscard]] net::task<> serve(net::sim::node& machine, std::size_t index) {
         replication::type_registry types;
         types.add<crdt::pn_counter>("counter");
@@ -69,6 +83,11 @@ private:
         }
         replication::node node(machine.here(), std::move(types), options);
         nodes_[index] = &node;
+        if (!spaces_.empty()) {
+            spaces_[index] = &node.open_keyspace({.name = "placed", .shards = 64, .factor = 3});
+            increment_ = spaces_[index]->define<crdt::pn_counter, std::int64_t>(
+                "increment", [](auto counter, std::int64_t amount) { counter.increment(amount); });
+        }
         co_await node.run();
     }
 
@@ -87,6 +106,25 @@ private:
                 world_.run_for(100'000us / std::ssize(nodes_));
             }
         }
+    }
+
+    void write_placed(std::size_t writes) {
+        confirmed_ = 0;
+        for (std::size_t number = 0; number < writes; ++number) {
+            const std::size_t index = number % nodes_.size();
+            world_.nodes()[index]->here().spawn(increment(*spaces_[index], std::to_string(number % 997)));
+            world_.run_for(placed_interval);
+        }
+        if (!world_.run_until([&] { return confirmed_ == writes; }, 5s)) {
+            throw std::runtime_error("expected all placed writes to reach a majority");
+        }
+    }
+
+    [[nodiscard]] net::task<> increment(replication::placement::keyspace& space, std::string key) {
+        const std::int64_t amount = 1;
+        const auto written =
+            co_await space.update(*increment_, key, amount, replication::consistency_level::majority, 5s);
+        confirmed_ += written ? 1 : 0;
     }
 
     [[nodiscard]] double batches_sent() const {
@@ -110,6 +148,10 @@ private:
 
     crdt::bench::report report_;
     std::vector<replication::node*> nodes_;
+    std::vector<replication::placement::keyspace*> spaces_;
+    /// Equal on all nodes.
+    std::optional<replication::placement::operation<crdt::pn_counter, std::int64_t>> increment_;
+    std::size_t confirmed_ = 0;
     net::sim::world world_;
 };
 
@@ -137,10 +179,11 @@ int main(int count, char** words) try {
         return 2;
     }
     if (sizes.empty()) {
-        sizes = {3, 10, 25, 50, 100};
+        sizes = {3, 5, 10, 25, 50, 100};
     }
     for (const std::size_t size : sizes) {
-        full_mesh(size, network).measure();
+        full_mesh(size, network, false).measure();
+        full_mesh(size, network, true).measure_placed();
     }
     return 0;
 } catch (const std::exception& error) {

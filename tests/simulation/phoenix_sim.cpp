@@ -51,6 +51,8 @@ int main(int count, char** arguments) {
          {"placement",
           "key groups move while nodes join, leave and fail: no write that a majority acknowledged is lost",
           &run_placement},
+         {"shards", "shards move between disks, and all nodes lose power: no durable write is lost",
+          &run_shards},
          {"rebalance", "a sixth node joins five under load: measures the traffic of moving key groups",
           &run_rebalance},
          {"presence", "presence entries survive short outages, and disappear soon after their owner",

@@ -1,5 +1,6 @@
 #include "placed_machine.hpp"
 
+#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
 #include "packing.hpp"
@@ -11,11 +12,15 @@ namespace phoenix::simulation {
 
 namespace {
 
+[[nodiscard]] net::task<> serve_placed(net::scope& children, placed_machine* self) {
+    if (self->on_start) {
+        self->on_start(children);
+    }
+    co_await self->running->run();
+}
+
 [[nodiscard]] net::task<> run_placed(net::sim::node* on, placed_machine* self) {
-    replication::type_registry types;
-    types.add<crdt::pn_counter>("counter");
-    types.add<placed_text>("text");
-    replication::node peer(on->here(), types, self->options);
+    replication::node peer(on->here(), self->types, self->options);
     self->placed.emplace(peer, self->layout);
     self->running = &peer;
     const replication::scope_exit guard([self] {
@@ -24,7 +29,7 @@ namespace {
         }
         self->running = nullptr;
     });
-    co_await peer.run();
+    co_await net::with_scope(&serve_placed, self);
 }
 
 } // namespace
@@ -37,6 +42,8 @@ placed_service::placed_service(replication::node& node, const placement::space_o
           "set", [](auto text, const std::string& value, crdt::timestamp now) { text.set(value, now); })) {}
 
 placed_machine::placed_machine(node_id id, std::uint64_t initial_members) {
+    types.add<crdt::pn_counter>("pn_counter");
+    types.add<placed_text>("text");
     options.id = id;
     vary_packing(options);
     options.cluster = "placement";
@@ -50,8 +57,8 @@ placed_machine::placed_machine(node_id id, std::uint64_t initial_members) {
     }
 }
 
-void placed_machine::start_in(net::sim::world& world) {
-    node = &world.add_node([this](net::sim::node& on) { return run_placed(&on, this); });
+void placed_machine::start_in(net::sim::world& world, const net::loop_options& loop) {
+    node = &world.add_node([this](net::sim::node& on) { return run_placed(&on, this); }, loop);
 }
 
 } // namespace phoenix::simulation

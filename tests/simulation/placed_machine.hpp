@@ -3,6 +3,7 @@
 
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/net/scope.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/node.hpp>
 
@@ -30,10 +31,13 @@ struct placed_machine {
     placed_machine(node_id id, std::uint64_t initial_members);
 
     /// Adds the machine to a world, which must be destroyed first. Ids must follow the order of the calls.
-    void start_in(net::sim::world& world);
+    void start_in(net::sim::world& world, const net::loop_options& loop = net::sim::node::silent());
 
+    replication::type_registry types;
     replication::node_options options;
     placement::space_options layout{.name = "placed"};
+    /// Called before a node runs, with a scope whose tasks end before that node. May be empty.
+    std::function<void(net::scope&)> on_start;
     /// Called when a process ends, while its copies still exist. May be empty.
     std::function<void()> on_end;
 

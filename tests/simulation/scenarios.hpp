@@ -24,6 +24,7 @@ namespace phoenix::simulation {
 [[nodiscard]] net::sim::outcome run_raft(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_causal(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_placement(const net::sim::run_options& options);
+[[nodiscard]] net::sim::outcome run_shards(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_rebalance(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_presence(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_tiers(const net::sim::run_options& options);
