@@ -7,14 +7,23 @@
 
 #include <charconv>
 #include <concepts>
+#include <cstdint>
 #include <limits>
 #include <optional>
 #include <stdexcept>
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <type_traits>
 
 namespace phoenix::net {
+
+namespace detail {
+
+[[noreturn]] void refuse_number(std::string_view text, bool is_number, std::int64_t min, std::int64_t max);
+[[noreturn]] void refuse_number(std::string_view text, bool is_number, std::uint64_t min, std::uint64_t max);
+
+} // namespace detail
 
 /// Returns nullopt unless `text` consists of decimal digits, and their value fits into Number. Signs are refused. So
 /// are leading zeros, since other programs read 010 as 8.
@@ -34,9 +43,8 @@ template <std::integral Number>
                                   Number max = std::numeric_limits<Number>::max()) {
     const std::optional<Number> value = try_parse_number<Number>(text);
     if (!value || *value < min || *value > max) {
-        throw std::invalid_argument("expected a whole number from " + std::to_string(min) + " to " +
-                                    std::to_string(max) + (value ? "" : " (only digits, no leading zero)") +
-                                    ", found '" + std::string(text) + "'");
+        using widest = std::conditional_t<std::is_signed_v<Number>, std::int64_t, std::uint64_t>;
+        detail::refuse_number(text, value.has_value(), widest{min}, widest{max});
     }
     return *value;
 }
