@@ -113,7 +113,13 @@ struct sequence_tree::discarded {
 };
 
 void sequence_tree::replace_by(sequence_tree&& next) noexcept {
-    const reclaimed_ptr<discarded> former(new (std::nothrow) discarded{std::move(*this)});
+    try {
+        if (nodes_.size() > discarded::nodes_per_step) {
+            make_reclaimed<discarded>()->tree = std::move(*this);
+        }
+    } catch (const std::bad_alloc&) { // NOLINT(bugprone-empty-catch)
+        // The assignment below frees the tree at once.
+    }
     *this = std::move(next);
 }
 
