@@ -46,7 +46,9 @@ namespace {
 net::task<result<>> fetch_agent(slot_list slots, net::monotonic_time deadline) {
     std::vector<net::task<result<>>> reads;
     for (const std::shared_ptr<field_slot>& slot : slots) {
-        if (!slot->tiers().cell.is_here()) {
+        // Before the node has loaded, nothing was fetched that could be outdated.
+        if (const field_tiers& tiers = slot->tiers();
+            !tiers.cell.is_here() && (tiers.cell.is_known() || !tiers.context.host.is_loading())) {
             reads.push_back(slot->until_held(deadline));
         }
     }

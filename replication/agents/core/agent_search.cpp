@@ -76,7 +76,10 @@ net::task<> agent_search::prepare() {
         };
         if (!context_.group.status().members.voters.empty() ||
             std::ranges::any_of(query_.fields, is_agreed)) {
-            co_await or_throw(context_.group.catch_up(query_.timeout));
+            const result<> fresh = co_await context_.group.catch_up(query_.timeout);
+            if (!fresh) {
+                throw_error(errc::level_not_met, fresh.reason);
+            }
         }
     }
     // A caller that awaits one small page after the other must not keep the loop either.
