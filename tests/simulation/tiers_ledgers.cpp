@@ -185,7 +185,12 @@ void value_ledger::end_write(std::uint64_t value, outcome outcome, net::nanoseco
         ended.applied_by = std::min(ended.applied_by, ended.call.end);
         // A deadline moves when a provisional time is corrected. Skews and jumps set two clocks up to 28 s apart.
         const net::nanoseconds correction_max = are_clocks_close_ ? 1s : 30s;
-        written_at_ = std::max(written_at_, is_provisional ? cluster_time + correction_max : cluster_time);
+        written_at_ =
+            std::max(written_at_, is_provisional || ended.call.is_forwarded ? cluster_time + correction_max
+                                                                            : cluster_time);
+    } else if (outcome == outcome::unknown && ended.call.is_forwarded) {
+        // The replica may get the write later, and has a clock of its own.
+        written_at_ = std::max(written_at_, cluster_time + 30s);
     } else if (outcome == outcome::rejected && ended.applied_by != field_call::never) {
         witness_.blame(name_ + ": the value " + std::to_string(value) + " was read, and then rejected");
     }
@@ -203,7 +208,10 @@ bool value_ledger::has_expired(const write& found, const field_call& read,
     constexpr net::nanoseconds commit_time_max = 500ms;
     switch (rules_) {
     case rules::crdt:
-        return ttl_ && cluster_time >= written_at_ + *ttl_;
+        return ttl_ && cluster_time >= written_at_ + *ttl_ &&
+               std::ranges::none_of(writes_, [](const write& each) {
+                   return each.call.is_forwarded && each.call.end == field_call::never;
+               });
     case rules::consensus:
         return ttl_ && read.begin - *ttl_ - commit_time_max > std::max(found.applied_by, group_works_since_);
     case rules::cache:

@@ -149,7 +149,7 @@ net::task<> remote_cell::run([[maybe_unused]] std::shared_ptr<field_slot> slot, 
         if (self->waiting_.empty()) {
             break;
         }
-        // The limit frees the slot soon after all callers have left.
+        // The limit frees the slot even if callers without a timeout are cancelled.
         const net::monotonic_time deadline =
             std::ranges::max(self->waiting_, {}, &waiting_change::deadline)->deadline;
         failure = co_await failure_of(
