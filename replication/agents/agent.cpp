@@ -16,18 +16,75 @@ namespace {
     const field_context& context = slot->tiers().context;
     const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
     result<> held = co_await slot->until_held(deadline);
+    if (field_cell& cell = slot->tiers().cell;
+        held && cell.epoch().where == tier::consensus && !cell.is_here()) {
+        // The cell has the times of earlier tiers, and of other fields.
+        try {
+            co_await cell.until_loaded(deadline);
+        } catch (const refusal& why) {
+            held = slot->named(result<>::rejected(why.error, why.what()));
+        }
+    }
     if (!held || wanted.is_local() || !slot->is_shared()) {
         co_return held;
     }
     co_return co_await slot->locate(wanted, context.time_left(deadline));
 }
 
+/// Returns the first failure, if there is one.
+[[nodiscard]] net::task<result<>> await_all(std::vector<net::task<result<>>> calls) {
+    if (calls.empty()) {
+        co_return result<>();
+    }
+    const std::vector<result<>> all = co_await net::when_all(std::move(calls));
+    const auto failed = std::ranges::find(all, false, &result<>::is_ok);
+    co_return failed != all.end() ? *failed : result<>();
+}
+
 } // namespace
+
+net::task<result<>> fetch_agent(slot_list slots, net::monotonic_time deadline) {
+    std::vector<net::task<result<>>> reads;
+    for (const std::shared_ptr<field_slot>& slot : slots) {
+        // Before the node has loaded, nothing was fetched that could be outdated.
+        if (const field_tiers& tiers = slot->tiers();
+            !tiers.cell.is_here() && (tiers.cell.is_known() || !tiers.context.host.is_loading())) {
+            reads.push_back(slot->until_held(deadline));
+        }
+    }
+    co_return co_await await_all(std::move(reads));
+}
+
+causal_token token_of_agent(const slot_list& slots) {
+    causal_token all;
+    for (const std::shared_ptr<field_slot>& slot : slots) {
+        if (const field_cell& cell = slot->tiers().cell; cell.is_tier_of_cell()) {
+            all.merge(cell.token());
+        }
+    }
+    return all;
+}
+
+net::task<result<>> reach_in_agent(slot_list slots, causal_token awaited, net::nanoseconds timeout) {
+    std::vector<net::task<result<>>> waits;
+    for (const std::shared_ptr<field_slot>& slot : slots) {
+        field_tiers& tiers = slot->tiers();
+        tiers.cell.refresh();
+        if (tiers.cell.is_tier_of_cell()) {
+            waits.push_back(tiers.cell.reach(awaited, net::later(tiers.context.loop.now(), timeout)));
+        }
+    }
+    co_return co_await await_all(std::move(waits));
+}
 
 net::task<result<>> remove_agent(slot_list slots, consistency_level wanted, net::nanoseconds timeout) {
     std::vector<net::task<result<>>> removals;
     for (const std::shared_ptr<field_slot>& slot : slots) {
         try {
+            if (field_tiers& tiers = slot->tiers();
+                !slot->definition().cells->is_removable() && slot->is_shared()) {
+                co_await tiers.cell.until_loaded(net::later(tiers.context.loop.now(), timeout));
+            }
             slot->check_removal();
         } catch (const refusal& why) {
             co_return slot->named(result<>::rejected(why.error, why.what()));
@@ -51,9 +108,9 @@ net::task<result<agent_description>> describe_agent(slot_list slots, consistency
     for (const std::shared_ptr<field_slot>& slot : slots) {
         reads.push_back(until_described(slot.get(), wanted, timeout));
     }
-    const std::vector<result<>> all = co_await net::when_all(std::move(reads));
-    if (const auto failed = std::ranges::find(all, false, &result<>::is_ok); failed != all.end()) {
-        co_return *failed;
+    result<> fresh = co_await await_all(std::move(reads));
+    if (!fresh) {
+        co_return fresh;
     }
     const bool has_shared_fields = std::ranges::any_of(slots, &field_slot::is_shared);
     agent_description found;

@@ -15,6 +15,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/agents/agent_service.hpp>
 #include <phoenix/replication/agents/field.hpp>
+#include <phoenix/replication/causal_token.hpp>
 
 #include <boost/pfr/core.hpp>
 
@@ -48,6 +49,12 @@ using slot_list = std::vector<std::shared_ptr<field_slot>>;
                                                net::nanoseconds timeout);
 [[nodiscard]] net::task<result<agent_description>> describe_agent(slot_list slots, consistency_level wanted,
                                                                   net::nanoseconds timeout);
+
+/// Fetches the fields that only other nodes keep.
+[[nodiscard]] net::task<result<>> fetch_agent(slot_list slots, net::monotonic_time deadline);
+[[nodiscard]] causal_token token_of_agent(const slot_list& slots);
+[[nodiscard]] net::task<result<>> reach_in_agent(slot_list slots, causal_token awaited,
+                                                 net::nanoseconds timeout);
 
 } // namespace detail
 
@@ -100,13 +107,18 @@ public:
         return *this;
     }
 
-    /// Copies the values of all fields in one turn of the loop. Asks no other node, so the values of the tiers
-    /// `consensus` and `crdt` may be outdated, and a cached field is empty unless this node has a valid copy. Waits
-    /// only while the node is loading. Fails like field::read().
+    /// Copies the values of all fields in one turn of the loop. The values of the tiers `consensus` and `crdt` may be
+    /// outdated, and a cached field is empty unless this node has a valid copy. Waits only while the node is loading,
+    /// and for the fields of which it is no replica; these are fetched separately. Fails like field::read().
     [[nodiscard]] net::task<result<agents::snapshot<State>>>
     snapshot(net::nanoseconds timeout = default_timeout) {
         net::loop& here = co_await net::this_loop();
         const net::monotonic_time deadline = net::later(here.now(), timeout);
+        detail::slot_list slots = field_slots();
+        result<> fetched = co_await detail::fetch_agent(std::move(slots), deadline);
+        if (!fetched) {
+            co_return fetched;
+        }
         for (;;) {
             std::vector<std::shared_ptr<const void>> values;
             detail::field_slot* const missing = copy_values(values);
@@ -126,6 +138,17 @@ public:
     describe(const consistency_level& wanted = consistency_level::local,
              net::nanoseconds timeout = default_timeout) {
         return detail::describe_agent(field_slots(), wanted, timeout);
+    }
+
+    /// Like node::token(), for the agent's fields in the tiers `crdt` and `persistent`. Call it right after the reads and
+    /// updates that it is to name, and merge it into the client's token.
+    [[nodiscard]] causal_token token() { return detail::token_of_agent(field_slots()); }
+
+    /// Like node::reach(), for these fields. If this node is no replica, its calls on the open agent then use only
+    /// replicas that have reached the token, for a further `timeout`.
+    [[nodiscard]] net::task<result<>> reach(causal_token awaited,
+                                            net::nanoseconds timeout = default_timeout) {
+        return detail::reach_in_agent(field_slots(), std::move(awaited), timeout);
     }
 
     /// Deletes the agent: removes each field like field::remove(), and returns it to its declared tier. `wanted` applies

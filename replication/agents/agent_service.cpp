@@ -11,8 +11,9 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Throws errc::invalid_options if a node with these options cannot keep the promise of a field.
-void check_policies(const agents::schema& declared, const node_options& options) {
+/// Throws errc::invalid_options if a node with these options cannot keep the promise of a field. Warns if the
+/// configured members are too few for its durability.
+void check_policies(net::loop& loop, const agents::schema& declared, const node_options& options) {
     for (const auto& field : declared.fields()) {
         const agents::policy& rules = field->declared;
         const std::string start =
@@ -20,14 +21,13 @@ void check_policies(const agents::schema& declared, const node_options& options)
         if (rules.durability() != agents::durability_level::memory && options.directory.empty()) {
             throw_error(errc::invalid_options, start + "which needs a disk: set node_options::directory");
         }
-        const bool counts_nodes = rules.durability() == agents::durability_level::replicated ||
-                                  rules.consistency() == agents::tier::consensus;
-        if (counts_nodes && !options.members.empty() && options.members.size() < rules.factor()) {
-            throw_error(
-                errc::invalid_options,
-                fmt::format(
-                    "{}but the number of node_options::members is {}: add members, or use with_factor()",
-                    start, options.members.size()));
+        if (rules.durability() == agents::durability_level::replicated && !options.members.empty() &&
+            options.members.size() < rules.factor()) {
+            loop.log(net::log_level::warning, "fields", "durability_unmet",
+                     fmt::format("{}but the number of node_options::members is {}, so its updates are "
+                                 "unconfirmed: add members, or use with_factor()",
+                                 start, options.members.size()),
+                     {{"field", field->name}});
         }
     }
 }
@@ -39,12 +39,20 @@ public:
                   const agents::schema& declared)
         : field_service(owner, host.objects(), changes, groups, declared, host.options().cache,
                         !host.options().directory.empty()),
-          node_(host) {}
+          node_(host) {
+        place_fields(host.options().placement.field_shards, std::bind_front(&node::open_keyspace, &host));
+    }
 
 private:
     bool is_loading() const noexcept override { return node_.is_loading(); }
 
     net::task<> caught_up() override { return node_.caught_up(); }
+
+    causal_token token() override { return node_.token(); }
+
+    net::task<result<>> reach(const causal_token& awaited, net::nanoseconds timeout) override {
+        return node_.reach(awaited, timeout);
+    }
 
     net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
                                                      net::nanoseconds timeout) override {
@@ -66,7 +74,7 @@ private:
 
 node::node(net::loop& owner, const node_options& options, const agents::schema& schema)
     : node(owner, schema.types().with_opened_types(), options) {
-    check_policies(schema, options);
+    check_policies(owner, schema, options);
     const auto added = std::make_shared<hosted_agents>(owner, *this, changes_, services_->groups(), schema);
     add(added);
     services_->agents = added.get();

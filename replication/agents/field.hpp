@@ -75,8 +75,8 @@ public:
     /// crdt::timestamp; or, if T has no editor, the state and the writer's crdt::replica_id, and returns the delta.
     ///
     /// In the tiers `consensus` and `cache`, the update is atomic, and `change` is called again if another node was
-    /// faster. So it should have no other effects. Its exceptions propagate. A local field or a CRDT keeps the changes
-    /// that were made before the exception.
+    /// faster. That can also happen on a node that is no replica of the field. So it should have no other effects. Its
+    /// exceptions propagate. A local field or a CRDT keeps the changes that were made before the exception.
     template <class Change>
     net::task<result<>> update(Change&& change, const consistency_level& wanted = consistency_level::local,
                                net::nanoseconds timeout = default_timeout) {

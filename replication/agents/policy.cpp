@@ -23,6 +23,7 @@ std::string_view to_string(conflict_strategy value) noexcept {
 
 std::string to_string(const policy& value) {
     std::string text(to_string(value.consistency()));
+    text.append(value.is_on_all_nodes() ? " on all nodes" : "");
     text.append(", factor ").append(std::to_string(value.factor()));
     text.append(", ").append(to_string(value.conflicts()));
     text.append(", ").append(to_string(value.durability()));

@@ -20,7 +20,7 @@ namespace phoenix::replication::agents {
 /// The consistency of a field. Fields can move between the first four tiers, which are ordered by strength.
 enum class tier : std::uint8_t {
     local,      ///< only in the memory of this process
-    crdt,       ///< on all members, eventually consistent
+    crdt,       ///< on as many members as the replication factor, eventually consistent
     persistent, ///< like `crdt`, but an update waits for a disk
     consensus,  ///< on all members, linearizable
     cache,      ///< in the memory of one member and under leases at others; may vanish at any time
@@ -28,7 +28,7 @@ enum class tier : std::uint8_t {
 
 enum class durability_level : std::uint8_t {
     memory,     ///< an update waits for no disk
-    disk,       ///< an update waits for the disk of this node
+    disk,       ///< an update waits for the disk of the replica that applies it
     replicated, ///< an update waits for the disks of as many nodes as the replication factor
 };
 
@@ -68,10 +68,19 @@ public:
     /// The default policy: crdt, factor 3, last writer wins, memory, no TTL.
     constexpr policy() noexcept = default;
 
-    /// Sets the number of disks for durability_level::replicated, and the number of voters in the tier `consensus`.
+    /// Sets the number of nodes that keep the field, which are chosen by the agent's id. In the tier `consensus`, it is
+    /// the number of voters. A factor above the number of members means all members. It cannot change later.
     [[nodiscard]] constexpr policy with_factor(std::size_t nodes) const noexcept {
         policy made = *this;
         made.factor_ = nodes;
+        return made;
+    }
+
+    /// Keeps the field on all members, so that each of them can use it while it is cut off. The factor then counts only
+    /// voters, and the disks of durability_level::replicated. This choice cannot change later.
+    [[nodiscard]] constexpr policy on_all_nodes() const noexcept {
+        policy made = *this;
+        made.is_on_all_nodes_ = true;
         return made;
     }
 
@@ -98,6 +107,8 @@ public:
 
     [[nodiscard]] constexpr std::size_t factor() const noexcept { return factor_; }
 
+    [[nodiscard]] constexpr bool is_on_all_nodes() const noexcept { return is_on_all_nodes_; }
+
     [[nodiscard]] constexpr conflict_strategy conflicts() const noexcept { return conflicts_; }
 
     [[nodiscard]] constexpr durability_level durability() const noexcept { return durability_; }
@@ -112,6 +123,7 @@ private:
     tier tier_ = tier::crdt;
     conflict_strategy conflicts_ = conflict_strategy::last_writer;
     durability_level durability_ = durability_level::memory;
+    bool is_on_all_nodes_ = false;
     std::size_t factor_ = 3;
     std::optional<std::chrono::milliseconds> ttl_;
 };

@@ -48,6 +48,11 @@ const schema::kind& schema::kind_of(std::type_index type) const {
     return *found;
 }
 
+const detail::field_definition* schema::find_field(std::string_view name) const noexcept {
+    const auto found = std::ranges::find_if(fields_, [&](const auto& each) { return each->name == name; });
+    return found != fields_.end() ? found->get() : nullptr;
+}
+
 void schema::insert(std::string name, const field_base& member, detail::field_traits traits,
                     void (*define)(detail::field_definition&), const detail::any_field_version* version) {
     auto made = std::make_shared<detail::field_definition>();

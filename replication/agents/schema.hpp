@@ -91,6 +91,9 @@ public:
     /// Throws errc::unknown_type if the struct was not added.
     [[nodiscard]] const kind& kind_of(std::type_index type) const;
 
+    /// Returns null if there is no field with this name, such as "worker.settings".
+    [[nodiscard]] const detail::field_definition* find_field(std::string_view name) const noexcept;
+
     [[nodiscard]] std::span<const std::shared_ptr<const detail::field_definition>> fields() const noexcept {
         return fields_;
     }

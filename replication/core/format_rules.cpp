@@ -39,6 +39,11 @@ struct held_versions {
         if (other == nullptr || each.shape.empty() || other->shape.empty() || each.shape == other->shape) {
             continue;
         }
+        if (each.name.starts_with(placement_format_prefix)) {
+            return fmt::format("{} has {}, but {} has {}. The data would not be found: restore the setting, "
+                               "or add a field with a new name and copy the values",
+                               expected.holder, each.shape, found.holder, other->shape);
+        }
         const detail::shape_comparison shapes = detail::compare_shapes(each.shape, other->shape);
         if (!shapes.is_compatible()) {
             return fmt::format("{} differs from {} in version {}: {}. Only append members, or raise the "

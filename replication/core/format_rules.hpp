@@ -11,6 +11,9 @@
 
 namespace phoenix::replication {
 
+/// Begins the name of a format whose shape says where the data of a field is kept. Such a shape can never change.
+inline constexpr std::string_view placement_format_prefix = "placement of ";
+
 /// A node, a client or a directory.
 struct format_holder {
     /// The name in messages.

@@ -82,7 +82,9 @@ submit_request(detail::space_machine& space, detail::request_client& client,
     }
     const bool has_key = request.action != codec::placement_action::list;
     request.space = space.id();
-    request.shard = has_key ? detail::shards_of(space.options(), request.key, false).first : request.shard;
+    request.shard = has_key
+                        ? extras.shard.value_or(detail::shards_of(space.options(), request.key, false).first)
+                        : request.shard;
     request.copies = copies_for(wanted, space.options());
     request.is_durable = wanted.is_durable();
     if (extras.lifetime) {
@@ -97,7 +99,7 @@ submit_request(detail::space_machine& space, detail::request_client& client,
                                          "the token exceeds causal_token::text_bytes_max");
         }
     }
-    codec::placement_reply reply = co_await client.call(space, request, timeout);
+    codec::placement_reply reply = co_await client.call(space, request, timeout, extras.preferred);
     result<acknowledgements> met = result_in(reply, request.copies, space.shared().self.node);
     operation_reply answer{std::move(met.value), std::move(reply.state)};
     if (extras.token != nullptr && has_key && !extend_token(*extras.token, request, reply) && met) {
@@ -263,9 +265,13 @@ const object_store* keyspace::find_store(std::uint32_t shard) const {
     return copy != nullptr ? &copy->data().objects() : nullptr;
 }
 
-object_store* keyspace::serving_store(std::string_view key) {
-    const detail::shard_replica& shard = space_.shard(shard_of(key));
-    return shard.serves() ? &shard.copy()->data().objects() : nullptr;
+replication::detail::shard* keyspace::serving_copy(std::uint32_t shard) {
+    const detail::shard_replica& replica = space_.shard(shard);
+    return replica.serves() ? &replica.copy()->data() : nullptr;
+}
+
+std::uint64_t keyspace::token_part(std::uint32_t shard) const noexcept {
+    return token_part_of({.space = space_.id(), .shard = shard});
 }
 
 const space_options& keyspace::options() const noexcept {

@@ -36,6 +36,10 @@
 #include <utility>
 #include <vector>
 
+namespace phoenix::replication::detail {
+class shard;
+}
+
 namespace phoenix::replication::placement {
 
 struct request_options {
@@ -45,6 +49,10 @@ struct request_options {
     causal_token* token = nullptr;
     /// Makes update() and shrink() also call object::expire_after(), in the same step.
     std::optional<std::chrono::microseconds> lifetime = {};
+    /// The replica that gets the first attempt, unless it is unreachable or suspected; 0 for the usual choice.
+    node_id preferred = 0;
+    /// Makes call_raw() use this shard instead of that of the key. It must be below space_options::shards.
+    std::optional<std::uint32_t> shard = {};
 };
 
 /// The input of an operation on the replica that carries it out.
@@ -62,6 +70,8 @@ struct operation_effect {
     bool has_own_delta = false;
     /// The result for the caller.
     std::vector<std::byte> value = {};
+    /// Makes a write also wait for the disk of the replica that has carried it out, if there is one.
+    bool awaits_disk = false;
 };
 
 struct operation_reply {
@@ -312,8 +322,11 @@ public:
     [[nodiscard]] subscription follow(replication::detail::follow_request request,
                                       replication::detail::patch_callback callback);
 
-    /// Returns the key's shard if this node serves it, and otherwise null. Valid until the caller is suspended.
-    [[nodiscard]] object_store* serving_store(std::string_view key);
+    /// Returns this node's copy of a shard if it serves it, and otherwise null. Valid until the caller is suspended.
+    [[nodiscard]] replication::detail::shard* serving_copy(std::uint32_t shard);
+
+    /// Returns the argument of causal_token::part() for a shard.
+    [[nodiscard]] std::uint64_t token_part(std::uint32_t shard) const noexcept;
 
 private:
     /// The default types (types.hpp) need no registration. The program names all others itself.

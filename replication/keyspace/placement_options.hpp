@@ -29,6 +29,9 @@ struct space_options {
 };
 
 struct placement_options {
+    /// The number of shards for the fields of agents, for each replication factor: 1 to 4096. It must be equal on all
+    /// nodes, and cannot change later.
+    std::uint32_t field_shards = 256;
     /// Time from the start of loading after which a copy no longer waits for members that are unreachable, or that
     /// have a different member list.
     net::nanoseconds load_timeout = std::chrono::seconds(3);

@@ -359,6 +359,7 @@ void space_options::validate() const {
 void placement_options::validate() const {
     constexpr options_check expect("placement_options");
     expect(load_timeout >= net::nanoseconds(0), "load_timeout", "0 or more");
+    expect(field_shards >= 1 && field_shards <= 4096, "field_shards", "from 1 to 4096");
     expect(moves_max > 0, "moves_max", "at least 1");
     expect(move_bytes_per_second_max > 0, "move_bytes_per_second_max", "at least 1");
     expect(requests_max > 0, "requests_max", "at least 1");

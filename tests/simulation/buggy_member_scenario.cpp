@@ -107,6 +107,7 @@ private:
         options.delta.buffer_batches_max = batches_kept_;
         options.durability.journal.segment_bytes = options.durability.snapshot_after_bytes = 64UL * 1024;
         options.cache.lease = 500ms;
+        options.placement.field_shards = 2;
         options.raft.log.journal.segment_bytes = 64UL * 1024;
         options.raft.snapshot_after_entries = 10;
         options.raft.group.trailing_entries = 2;

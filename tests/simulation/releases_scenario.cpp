@@ -109,6 +109,7 @@ private:
         const bool must_be_refused = release == 1 && is_finalized_;
         replication::node_options options = options_;
         options.id = node_id(index + 1);
+        options.placement.field_shards = 2;
         vary_packing(options);
         try {
             const auto program = release_program::start(release, on->here(), options, ledger_);

@@ -3,6 +3,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/agents/core/field_tiers.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
@@ -28,7 +29,7 @@ constexpr std::chrono::milliseconds ttl = 600ms;
 struct agent_state {
     field<std::uint64_t> scratch{policy::local};
     field<counter> hits{policy::request_count};
-    field<element_set> tags;
+    field<element_set> tags{policy::crdt.on_all_nodes()};
     field<std::uint64_t> name;
     field<std::uint64_t> session{policy::crdt.with_ttl(ttl)};
     field<element_set> on_one_disk{policy::persistent};
@@ -56,6 +57,18 @@ constexpr std::size_t counter_units_max = 63;
         present.set(each);
     }
     return present;
+}
+
+[[nodiscard]] const auto& cell_of(const field_base& target) {
+    return replication::agents::detail::field_access::bound_slot(target)->tiers().cell;
+}
+
+/// True if the set that an update is changing is in a cell, and has this element.
+[[nodiscard]] bool is_in_cell(const field<element_set>& target, std::uint64_t element) {
+    using cells = replication::agents::detail::cell_type_of<element_set>;
+    const replication::stored_object* const found = cell_of(target).object();
+    return cell_of(target).is_tier_of_cell() && found != nullptr &&
+           cells::cell_in(*found).state().contains(element);
 }
 
 /// True if the field was settled in the tier `consensus` throughout a call.
@@ -182,8 +195,9 @@ net::task<> tiers_clients::repeat(process* own, net::nanoseconds pause, bool is_
     }
 }
 
-field_call tiers_clients::begin_call(const process& own) const noexcept {
-    return {own.self.self().node, own.number, witness_.now()};
+field_call tiers_clients::begin_call(const process& own, const tiers::field_base& target) const {
+    const bool is_here = tiers::cell_of(target).is_here();
+    return {own.self.self().node, own.number, witness_.now(), field_call::never, !is_here};
 }
 
 void tiers_clients::count(success kind) noexcept {
@@ -205,7 +219,7 @@ void tiers_clients::end_update(const process& own, const std::string& what,
 template <class T>
 net::task<unit_ledger::units> tiers_clients::read_units(process* own, tiers::field<T>* target,
                                                         unit_ledger* ledger) {
-    field_call call = begin_call(*own);
+    field_call call = begin_call(*own, *target);
     const tiers::field_status before = target->status();
     const auto inspect = [](const T& value) {
         return tiers::units_of(value);
@@ -232,6 +246,7 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
         return is_writing_ && ledger->size() < (is_set ? unit_ledger::units_max : tiers::counter_units_max);
     };
     std::optional<std::size_t> removed;
+    [[maybe_unused]] const bool is_forwarded = begin_call(*own, *target).is_forwarded;
     if (!may_update() || own->random(3) != 0) {
         const unit_ledger::units present = co_await read_units(own, target, ledger);
         const std::size_t chosen = ledger->size() - 1 - own->random(8);
@@ -240,9 +255,15 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
         }
         removed = chosen;
     }
-    const std::size_t unit = ledger->begin_update(begin_call(*own), removed);
+    const std::size_t unit = ledger->begin_update(begin_call(*own, *target), removed);
+    bool is_skipped = false;
     const auto change = [&](auto value) {
         if constexpr (is_set) {
+            // The read may have used another replica.
+            is_skipped = removed && is_forwarded && !tiers::is_in_cell(*target, *removed);
+            if (is_skipped) {
+                return;
+            }
             value.add(unit);
             if (removed) {
                 value.remove(*removed);
@@ -259,7 +280,8 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
     const tiers::field_status before = target->status();
     const replication::result<> result = co_await target->update(change, wanted, own->timeout());
     const std::size_t disks = std::max<std::size_t>(tiers::disks_of(*target, before), asks_for_more ? 2 : 0);
-    ledger->end_update(unit, {result.outcome, disks, tiers::was_agreed(before, target->status())});
+    ledger->end_update(unit, {is_skipped ? replication::outcome::rejected : result.outcome, disks,
+                              tiers::was_agreed(before, target->status())});
     const std::string what = ledger->name() + ": update " + std::to_string(unit) +
                              (removed ? ", which removes " + std::to_string(*removed) + "," : "");
     end_update(*own, what + " in epoch " + std::to_string(before.epoch), result, kind);
@@ -283,7 +305,7 @@ net::task<> tiers_clients::move(process* own, tiers::field_base* target, std::st
 // --- Plain values.
 
 net::task<> tiers_clients::use_value(process* own, number_field* target, value_ledger* ledger, success kind) {
-    field_call call = begin_call(*own);
+    field_call call = begin_call(*own, *target);
     const bool is_cached = target->declared().consistency() == tiers::tier::cache;
     // Writes are so rare that values often expire.
     if (!is_writing_ || own->random(8) != 0) {

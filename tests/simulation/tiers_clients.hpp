@@ -95,7 +95,8 @@ private:
     [[nodiscard]] net::task<> use_local(process* own);
     [[nodiscard]] net::task<> move(process* own, replication::agents::field_base* target, std::string name);
 
-    [[nodiscard]] field_call begin_call(const process& own) const noexcept;
+    [[nodiscard]] field_call begin_call(const process& own,
+                                        const replication::agents::field_base& target) const;
     /// Notes the end of an update, and counts it if it is done.
     void end_update(const process& own, const std::string& what, const replication::result<>& result,
                     success kind);

@@ -15,6 +15,10 @@ namespace {
     return time / 50;
 }
 
+[[nodiscard]] bool use_same_copy(const field_call& one, const field_call& other) noexcept {
+    return one.process == other.process && !one.is_forwarded && !other.is_forwarded;
+}
+
 /// Precondition: some bit is set.
 [[nodiscard]] std::size_t first_unit_of(const unit_ledger::units& some) {
     std::size_t unit = 0;
@@ -44,11 +48,12 @@ void tiers_witness::distrust_disk(node_id node) {
 }
 
 bool tiers_witness::survives(const field_call& update, std::size_t disks) const {
-    // A single disk is that of the writer.
+    // A single disk is that of the writer. Any process may have applied a forwarded update.
     const auto lost = std::ranges::count_if(lost_disks_, [&](const auto& each) {
-        return each.first >= update.begin && (disks > 1 || each.second == update.node);
+        return each.first >= update.begin && (disks > 1 || update.is_forwarded || each.second == update.node);
     });
-    return is_running_[update.process] || std::cmp_less(lost, disks);
+    return (update.is_forwarded ? last_end_ < update.begin : is_running_[update.process]) ||
+           std::cmp_less(lost, disks);
 }
 
 void tiers_witness::blame(const std::string& what) {
@@ -108,7 +113,7 @@ void unit_ledger::check_read(const field_call& call, const units& present, bool 
         if (found.seen[unit] && each.result.outcome == outcome::rejected) {
             blame(call, "has an update that was rejected", unit);
         }
-        if (!found.seen[unit] && is_applied(each) && each.call.process == call.process &&
+        if (!found.seen[unit] && is_applied(each) && use_same_copy(each.call, call) &&
             each.call.end < call.begin) {
             blame(call, "lacks an update of its own process", unit);
         }
@@ -180,7 +185,12 @@ void value_ledger::end_write(std::uint64_t value, outcome outcome, net::nanoseco
         ended.applied_by = std::min(ended.applied_by, ended.call.end);
         // A deadline moves when a provisional time is corrected. Skews and jumps set two clocks up to 28 s apart.
         const net::nanoseconds correction_max = are_clocks_close_ ? 1s : 30s;
-        written_at_ = std::max(written_at_, is_provisional ? cluster_time + correction_max : cluster_time);
+        written_at_ =
+            std::max(written_at_, is_provisional || ended.call.is_forwarded ? cluster_time + correction_max
+                                                                            : cluster_time);
+    } else if (outcome == outcome::unknown && ended.call.is_forwarded) {
+        // The replica may get the write later, and has a clock of its own.
+        written_at_ = std::max(written_at_, cluster_time + 30s);
     } else if (outcome == outcome::rejected && ended.applied_by != field_call::never) {
         witness_.blame(name_ + ": the value " + std::to_string(value) + " was read, and then rejected");
     }
@@ -198,7 +208,10 @@ bool value_ledger::has_expired(const write& found, const field_call& read,
     constexpr net::nanoseconds commit_time_max = 500ms;
     switch (rules_) {
     case rules::crdt:
-        return ttl_ && cluster_time >= written_at_ + *ttl_;
+        return ttl_ && cluster_time >= written_at_ + *ttl_ &&
+               std::ranges::none_of(writes_, [](const write& each) {
+                   return each.call.is_forwarded && each.call.end == field_call::never;
+               });
     case rules::consensus:
         return ttl_ && read.begin - *ttl_ - commit_time_max > std::max(found.applied_by, group_works_since_);
     case rules::cache:
@@ -214,7 +227,7 @@ bool value_ledger::may_be_empty(const field_call& read) const {
     switch (rules_) {
     case rules::crdt:
         return std::ranges::none_of(writes_, [&](const write& each) {
-            return was_done(each) && each.call.process == read.process &&
+            return was_done(each) && use_same_copy(each.call, read) &&
                    (!ttl_ || (are_clocks_close_ && read.end < each.call.begin + *ttl_ / 2));
         });
     case rules::consensus:

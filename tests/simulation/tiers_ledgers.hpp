@@ -24,6 +24,8 @@ struct field_call {
     std::size_t process = 0;
     net::nanoseconds begin{0};
     net::nanoseconds end = never;
+    /// True if the call may have used another node's copy, because its own node did not serve the field's shard.
+    bool is_forwarded = false;
 };
 
 /// The facts that all ledgers share: the processes and disks that were lost, and the first violation.
@@ -36,7 +38,10 @@ public:
     /// Returns the number of the new process.
     [[nodiscard]] std::size_t start_process();
 
-    void end_process(std::size_t process) noexcept { is_running_[process] = false; }
+    void end_process(std::size_t process) noexcept {
+        is_running_[process] = false;
+        last_end_ = now();
+    }
 
     void lose_disk(node_id node);
 
@@ -53,6 +58,8 @@ public:
 private:
     net::sim::world& world_;
     std::vector<bool> is_running_;
+    /// The time at which a process has ended last.
+    net::nanoseconds last_end_{-1};
     /// The time and the node of each loss.
     std::vector<std::pair<net::nanoseconds, std::uint64_t>> lost_disks_;
     std::string violation_;

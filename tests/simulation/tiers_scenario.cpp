@@ -55,6 +55,7 @@ struct tiers_shape {
 
         replication::node_options& node = drawn.node;
         node.cluster = "tiers";
+        node.placement.field_shards = 2;
         node.secret = "a secret of some length";
         node.security.frames = replication::frame_authentication::off;
         node.listen = net::endpoint::any_v4(7000);

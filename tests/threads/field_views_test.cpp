@@ -33,6 +33,7 @@ struct field_lab {
     static node_options lone_options() {
         node_options options = options_of(1);
         options.members = {1};
+        options.placement.field_shards = 2;
         options.cache.lease = options.cache.lease_max = 50ms;
         return options;
     }

@@ -3,6 +3,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
+#include <phoenix/replication/agents/core/field_tiers.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
@@ -17,8 +18,10 @@ constexpr std::size_t search_steps_per_turn = 4096;
 constexpr std::size_t steps_per_id = 4;
 constexpr std::size_t steps_per_slot = 16;
 
-[[nodiscard]] std::string_view agent_in(std::string_view key) noexcept {
-    return key.substr(key.find('/') + 1);
+[[nodiscard]] bool is_only_in_cell(const field_context& context, const field_definition& field,
+                                   std::string_view key) {
+    const tier declared = field.declared.consistency();
+    return (declared == tier::crdt || declared == tier::persistent) && context.agreed.find(key) == nullptr;
 }
 
 } // namespace
@@ -66,15 +69,17 @@ net::task<> agent_search::prepare() {
         throw_error(errc::not_ready, "this node is still loading");
     }
     if (!query_.wanted.is_local()) {
-        const auto fresh = co_await context_.host.read_barrier(query_.wanted, query_.timeout);
-        fresh.throw_if_failed();
+
         // A cluster without consensus fields need not have the group.
         const auto is_agreed = [](const field_definition* each) {
             return each->declared.consistency() == tier::consensus;
         };
         if (!context_.group.status().members.voters.empty() ||
             std::ranges::any_of(query_.fields, is_agreed)) {
-            co_await or_throw(context_.group.catch_up(query_.timeout));
+            const result<> fresh = co_await context_.group.catch_up(query_.timeout);
+            if (!fresh) {
+                throw_error(errc::level_not_met, fresh.reason);
+            }
         }
     }
     // A caller that awaits one small page after the other must not keep the loop either.
@@ -84,26 +89,35 @@ net::task<> agent_search::prepare() {
 // --- The tiers.
 
 net::task<> agent_search::find_in_store() {
-    const object_store& store = context_.store;
-    for (std::size_t index = 0; (index = store.table().find_present(index)) != no_index; ++index) {
-        const stored_object& object = store.at(index);
-        const std::string_view key = object.key();
-        const auto holds = [&](const field_definition* field) {
-            return &object.type() == field->stored && key.substr(0, key.find('/')) == field->name;
-        };
-        if (const auto field = std::ranges::find_if(query_.fields, holds);
-            field != query_.fields.end() && wants(agent_in(key)) && !object.is_expired(store.wall_time())) {
-            const tier declared = (*field)->declared.consistency();
-            if ((declared == tier::crdt || declared == tier::persistent) &&
-                context_.agreed.find(key) == nullptr) {
-                add(agent_in(key));
-            } else {
-                examine(std::string(key));
-            }
-        }
-        if (is_turn_over()) {
-            co_await next_turn();
-        }
+    cell_search search{
+        query_.fields, {.prefix = query_.prefix, .after = query_.cursor}, query_.wanted, query_.timeout, {}};
+    search.visit = [this, &search](std::string key) {
+        return offer_cell(std::move(key), &search.filter);
+    };
+    // The group knows each local field that has moved.
+    std::erase_if(search.fields, [](const field_definition* each) {
+        return each->declared.consistency() == tier::local || each->declared.consistency() == tier::cache;
+    });
+    co_await search.run(context_);
+}
+
+net::task<> agent_search::offer_cell(std::string key, cell_scan* filter) {
+    const std::string_view id = field_slot::agent_in(key);
+    const auto field = std::ranges::find_if(
+        query_.fields, [&](const field_definition* each) { return each->name == field_slot::field_in(key); });
+    if (field == query_.fields.end() || !wants(id)) {
+        co_return;
+    }
+    if (is_only_in_cell(context_, **field, key)) {
+        add(id);
+    } else {
+        co_await examine(key);
+    }
+    if (ids_.size() > query_.limit) {
+        filter->before = *ids_.rbegin();
+    }
+    if (is_turn_over()) {
+        co_await next_turn();
     }
 }
 
@@ -122,11 +136,11 @@ net::task<> agent_search::find_in_memory(const field_definition* field) {
         look_at(context_.agreed.records());
         look_at(context_.slots);
         look_at(kept_.entries());
-        if (!key.starts_with(prefix) || is_beyond(agent_in(key))) {
+        if (!key.starts_with(prefix) || is_beyond(field_slot::agent_in(key))) {
             co_return;
         }
-        if (wants(agent_in(key))) {
-            examine(key);
+        if (wants(field_slot::agent_in(key)) && !is_only_in_cell(context_, *field, key)) {
+            co_await examine(key);
         }
         from = key + '\0';
         steps_ += steps_per_id;
@@ -139,15 +153,15 @@ net::task<> agent_search::find_in_memory(const field_definition* field) {
 net::task<> agent_search::find_in_cache(node_id owner, const field_definition* field) {
     const std::string prefix = field_slot::key_of(field->name, query_.prefix);
     std::string last = field_slot::key_of(field->name, query_.cursor);
-    while (!is_beyond(agent_in(last))) {
+    while (!is_beyond(field_slot::agent_in(last))) {
         const std::vector<std::string> keys =
             co_await context_.cache.keys_at(owner, prefix, last, query_.timeout);
         if (keys.empty()) {
             break;
         }
         for (const std::string& key : keys) {
-            if (wants(agent_in(key))) {
-                add(agent_in(key));
+            if (wants(field_slot::agent_in(key))) {
+                add(field_slot::agent_in(key));
             }
         }
         last = keys.back();
@@ -173,10 +187,25 @@ void agent_search::add(std::string_view id) {
     }
 }
 
-void agent_search::examine(const std::string& key) {
+net::task<> agent_search::examine(std::string key) {
     steps_ += steps_per_slot;
-    if (const std::shared_ptr<field_slot> slot = open_(key); slot != nullptr && slot->has_value()) {
-        add(agent_in(key));
+    const std::shared_ptr<field_slot> slot = open_(key);
+    field_cell& cell = slot->tiers().cell;
+    cell.refresh();
+    const net::monotonic_time deadline = net::later(context_.loop.now(), query_.timeout);
+    try {
+        // An earlier release may have left the value of a consensus field in its cell.
+        if (cell.is_tier_of_cell() || (slot->is_shared() && context_.agreed.find(key) == nullptr)) {
+            co_await cell.until_loaded(deadline, query_.wanted);
+        }
+    } catch (const refusal& why) {
+        throw std::system_error(why.error, why.what());
+    }
+    if (!cell.is_here() && (!cell.is_adopted || cell.is_missing())) {
+        co_await or_throw(slot->until_held(deadline));
+    }
+    if (slot->has_value()) {
+        add(field_slot::agent_in(key));
     }
 }
 

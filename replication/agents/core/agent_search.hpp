@@ -5,6 +5,7 @@
 #pragma once
 
 #include <phoenix/replication/agents/agent_service.hpp>
+#include <phoenix/replication/agents/core/cell_home.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
 #include <phoenix/replication/agents/core/kept_fields.hpp>
 
@@ -40,6 +41,7 @@ private:
     /// Waits until this node's copies meet the level. Throws std::system_error.
     [[nodiscard]] net::task<> prepare();
     [[nodiscard]] net::task<> find_in_store();
+    [[nodiscard]] net::task<> offer_cell(std::string key, cell_scan* filter);
     /// Searches the group's state, and the slots with their local values.
     [[nodiscard]] net::task<> find_in_memory(const field_definition* field);
     [[nodiscard]] net::task<> find_in_cache(node_id owner, const field_definition* field);
@@ -50,7 +52,7 @@ private:
     [[nodiscard]] bool is_beyond(std::string_view id) const;
     void add(std::string_view id);
     /// Opens a field, and adds its agent if it has a value.
-    void examine(const std::string& key);
+    [[nodiscard]] net::task<> examine(std::string key);
     /// Counts a step. Returns true if this turn has done enough.
     [[nodiscard]] bool is_turn_over() noexcept;
     /// Throws std::system_error if this node's copies are incomplete afterwards.

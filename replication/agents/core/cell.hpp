@@ -91,6 +91,12 @@ private:
     crdt::max_map<std::uint64_t, 1> entries_;
 };
 
+/// An entry for write_times. The node is that of the program, which need not be the replica that applies the write.
+struct write_time {
+    node_id node = 0;
+    std::uint64_t nanoseconds = 0;
+};
+
 /// True if readers see nothing in a state.
 template <class State>
 [[nodiscard]] bool is_empty_state(const State& state) {
@@ -135,7 +141,7 @@ public:
         /// cell has expired at `now`, it is cleared first. Afterwards, it expires at `deadline`. `time` goes into the
         /// write_times, unless it is 0.
         template <class Change>
-        void change(std::uint64_t now, std::uint64_t deadline, std::uint64_t time, Change&& change) const {
+        void change(std::uint64_t now, std::uint64_t deadline, write_time time, Change&& change) const {
             try {
                 if constexpr (can_expire) {
                     mine.body_.update(here, now, delta.body_, std::forward<Change>(change));
@@ -150,11 +156,11 @@ public:
             end_change(deadline, time);
         }
 
-        void end_change(std::uint64_t deadline, std::uint64_t time) const {
+        void end_change(std::uint64_t deadline, write_time time) const {
             set_deadline(deadline);
             // A change without an effect must not make a delta: see field_host::acknowledge_writes().
-            if (time != 0 && !crdt::is_bottom(delta.body_)) {
-                delta.times_.join(mine.times_.record(here.node, time));
+            if (time.nanoseconds != 0 && !crdt::is_bottom(delta.body_)) {
+                delta.times_.join(mine.times_.record(time.node, time.nanoseconds));
             }
         }
 

@@ -65,6 +65,9 @@ public:
     /// Makes one local change. Throws like object_store::edit().
     virtual void amend(object_store& store, std::string_view key, const cell_amendment& added) const = 0;
 
+    /// Makes an encoded cell, which is a delta under the store's identity, a local change. Throws like amend().
+    virtual void adopt(object_store& store, std::string_view key, encoded_view delta) const = 0;
+
     [[nodiscard]] virtual bool is_removable() const noexcept = 0;
 
     [[nodiscard]] virtual bool is_empty(encoded_view state) const = 0;
@@ -111,7 +114,7 @@ public:
             if (added.mark && added.mark->stage == epoch_stage::removed) {
                 target.join_removals(state);
             } else if (!added.state.empty()) {
-                target.change(0, cell<State>::never, 0, [&](State& mine, State& delta) {
+                target.change(0, cell<State>::never, {}, [&](State& mine, State& delta) {
                     mine.join(state);
                     delta.join(state);
                 });
@@ -123,6 +126,14 @@ public:
                 target.set_deadline(*added.deadline);
             }
             target.add_times(added.times);
+        });
+    }
+
+    void adopt(object_store& store, std::string_view key, encoded_view delta) const override {
+        const auto added = crdt::decode<cell<State>>(delta);
+        store.edit<cell<State>>(key, [&](const typename cell<State>::editor& target) {
+            target.mine.join(added);
+            target.delta.join(added);
         });
     }
 

@@ -111,7 +111,11 @@ net::task<result<>> move_field(detail::field_slot* slot, tier to, move_phase dir
     const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
     try {
         check_move(slot, to);
+        const bool was_here = tiers.cell.is_here();
         co_await tiers.cell.until_loaded(deadline);
+        if (!was_here) {
+            check_move(slot, to);
+        }
         for (;;) {
             co_await tiers.consensus.catch_up(deadline);
             const field_status before = status_of(slot);

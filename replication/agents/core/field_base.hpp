@@ -68,8 +68,8 @@ public:
     [[nodiscard]] field_status status() const;
 
     /// Returns the ids of the nodes that keep the field in its present tier, ascending, as far as this node knows: this
-    /// node (`local`), the owner (`cache`), the group's members (`consensus`), or all members. They may be down or
-    /// behind.
+    /// node (`local`), the owner (`cache`), the group's members (`consensus`), or the agent's replicas. They may be down
+    /// or behind.
     [[nodiscard]] std::vector<node_id> replicas() const;
 
     /// Waits until all members have confirmed the field's tier, or until the timeout. Returns the status.

@@ -2,7 +2,9 @@
 
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 
 namespace phoenix::replication::agents::detail {
 
@@ -43,21 +45,41 @@ void field_cell::forget_epoch_if_gone() {
     }
 }
 
+const stored_object* field_cell::find_unchanged(const object_store& in) const noexcept {
+    // No two objects of a store have the same change number.
+    const stored_object* const found = in.table().find_at(index_);
+    return found != nullptr && seen_ == sighting(&in, in.self().incarnation, found->changed()) ? found
+                                                                                               : nullptr;
+}
+
 const stored_object* field_cell::object() const {
-    const stored_object* const found = context_.store.table().find_at(index_);
-    return found != nullptr ? &context_.store.use(*found) : nullptr;
+    const object_store* const in = store();
+    if (in == nullptr) {
+        return is_fetched_ ? remote_->object() : nullptr;
+    }
+    const stored_object* found = find_unchanged(*in);
+    found = found != nullptr || index_ == no_index ? found : in->find_object(*field_.stored, key());
+    return found != nullptr ? &in->use(*found) : nullptr;
+}
+
+void field_cell::note(const object_store* in, const stored_object& found) {
+    const sighting now = in != nullptr ? sighting(in, in->self().incarnation, found.changed())
+                                       : sighting(nullptr, 0, remote_->revision());
+    revision_ += std::exchange(seen_, now) != now ? 1 : 0;
+    summary_ = field_.cells->summarize(found);
+    index_ = in != nullptr ? found.index() : no_index;
 }
 
 void field_cell::find() {
-    const stored_object* const found = context_.store.find_object(*field_.stored, key());
+    const object_store* const in = store();
+    is_fetched_ = is_fetched_ && (in == nullptr || in == draft_);
+    const stored_object* const found = in != nullptr ? in->find_object(*field_.stored, key()) : object();
     if (found == nullptr) {
         index_ = no_index;
         summary_ = {std::nullopt, never};
         return;
     }
-    summary_ = field_.cells->summarize(context_.store.use(*found));
-    index_ = found->index();
-    seen_change_ = found->changed();
+    note(in, in != nullptr ? in->use(*found) : *found);
     if (summary_.mark) {
         learn(*summary_.mark);
     }
@@ -67,15 +89,19 @@ void field_cell::refresh() {
     if (epoch_.where == tier::cache) {
         return;
     }
-    // No two objects have the same change number.
-    if (const stored_object* const stored = context_.store.table().find_at(index_);
-        stored == nullptr || stored->changed() != seen_change_) {
+    if (const object_store* const in = store(); in == nullptr || find_unchanged(*in) == nullptr) {
         find();
     }
     if (seen_moves_ != context_.agreed.moves()) [[unlikely]] {
         seen_moves_ = context_.agreed.moves();
         if (const raft_field* const found = context_.agreed.find_lasting(key())) {
+            const tier_epoch before = epoch_;
             learn(found->epoch);
+            if (is_fetched_ && !is_adopted && epoch_ != before) {
+                // The replica's answer may lack changes of the previous epoch.
+                is_fetched_ = false;
+                find();
+            }
         }
     }
     if (is_recorded_ && !summary_.mark) [[unlikely]] {
@@ -83,7 +109,80 @@ void field_cell::refresh() {
     }
 }
 
-net::task<> field_cell::until_loaded(net::monotonic_time deadline) {
+bool field_cell::is_missing() const {
+    if (is_known()) {
+        return false;
+    }
+    // Once all members have confirmed a promotion, the group has everything that the cell has.
+    const raft_field* const found = epoch_.where == tier::consensus ? context_.agreed.find(key()) : nullptr;
+    return is_tier_of_cell() || (found != nullptr && !found->awaited.empty());
+}
+
+bool field_cell::has_disk() const {
+    return home_.store() != nullptr || remote_ == nullptr ? context_.has_disk : remote_->has_disk();
+}
+
+crdt::timestamp field_cell::stamp() const {
+    object_store* const in = store();
+    return (in != nullptr ? *in : context_.store).stamp();
+}
+
+// --- Waiting.
+
+remote_cell& field_cell::remote() {
+    if (remote_ == nullptr) {
+        remote_ = std::make_unique<remote_cell>(context_, field_, *this);
+    }
+    return *remote_;
+}
+
+net::task<> field_cell::until_loaded(net::monotonic_time deadline, consistency_level wanted) {
+    if (context_.host.is_loading()) {
+        co_await until_node_loaded(deadline);
+    }
+    const causal_token anything;
+    for (bool is_met = false; !is_met;) {
+        refresh();
+        const bool was_here = is_here();
+        result<> fresh;
+        if (!was_here) {
+            fresh = co_await remote().fetch(wanted, anything, deadline);
+            is_fetched_ = is_fetched_ || fresh.is_ok();
+        } else if (!wanted.is_local()) {
+            fresh = co_await home_.read_barrier(wanted, deadline);
+        }
+        if (!fresh) {
+            throw refusal(fresh.error, fresh.reason);
+        }
+        refresh();
+        is_met = is_here() == was_here && is_known();
+    }
+}
+
+net::task<result<>> field_cell::reach(causal_token awaited, net::monotonic_time deadline) {
+    const net::nanoseconds timeout = context_.time_left(deadline);
+    for (;;) {
+        const bool was_here = is_here();
+        result<> reached;
+        if (was_here) {
+            reached = co_await home_.reach(awaited, deadline);
+        } else {
+            reached = co_await remote().fetch(consistency_level::local, awaited, deadline);
+            if (reached) {
+                remote_->insist_on_token(net::later(context_.loop.now(), timeout));
+            }
+        }
+        if (!reached || is_here() == was_here) {
+            co_return reached;
+        }
+    }
+}
+
+causal_token field_cell::token() const {
+    return is_here() || remote_ == nullptr ? home_.token() : remote_->token();
+}
+
+net::task<> field_cell::until_node_loaded(net::monotonic_time deadline) {
     try {
         co_await net::with_deadline(context_.host.caught_up(), deadline);
     } catch (const std::system_error& e) {
@@ -96,13 +195,15 @@ net::task<> field_cell::until_loaded(net::monotonic_time deadline) {
     }
 }
 
+// --- Values.
+
 field_source field_cell::stored_value() const {
     const stored_object* const stored = object();
-    if (stored == nullptr || stored->is_removed() ||
+    if (stored == nullptr || stored->shows_nothing() ||
         (summary_.deadline != never && context_.store.wall_time() >= summary_.deadline)) {
         return {{tier::crdt}};
     }
-    return {{tier::crdt, false, seen_change_}, stored};
+    return {{tier::crdt, false, revision_}, stored};
 }
 
 field_source field_cell::raft_value() const {
@@ -123,16 +224,54 @@ field_source field_cell::raft_value() const {
     return {{tier::consensus, found->state.empty(), found->version}, nullptr, found->state};
 }
 
-void field_cell::check_store() const {
+// --- Changes.
+
+net::task<result<write_receipt>> field_cell::change(std::function<void()> step,
+                                                    net::monotonic_time deadline) {
+    // At the deadline, it is better to overtake the borrower again than to fail.
+    while (is_here() && !can_change_now() && context_.loop.now() < deadline) {
+        co_await net::sleep_for(std::chrono::milliseconds(1));
+    }
+    if (is_here()) {
+        refresh();
+        step();
+        co_return result<write_receipt>::ok(home_.receipt());
+    }
+    if (context_.store.is_frozen()) {
+        std::ignore = checked_store();
+    }
+    result<write_receipt> applied = co_await remote().change(std::move(step), deadline);
+    refresh();
+    co_return applied;
+}
+
+void field_cell::change_soon(std::function<void()> step) {
+    if (is_here()) {
+        step();
+    } else {
+        remote().change_soon(std::move(step), net::later(context_.loop.now(), default_timeout));
+    }
+}
+
+void field_cell::with_draft(object_store& draft, const std::function<void()>& steps) {
+    // Two drafts may have the same address, identity and change numbers.
+    const scope_exit at_end([this] {
+        draft_ = nullptr;
+        seen_ = {};
+        find();
+    });
+    draft_ = &draft;
+    seen_ = {};
+    is_fetched_ = true;
+    steps();
+}
+
+object_store& field_cell::checked_store() const {
+    // A node that stops, or was fenced, refuses changes wherever the cell is.
+    object_store& in = context_.store.is_frozen() ? context_.store : *store();
     try {
-        if (!context_.store.can_change(*field_.stored, key())) [[unlikely]] {
-            context_.store.check_change(*field_.stored, key());
-        }
-        if (context_.store.is_time_provisional()) [[unlikely]] {
-            if (const stored_object* const found = context_.store.find_object(*field_.stored, key())) {
-                context_.store.deadlines().check_start_anew(*found, found->deadline());
-            }
-        }
+        check_cell_change(in, *field_.stored, key());
+        return in;
     } catch (const std::system_error& e) {
         throw refusal(e.code(), e.what());
     }
@@ -153,18 +292,16 @@ std::uint64_t field_cell::deadline_after_update(std::uint64_t now) const noexcep
 }
 
 bool field_cell::apply(field_operation& change, bool is_awaited) {
-    check_store();
+    object_store& in = checked_store();
     const stored_object* const before = object();
     const bool had_delta = is_awaited && before != nullptr && field_.cells->has_delta(*before);
-    const std::uint64_t now =
-        field_.declared.ttl() || summary_.deadline != never ? context_.store.wall_time() : 0;
-    const cell_change step{context_.store, before, now, deadline_after_update(now),
-                           context_.next_write_time()};
-    context_.store.table().locate(*field_.stored, key(), index_);
+    const std::uint64_t now = field_.declared.ttl() || summary_.deadline != never ? in.wall_time() : 0;
+    const cell_change step{
+        in, before, now, deadline_after_update(now), {slot_.node(), context_.next_write_time()}};
+    in.table().locate(*field_.stored, key(), index_);
     refuse_if_unsupported([&] { change.apply_to_cell(step); });
     if (before != nullptr) {
-        seen_change_ = before->changed();
-        summary_ = field_.cells->summarize(*before);
+        note(&in, *before);
     } else {
         find();
     }
@@ -172,10 +309,9 @@ bool field_cell::apply(field_operation& change, bool is_awaited) {
 }
 
 void field_cell::join(encoded_view state, const std::optional<tier_epoch>& mark, write_times times) {
-    check_store();
-    refuse_if_unsupported([&] {
-        field_.cells->amend(context_.store, key(), {.state = state, .mark = mark, .times = std::move(times)});
-    });
+    object_store& in = checked_store();
+    refuse_if_unsupported(
+        [&] { field_.cells->amend(in, key(), {.state = state, .mark = mark, .times = std::move(times)}); });
     refresh();
 }
 
@@ -183,10 +319,7 @@ void field_cell::seed() {
     const raft_field* const found = context_.agreed.find(key());
     if (found != nullptr && found->epoch == epoch_) {
         const bool has_state = epoch_.where != tier::consensus || epoch_.stage == epoch_stage::removed;
-        if (crdt::hybrid_clock& clock = context_.store.timestamps();
-            clock.accepts(found->stamp, context_.store.wall_time())) {
-            clock.restore(found->stamp);
-        }
+        observe_stamp(*store(), found->stamp);
         join(has_state ? raft_value().bytes : encoded_view(), epoch_);
     }
 }

@@ -2,12 +2,19 @@
 //
 // Every move passes through the cell. Local changes of an earlier epoch are joined into the cell, and the changes in
 // the cell are joined into the group's state. After a demotion, the group's state is joined into the cell.
+//
+// The cell is "here" if this node serves its shard. Otherwise, the accessors show a replica's last answer, and changes
+// run on a borrowed draft (remote_cell.hpp), which counts as being here while they do.
 #pragma once
 
 #include <phoenix/replication/agents/core/field_context.hpp>
 #include <phoenix/replication/agents/core/field_slot.hpp>
+#include <phoenix/replication/agents/core/remote_cell.hpp>
 
+#include <functional>
 #include <limits>
+#include <memory>
+#include <tuple>
 
 namespace phoenix::replication::agents::detail {
 
@@ -15,9 +22,32 @@ class field_cell {
 public:
     field_cell(field_context& context, const field_slot& slot)
         : context_(context), slot_(slot), field_(slot.definition()),
-          epoch_{0, field_.declared.consistency()} {}
+          home_(cell_home::of(context, field_, slot.key())), epoch_{0, field_.declared.consistency()} {}
 
     [[nodiscard]] const std::string& key() const noexcept { return slot_.key(); }
+
+    [[nodiscard]] const cell_home& home() const noexcept { return home_; }
+
+    /// Returns null unless the cell is here. Valid until the caller is suspended.
+    [[nodiscard]] object_store* store() const { return draft_ != nullptr ? draft_ : home_.store(); }
+
+    [[nodiscard]] bool is_here() const { return store() != nullptr; }
+
+    /// False if the cell is elsewhere, and no replica has answered in this epoch. It then looks empty.
+    [[nodiscard]] bool is_known() const { return is_fetched_ || is_here(); }
+
+    /// True if the value of the present tier depends on a cell that is not known.
+    [[nodiscard]] bool is_missing() const;
+
+    [[nodiscard]] bool is_tier_of_cell() const noexcept {
+        return epoch_.where == tier::crdt || epoch_.where == tier::persistent;
+    }
+
+    /// True if the node that keeps the cell has a directory. Precondition: is_known().
+    [[nodiscard]] bool has_disk() const;
+
+    /// Returns a timestamp above those in the cell.
+    [[nodiscard]] crdt::timestamp stamp() const;
 
     /// Looks at the store and the group again. The accessors below show the state as of the last call.
     void refresh();
@@ -27,7 +57,8 @@ public:
     /// Returns the unpacked cell; null if there is none. Valid until the store changes or the caller is suspended.
     [[nodiscard]] const stored_object* object() const;
 
-    [[nodiscard]] std::uint64_t last_change() const noexcept { return seen_change_; }
+    /// A number that grows whenever the cell may have changed, wherever it is.
+    [[nodiscard]] std::uint64_t last_change() const noexcept { return revision_; }
 
     /// True if the cell has the mark of the present epoch, or needs none.
     [[nodiscard]] bool is_marked() const noexcept {
@@ -51,14 +82,42 @@ public:
     [[nodiscard]] field_source stored_value() const;
     [[nodiscard]] field_source raft_value() const;
 
+    // --- Changes.
+
+    /// True if change() would not wait, so that the caller may take its step directly.
+    [[nodiscard]] bool can_change_now() const { return is_here() && !context_.server.is_reserved(key()); }
+
+    /// Calls `step` while the cell is here, and waits until a replica has applied its effect. If a replica refuses
+    /// that, `step` is called again. Its exceptions propagate.
+    [[nodiscard]] net::task<result<write_receipt>> change(std::function<void()> step,
+                                                          net::monotonic_time deadline);
+
+    /// Like change(), for a step that may be lost. The slot stays open until then.
+    void change_soon(std::function<void()> step);
+
+    /// Calls `steps` while `draft` stands for the cell's store.
+    void with_draft(object_store& draft, const std::function<void()>& steps);
+
+    // --- The parts of a step. Precondition: is_here().
+
     /// Returns true if the change has certainly made a delta: see field_host::acknowledge_writes().
     bool apply(field_operation& change, bool is_awaited);
     void join(encoded_view state, const std::optional<tier_epoch>& mark, write_times times = {});
     /// Marks the cell with the group's epoch. After a demotion or a removal, also joins the group's state.
     void seed();
 
-    /// Waits until the node has loaded its cells.
-    [[nodiscard]] net::task<> until_loaded(net::monotonic_time deadline);
+    // --- Waiting. The first two throw `refusal`.
+
+    /// Waits until the node has loaded its ordinary objects, and knows the members.
+    [[nodiscard]] net::task<> until_node_loaded(net::monotonic_time deadline);
+
+    /// Also waits until the cell meets a level, fetches it unless it is here, and calls refresh().
+    [[nodiscard]] net::task<> until_loaded(net::monotonic_time deadline,
+                                           consistency_level wanted = consistency_level::local);
+
+    /// See agent::reach() and agent::token().
+    [[nodiscard]] net::task<result<>> reach(causal_token awaited, net::monotonic_time deadline);
+    [[nodiscard]] causal_token token() const;
 
     /// False from a change of the epoch until the slot has followed it.
     bool is_adopted = true;
@@ -66,16 +125,28 @@ public:
 private:
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
+    /// A store, its incarnation and a change number; or null, 0 and a remote_cell::revision().
+    using sighting = std::tuple<const object_store*, std::uint64_t, std::uint64_t>;
+
+    [[nodiscard]] remote_cell& remote();
+    /// Returns the cell if it is at its last index, and has not changed.
+    [[nodiscard]] const stored_object* find_unchanged(const object_store& in) const noexcept;
     void find();
+    void note(const object_store* in, const stored_object& found);
     void learn(const tier_epoch& seen) noexcept;
     /// Returns to the declared tier if neither the cell nor the group has an epoch any more.
     void forget_epoch_if_gone();
     [[nodiscard]] std::uint64_t deadline_after_update(std::uint64_t now) const noexcept;
-    void check_store() const;
+    [[nodiscard]] object_store& checked_store() const;
 
     field_context& context_;
     const field_slot& slot_;
     const field_definition& field_;
+    const cell_home home_;
+    /// Null until another node is asked.
+    std::unique_ptr<remote_cell> remote_;
+    bool is_fetched_ = false;
+    object_store* draft_ = nullptr;
 
     /// The latest epoch that the cell or the group has shown. Until `is_recorded_`, it has the declared tier.
     tier_epoch epoch_;
@@ -85,7 +156,8 @@ private:
 
     /// The index of the cell; no_index if there is none.
     std::size_t index_ = no_index;
-    std::uint64_t seen_change_ = 0;
+    sighting seen_;
+    std::uint64_t revision_ = 0;
     cell_type::summary summary_{std::nullopt, never};
     /// The group's state of a CRDT, converted from the previous version, and its raft_field::version.
     mutable encoded_value converted_;

@@ -7,6 +7,7 @@
 #include <phoenix/replication/agents/core/raft_fields.hpp>
 #include <phoenix/replication/agents/exchange/commit_exchange.hpp>
 #include <phoenix/replication/agents/exchange/schema_exchange.hpp>
+#include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/cluster/format_catalog.hpp>
 #include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
@@ -22,8 +23,13 @@
 #include <memory>
 #include <string>
 
+namespace phoenix::replication::placement {
+class keyspace;
+}
+
 namespace phoenix::replication::agents::detail {
 
+class cell_server;
 class field_slot;
 class watch_list;
 
@@ -34,6 +40,9 @@ public:
 
     [[nodiscard]] virtual bool is_loading() const noexcept = 0;
     [[nodiscard]] virtual net::task<> caught_up() = 0;
+    [[nodiscard]] virtual causal_token token() = 0;
+    [[nodiscard]] virtual net::task<result<>> reach(const causal_token& awaited,
+                                                    net::nanoseconds timeout) = 0;
     [[nodiscard]] virtual net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
                                                                            net::nanoseconds timeout) = 0;
 
@@ -50,6 +59,7 @@ struct field_context {
 
     net::loop& loop;
     field_host& host;
+    /// The node's ordinary objects. cell_home finds the store of a cell.
     object_store& store;
     const raft_fields& agreed;
     raft::group group;
@@ -57,17 +67,20 @@ struct field_context {
     const schema_exchange& schema;
     commit_exchange& commits;
     watch_list& watches;
+    const cell_server& server;
     bool has_disk = false;
     /// Null until the service is attached.
     const format_catalog* formats = nullptr;
-    /// Owns the commits that several updates share. Null unless the service is running.
-    net::scope* shared_commits = nullptr;
+    /// Owns the work that several calls share, or that no call awaits. Null unless the service is running.
+    net::scope* tasks = nullptr;
+    /// By field_definition::index: the keyspace of the field's cells; null for the ordinary objects.
+    std::vector<placement::keyspace*> spaces = {};
 
     /// True once this process has caught up with the group. Before that, its copy may show epochs of fields that all
     /// members have forgotten, and whose data must not return to the cells.
     bool has_replayed = false;
-    /// Called when an update has left a shared field empty.
-    std::function<void(field_slot&)> on_emptied = {};
+    /// Awaited when an update has left a shared field empty.
+    std::function<net::task<>(field_slot*, net::monotonic_time deadline)> on_emptied = {};
 
     /// The open fields, by key. A slot removes itself when it is closed.
     std::map<std::string, std::weak_ptr<field_slot>, std::less<>> slots = {};
@@ -91,6 +104,11 @@ struct field_context {
     [[nodiscard]] std::uint64_t next_writer() noexcept {
         const std::array<std::uint64_t, 3> unique{store.self().node, store.self().incarnation, ++writers};
         return (std::uint64_t{1} << 61) | (crdt::hash_bytes(std::as_bytes(std::span(unique))) >> 3);
+    }
+
+    /// Returns the number of nodes for which a replication factor stands.
+    [[nodiscard]] std::size_t at_most_members(std::size_t factor) const {
+        return schema.knows_members() ? std::min(factor, schema.members().size()) : factor;
     }
 
     [[nodiscard]] net::nanoseconds time_left(net::monotonic_time deadline) const noexcept {

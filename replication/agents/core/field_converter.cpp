@@ -42,7 +42,7 @@ public:
         const written_value next = rewritten(before.state());
         context.store.edit<cell<value_register>>(
             slot_.key(), [&](const cell<value_register>::editor& target) {
-                target.change(0, before.deadline(), 0, [&](value_register& state, value_register& delta) {
+                target.change(0, before.deadline(), {}, [&](value_register& state, value_register& delta) {
                     delta.join(state.set(target.here, next, *state.written_at()));
                 });
             });
@@ -101,7 +101,7 @@ net::task<> field_converter::run() {
         });
         if (std::exchange(finalized_, finalized) != finalized) {
             is_converted_ = false;
-            checked_ = 0;
+            checked_.clear();
         }
         if (!finalized_.empty() && !context_.host.is_loading()) {
             const std::string failure = co_await failure_of(convert_all());
@@ -120,37 +120,72 @@ net::task<> field_converter::convert_all() {
         complete.throw_if_failed();
         co_await find_in_group(&keys);
     }
-    const std::uint64_t changes = context_.store.changes();
-    co_await find_in_store(&keys);
+    bool is_clean = keys.empty();
+    const std::vector<cell_home> homes = cell_home::all_of(context_, finalized_);
+    checked_.resize(homes.size());
+    for (std::size_t index = 0; index < homes.size(); ++index) {
+        const bool is_shard_clean = co_await convert_shard(homes[index], &checked_[index]);
+        is_clean = is_clean && is_shard_clean;
+    }
+    const cell_version no_copy;
+    co_await convert_keys(std::move(keys), no_copy);
+    is_converted_ = is_converted_ || is_clean;
+}
+
+net::task<bool> field_converter::convert_shard(cell_home home, cell_version* checked) {
+    const auto deadline = [this] {
+        return net::later(context_.loop.now(), default_timeout);
+    };
+    if (home.store() != nullptr && home.store()->self() != checked->copy) {
+        *checked = {home.store()->self()};
+    }
+    if (home.store() != nullptr && !is_converted_) {
+        co_await or_throw(home.read_barrier(consistency_level::all, deadline()));
+    }
+    if (home.store() == nullptr) {
+        co_return !home.is_in_transit();
+    }
+    const cell_version stable{.copy = checked->copy, .as_of = home.store()->changes()};
+    key_set keys;
+    co_await find_in_store(home, *checked, &keys);
     if (keys.empty()) {
-        is_converted_ = true;
-        checked_ = changes;
-        co_return;
+        *checked = stable;
+        co_return true;
     }
     // After these barriers, any write that is concurrent with a rewrite has seen the old value, and so prevails.
+    const write_receipt written = home.receipt();
     for (const field_definition* const field : finalized_) {
-        const auto spread = co_await context_.host.acknowledge_writes(
-            *field->stored, false, consistency_level::all, default_timeout);
-        spread.throw_if_failed();
+        co_await or_throw(
+            home.acknowledge(*field->stored, written, false, consistency_level::all, deadline()));
     }
-    const auto gathered = co_await context_.host.read_barrier(consistency_level::all, default_timeout);
-    gathered.throw_if_failed();
+    co_await or_throw(home.read_barrier(consistency_level::all, deadline()));
+    co_await convert_keys(std::move(keys), stable);
+    co_return false;
+}
+
+net::task<> field_converter::convert_keys(key_set keys, cell_version stable) {
     while (!keys.empty()) {
         std::vector<net::task<>> work;
         while (!keys.empty() && work.size() < conversions_per_turn) {
-            work.push_back(convert(keys.extract(keys.begin()).value(), changes));
+            work.push_back(convert(keys.extract(keys.begin()).value(), stable));
         }
         co_await net::when_all(std::move(work));
         co_await net::yield();
     }
 }
 
-net::task<> field_converter::find_in_store(key_set* keys) {
-    const object_store& store = context_.store;
+net::task<> field_converter::find_in_store(cell_home home, cell_version since, key_set* keys) {
     std::size_t visited = 0;
-    for (std::size_t index = 0; (index = store.table().find_changed(index, checked_)) < store.indices();
-         ++index) {
-        const stored_object& object = store.at(index);
+    for (std::size_t index = 0;; ++index) {
+        const object_store* const store = home.store();
+        if (store == nullptr || store->self() != since.copy) {
+            throw_error(errc::unavailable, "a shard has moved");
+        }
+        index = store->table().find_changed(index, since.as_of);
+        if (index >= store->indices()) {
+            break;
+        }
+        const stored_object& object = store->at(index);
         const auto holds = [&](const field_definition* field) {
             return &object.type() == field->stored &&
                    object.key().substr(0, object.key().find('/')) == field->name;
@@ -203,13 +238,13 @@ bool field_converter::is_outdated(std::string_view key) const {
                         : has_agreed_state && agreed->type == field.stored->previous_id();
     }
     // After a demotion, the group drops its state once all members have joined it into their cells.
-    const stored_object* const object = tiers.cell.stored_value().object;
+    const stored_object* const object = tiers.cell.is_here() ? tiers.cell.stored_value().object : nullptr;
     return (has_agreed_state && !agreed->awaited.empty()) ||
            (is_plain && object != nullptr &&
             has_previous_value(cell_type_of<value_register>::cell_in(*object).state(), field.values));
 }
 
-net::task<> field_converter::convert(std::string key, std::uint64_t stable) {
+net::task<> field_converter::convert(std::string key, cell_version stable) {
     const std::shared_ptr<field_slot> slot = open_(key);
     if (!is_outdated(key)) {
         co_return;
@@ -221,14 +256,17 @@ net::task<> field_converter::convert(std::string key, std::uint64_t stable) {
     try {
         const net::monotonic_time deadline = net::later(context_.loop.now(), default_timeout);
         status = co_await slot->until_held(deadline);
-        const stored_object* const object = status ? tiers.cell.stored_value().object : nullptr;
+        object_store* const store = tiers.cell.store();
+        const stored_object* const object = status && store != nullptr && store->self() == stable.copy
+                                                ? tiers.cell.stored_value().object
+                                                : nullptr;
         if (status && tiers.cell.epoch().where == tier::consensus) {
             tier_backend::pending_update commit =
                 tiers.consensus.update(rewrite, consistency_level::local, deadline);
             status = co_await std::move(*commit);
-        } else if (object != nullptr && object->changed() <= stable && rules.previous_type != 0 &&
+        } else if (object != nullptr && object->changed() <= stable.as_of && rules.previous_type != 0 &&
                    has_previous_value(cell_type_of<value_register>::cell_in(*object).state(), rules)) {
-            rewrite.apply_to_cell({context_.store, object, 0, 0});
+            rewrite.apply_to_cell({*store, object, 0, 0});
         }
     } catch (const refusal& why) {
         status = result<>::rejected(why.error, why.what());

@@ -1,10 +1,11 @@
 // Rewrites the values of fields in their new version, once an upgrade is finalized.
 //
 // The store converts the cells of CRDTs by itself. Plain values and the states in the Raft group are opaque bytes, so
-// each of them is replaced by a write. Any node may do that, but nodes with higher ids wait longer.
+// each of them is replaced by a write. Any replica may do that, but nodes with higher ids wait longer.
 #pragma once
 
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/agents/core/cell_home.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
 #include <phoenix/replication/agents/core/field_slot.hpp>
 #include <phoenix/replication/agents/schema.hpp>
@@ -39,11 +40,14 @@ private:
 
     /// Throws std::system_error if it must be repeated.
     [[nodiscard]] net::task<> convert_all();
-    [[nodiscard]] net::task<> find_in_store(key_set* keys);
+    /// Returns true if this node's copy of the shard has nothing to convert. Advances `checked` in that case.
+    [[nodiscard]] net::task<bool> convert_shard(cell_home home, cell_version* checked);
+    [[nodiscard]] net::task<> convert_keys(key_set keys, cell_version stable);
+    [[nodiscard]] net::task<> find_in_store(cell_home home, cell_version since, key_set* keys);
     [[nodiscard]] net::task<> find_in_group(key_set* keys);
     [[nodiscard]] bool is_outdated(std::string_view key) const;
-    /// Skips a cell that has changed after the change number `stable`.
-    [[nodiscard]] net::task<> convert(std::string key, std::uint64_t stable);
+    /// Skips a cell that has changed after `stable`, or that is in another copy.
+    [[nodiscard]] net::task<> convert(std::string key, cell_version stable);
 
     field_context& context_;
     slot_opener open_;
@@ -52,7 +56,8 @@ private:
     std::vector<const field_definition*> finalized_;
     /// True once a search has found nothing in `finalized_`. Only cells that change after `checked_` are then searched.
     bool is_converted_ = false;
-    std::uint64_t checked_ = 0;
+    /// In the order of cell_home::all_of().
+    std::vector<cell_version> checked_;
 };
 
 } // namespace phoenix::replication::agents::detail

@@ -11,6 +11,7 @@
 #include <phoenix/replication/agents/core/value_register.hpp>
 #include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/format_rules.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/keyspace/domain_settings.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
@@ -54,6 +55,11 @@ constexpr std::size_t agent_id_bytes_max = 256;
     return all;
 }
 
+/// Even a field that cannot move may have cells from an earlier release.
+[[nodiscard]] bool needs_cells(const policy& rules) noexcept {
+    return rules.consistency() != tier::cache;
+}
+
 [[nodiscard]] std::size_t highest_factor(const schema& declared) noexcept {
     std::size_t highest = 1;
     for (const auto& each : declared.fields()) {
@@ -71,20 +77,43 @@ field_service::field_service(net::loop& owner, object_store& store, change_feed&
       agreed_([this](std::string_view key) { note_move(key); }),
       group_(groups.open("phoenix.fields", agreed_)), cache_(owner, cache),
       announcements_(describe(schema_), true, has_disk), commits_(owner, group_), conflict_server_(*this),
-      context_{owner, *this, store, agreed_, group_, cache_, announcements_, commits_, watches_, has_disk} {
+      server_(owner, schema_, has_disk),
+      context_{owner,          *this,    store,    agreed_, group_,  cache_,
+               announcements_, commits_, watches_, server_, has_disk} {
     agreed_.set_observer(watches_);
     cache_.set_observer(watches_);
-    context_.on_emptied = [this](field_slot& emptied) {
-        pass_on_times(emptied);
-    };
+    context_.on_emptied = std::bind_front(&field_service::pass_on_times, this);
     const std::size_t voters = groups.options().bootstrap_expect != 0 ? groups.options().voters_max : 0;
     group_.follow_members(std::max(voters, highest_factor(schema_)));
 }
 
 field_service::~field_service() {
+    moved_slots_.clear();
     PHOENIX_ASSERT(context_.slots.empty(),
                    "agents, and subscriptions to fields, are destroyed before their node",
                    context_.slots.size());
+}
+
+void field_service::place_fields(
+    std::uint32_t shards,
+    const std::function<placement::keyspace&(const placement::space_options&)>& open_keyspace) {
+    context_.spaces.resize(schema_.fields().size());
+    for (const auto& field : schema_.fields()) {
+        const policy& rules = field->declared;
+        if (rules.is_on_all_nodes() || !needs_cells(rules)) {
+            continue;
+        }
+        placement::keyspace*& space = spaces_[rules.factor()];
+        if (space == nullptr) {
+            // Fields never ask these keyspaces for a prefix, in which an id would be incomplete.
+            space = &open_keyspace({.name = fmt::format("phoenix.fields/{}", rules.factor()),
+                                    .shards = shards,
+                                    .factor = static_cast<std::uint32_t>(rules.factor()),
+                                    .tag_of = &field_slot::agent_in});
+            server_.serve(*space);
+        }
+        context_.spaces[field->index] = space;
+    }
 }
 
 void field_service::attach(const node_context& node) {
@@ -92,6 +121,16 @@ void field_service::attach(const node_context& node) {
     census_ = node.domains.census;
     context_.formats = &node.host.formats();
     converter_.declare(schema_, node.host.formats());
+    for (const auto& field : schema_.fields()) {
+        if (const placement::keyspace* const space = context_.spaces[field->index];
+            needs_cells(field->declared)) {
+            node.host.formats().declare(
+                {.name = std::string(placement_format_prefix) + field->name,
+                 .shape = space != nullptr ? fmt::format("factor={};field_shards={}", space->options().factor,
+                                                         space->options().shards)
+                                           : "on_all_nodes"});
+        }
+    }
 }
 
 net::task<> field_service::run() {
@@ -99,8 +138,8 @@ net::task<> field_service::run() {
 }
 
 net::task<> field_service::serve(net::scope& children, field_service* self) {
-    self->context_.shared_commits = &children;
-    const scope_exit guard([self] { self->context_.shared_commits = nullptr; });
+    self->context_.tasks = &children;
+    const scope_exit guard([self] { self->context_.tasks = nullptr; });
     co_await net::when_all(self->watch_members(), self->confirm_moves(), self->watches_.run(),
                            self->converter_.run(), self->kept_.run(self->census_));
 }
@@ -136,15 +175,10 @@ std::shared_ptr<field_slot> field_service::open(const field_definition& field, s
     return made;
 }
 
-const field_definition* field_service::find_field(std::string_view name) const noexcept {
-    const auto all = schema_.fields();
-    const auto found = std::ranges::find_if(all, [&](const auto& each) { return each->name == name; });
-    return found != all.end() ? found->get() : nullptr;
-}
-
 std::shared_ptr<field_slot> field_service::open_key(std::string_view key) {
     const std::size_t slash = key.find('/');
-    const field_definition* const field = slash != key.npos ? find_field(key.substr(0, slash)) : nullptr;
+    const field_definition* const field =
+        slash != key.npos ? schema_.find_field(key.substr(0, slash)) : nullptr;
     return field != nullptr ? open(*field, key.substr(slash + 1)) : nullptr;
 }
 
@@ -174,12 +208,16 @@ net::task<result<agent_page>> field_service::list_ids(std::type_index state, std
     co_return co_await search.run();
 }
 
-void field_service::pass_on_times(field_slot& emptied) {
-    const std::string_view name = emptied.definition().name;
+net::task<> field_service::pass_on_times(field_slot* emptied, net::monotonic_time deadline) {
+    const std::string_view name = emptied->definition().name;
     try {
         std::shared_ptr<field_slot> heir;
         for (const field_definition* const field : fields_of(name.substr(0, name.find('.')))) {
-            const std::shared_ptr<field_slot> slot = open(*field, emptied.agent());
+            const std::shared_ptr<field_slot> slot = open(*field, emptied->agent());
+            slot->tiers().cell.refresh();
+            if (slot.get() != emptied && slot->is_shared() && !slot->tiers().cell.is_here()) {
+                co_await slot->tiers().cell.until_loaded(deadline);
+            }
             if (slot->has_value() && slot->is_shared() && slot->tiers().cell.object() != nullptr) {
                 heir = slot;
                 if (!slot->tiers().cell.has_deadline()) {
@@ -188,11 +226,16 @@ void field_service::pass_on_times(field_slot& emptied) {
             }
         }
         if (heir != nullptr) {
-            write_times times = emptied.times();
-            times.record(emptied.node(), context_.next_write_time());
+            write_times times = emptied->times();
+            times.record(emptied->node(), context_.next_write_time());
             field_amendment change(*heir, {.times = std::move(times)});
-            heir->tiers().cell.apply(change, false);
+            const std::function<void()> step = [&] {
+                heir->tiers().cell.apply(change, false);
+            };
+            [[maybe_unused]] const auto applied = co_await heir->tiers().cell.change(step, deadline);
         }
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
     } catch (const std::runtime_error&) { // NOLINT(bugprone-empty-catch): the update itself has been applied
     }
 }
@@ -202,9 +245,25 @@ void field_service::pass_on_times(field_slot& emptied) {
 net::task<> field_service::watch_members() {
     for (;;) {
         co_await net::sleep_for(upkeep_interval);
+        server_.drop_lapsed_turns();
+        watch_copies();
         if (group_.core() != nullptr && group_.core()->role() == raft::role::leader) {
             co_await excuse_former_members();
         }
+    }
+}
+
+void field_service::watch_copies() {
+    std::vector<std::uint64_t> copies;
+    for (const auto& [factor, space] : spaces_) {
+        for (std::uint32_t shard = 0; shard < space->options().shards && !watches_.empty(); ++shard) {
+            const object_store* const store = cell_home(context_, space, shard).store();
+            copies.push_back(store != nullptr ? store->self().incarnation : 0);
+        }
+    }
+    if (copies != copies_) {
+        copies_ = std::move(copies);
+        watches_.schedule_all();
     }
 }
 
@@ -235,8 +294,11 @@ net::task<> field_service::excuse_former_members() {
 }
 
 void field_service::note_move(std::string_view key) {
-    if (context_.slots.contains(key)) {
-        moved_slots_.emplace(key);
+    if (const auto found = context_.slots.find(key); found != context_.slots.end()) {
+        if (const std::shared_ptr<field_slot> slot = found->second.lock();
+            slot->tiers().local.has_changes()) {
+            moved_slots_.emplace(key, slot);
+        }
         watches_.schedule(key);
     }
     if (agreed_.moving().contains(key)) {
@@ -249,18 +311,16 @@ net::task<bool> field_service::hand_over_stranded_changes() {
     // A restarted node may have updated a local field before it learnt of a promotion that had settled long ago.
     bool are_handed_over = true;
     std::size_t visited = 0;
-    const std::set<std::string> keys = std::exchange(moved_slots_, {});
-    for (const std::string& key : keys) {
-        const std::shared_ptr<field_slot> slot = open_key(key);
+    const auto slots = std::exchange(moved_slots_, {});
+    for (const auto& each : slots) {
+        const std::shared_ptr<field_slot>& slot = each.second;
         try {
-            if (slot->has_stranded_changes()) {
-                const result<> held =
-                    co_await slot->until_held(net::later(context_.loop.now(), upkeep_timeout));
-                held.throw_if_failed();
-            }
+            // Nodes that are no replicas would not find such changes in the cell, so a read commits them.
+            const result<field_source> held = co_await slot->locate(consistency_level::local, upkeep_timeout);
+            held.throw_if_failed();
         } catch (const std::system_error& e) {
             rethrow_if_canceled(e);
-            moved_slots_.insert(key);
+            moved_slots_.insert(each);
             are_handed_over = false;
         }
         if (++visited % cells_per_turn == 0) {
@@ -322,34 +382,35 @@ net::task<bool> field_service::confirm_move(std::string key) {
 
 // --- Conflicts.
 
-bool field_service::may_have_conflict(const stored_object& object) const {
-    if (&object.type() != context_.store.types().find<cell<value_register>>()) {
-        return false;
+net::task<> field_service::find_conflict(std::string key, std::map<std::string, field_conflict>* found) {
+    const std::shared_ptr<field_slot> slot = open_key(key);
+    if (slot == nullptr) {
+        co_return;
     }
-    // The group's state of a marked cell may have writes that the cell lacks.
-    const state_view<cell<value_register>> found(object);
-    return found->mark() || found->state().size() > 1;
+    co_await or_throw(slot->until_held(net::later(context_.loop.now(), default_timeout)));
+    const std::optional<field_source> source = slot->held();
+    if (std::optional<field_conflict> unresolved = source ? slot->conflict(*source) : std::nullopt) {
+        found->insert_or_assign(std::move(key), *std::move(unresolved));
+    }
 }
 
 net::task<std::vector<field_conflict>> field_service::conflicts() {
     co_await net::with_deadline(context_.host.caught_up(), default_timeout);
+    std::map<std::string, field_conflict> found;
+    cell_search search{{}, {.wants_conflicts = true}, consistency_level::local, default_timeout, {}};
+    search.visit = [this, &found](std::string key) {
+        return find_conflict(std::move(key), &found);
+    };
+    for (const auto& field : schema_.fields()) {
+        if (field->values.kind == conflict_strategy::manual || field->values.needs_ancestor()) {
+            search.fields.push_back(field.get());
+        }
+    }
+    co_await search.run(context_);
     std::vector<field_conflict> all;
-    for (std::size_t index = 0; index < context_.store.indices(); ++index) {
-        if (index % cells_per_turn == cells_per_turn - 1) {
-            co_await net::yield();
-        }
-        const stored_object* const object = context_.store.table().find_at(index);
-        const std::shared_ptr<field_slot> slot =
-            object != nullptr && may_have_conflict(*object) ? open_key(object->key()) : nullptr;
-        if (slot == nullptr) {
-            continue;
-        }
-        const result<> held = co_await slot->until_held(net::later(context_.loop.now(), default_timeout));
-        held.throw_if_failed();
-        const std::optional<field_source> source = slot->held();
-        if (std::optional<field_conflict> found = source ? slot->conflict(*source) : std::nullopt) {
-            all.push_back(*std::move(found));
-        }
+    all.reserve(found.size());
+    for (auto& each : found) {
+        all.push_back(std::move(each.second));
     }
     std::ranges::sort(all, {}, [](const field_conflict& each) { return std::tie(each.field, each.agent); });
     co_return all;
@@ -357,7 +418,7 @@ net::task<std::vector<field_conflict>> field_service::conflicts() {
 
 net::task<result<>> field_service::resolve(std::string field, std::string agent, std::uint64_t ticket,
                                            std::size_t write) {
-    const field_definition* const found = find_field(field);
+    const field_definition* const found = schema_.find_field(field);
     if (found == nullptr) {
         co_return result<>::rejected(errc::invalid_request, "expected a field such as kind.member, found \"" +
                                                                 field + "\", which this node does not have");

@@ -3,6 +3,7 @@
 
 #include <phoenix/net/event.hpp>
 #include <phoenix/replication/agents/agent_service.hpp>
+#include <phoenix/replication/agents/core/cell_home.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
 #include <phoenix/replication/agents/core/field_converter.hpp>
 #include <phoenix/replication/agents/core/kept_fields.hpp>
@@ -29,6 +30,12 @@ public:
     field_service(net::loop& owner, object_store& store, change_feed& changes, raft::raft_service& groups,
                   schema declared, const cache_options& cache, bool has_disk);
     ~field_service() override;
+
+protected:
+    /// Opens a keyspace for each replication factor. Call this once, before any field is opened.
+    void
+    place_fields(std::uint32_t shards,
+                 const std::function<placement::keyspace&(const placement::space_options&)>& open_keyspace);
 
 private:
     // --- service
@@ -67,16 +74,17 @@ private:
 
     [[nodiscard]] std::vector<const field_definition*> fields_of(std::string_view kind) const;
     /// Copies the write_times of a field that has become empty to another field, so that the agent's version grows.
-    void pass_on_times(field_slot& emptied);
+    [[nodiscard]] net::task<> pass_on_times(field_slot* emptied, net::monotonic_time deadline);
     /// Returns the slot of a field, and creates it if the field is not open.
     [[nodiscard]] std::shared_ptr<field_slot> open(const field_definition& field, std::string_view agent);
-    /// Returns null if the schema has no field of this name.
-    [[nodiscard]] const field_definition* find_field(std::string_view name) const noexcept;
+
     /// Returns null if the schema has no field for this key.
     [[nodiscard]] std::shared_ptr<field_slot> open_key(std::string_view key);
-    [[nodiscard]] bool may_have_conflict(const stored_object& object) const;
+    [[nodiscard]] net::task<> find_conflict(std::string key, std::map<std::string, field_conflict>* found);
     [[nodiscard]] static net::task<> serve(net::scope& children, field_service* self);
     [[nodiscard]] net::task<> watch_members();
+    /// Schedules all watches if this node serves other copies of shards than at the last call.
+    void watch_copies();
     [[nodiscard]] net::task<> excuse_former_members();
     void note_move(std::string_view key);
     [[nodiscard]] net::task<> confirm_moves();
@@ -86,8 +94,12 @@ private:
 
     const schema schema_;
     net::event has_moved_;
-    /// The keys of the fields that have moved while they were open, until their local changes are handed over.
-    std::set<std::string> moved_slots_;
+    /// The fields that have moved while they had local changes, until these are handed over.
+    std::map<std::string, std::shared_ptr<field_slot>> moved_slots_;
+    /// By replication factor.
+    std::map<std::size_t, placement::keyspace*> spaces_;
+    /// For each shard of these keyspaces, the incarnation of the copy that this node serves, or 0.
+    std::vector<std::uint64_t> copies_;
     /// The keys of the moving fields that this node may have to confirm.
     std::set<std::string> unconfirmed_;
     /// The key after which excuse_former_members() continues.
@@ -100,6 +112,7 @@ private:
     schema_exchange announcements_;
     commit_exchange commits_;
     conflict_server conflict_server_;
+    cell_server server_;
     field_context context_;
     kept_fields kept_;
     field_converter converter_{context_, [this](std::string_view key) {

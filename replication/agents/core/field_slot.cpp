@@ -42,7 +42,7 @@ crdt::byte_writer& field_slot::buffer() noexcept {
 }
 
 crdt::timestamp field_slot::stamp() {
-    return where() == tier::consensus ? tiers_->consensus.stamp() : context_.store.stamp();
+    return where() == tier::consensus ? tiers_->consensus.stamp() : tiers_->cell.stamp();
 }
 
 bool field_slot::is_pending() const noexcept {
@@ -61,19 +61,48 @@ tier field_slot::where() const noexcept {
 
 bool field_slot::is_ready() {
     tiers_->cell.refresh();
-    const bool is_in_store = where() == tier::crdt || where() == tier::persistent;
-    return tiers_->cell.is_adopted && !(is_in_store && context_.host.is_loading());
+
+    return tiers_->cell.is_adopted && !(tiers_->cell.is_tier_of_cell() && context_.host.is_loading());
 }
 
 net::task<> field_slot::until_ready(net::monotonic_time deadline) {
     while (!is_ready()) {
-        if (context_.host.is_loading() && where() != tier::consensus) {
+        if ((context_.host.is_loading() || (!tiers_->cell.is_known() && must_join())) &&
+            where() != tier::consensus) {
             co_await tiers_->cell.until_loaded(deadline);
         } else if (needs_group()) {
             co_await tiers_->consensus.until_replayed(deadline);
         } else {
-            adopt_epoch();
+            const tier_epoch began = tiers_->cell.epoch();
+            if (must_join()) {
+                const std::function<void()> step = [this] {
+                    join_into_cell();
+                };
+                co_await change_in_epoch(step, deadline);
+            }
+            if (tiers_->cell.epoch() == began && !tiers_->cell.is_adopted) {
+                adopt_epoch();
+            }
         }
+    }
+}
+
+net::task<> field_slot::change_in_epoch(std::function<void()> step, net::monotonic_time deadline) {
+    const tier_epoch began = tiers_->cell.epoch();
+    const std::function<void()> guarded = [&] {
+        if (tiers_->cell.epoch() == began) {
+            step();
+        }
+    };
+    const result<write_receipt> applied = co_await tiers_->cell.change(guarded, deadline);
+    result<> kept = applied;
+    if (applied && !tiers_->cell.is_here() && tiers_->local.has_changes() && tiers_->cell.has_disk()) {
+        // This node is about to drop its local changes, which the crash of another node must not lose.
+        kept = co_await tiers_->cell.home().acknowledge(*field_.stored, applied.value, true,
+                                                        consistency_level::local.durable(), deadline);
+    }
+    if (!kept) {
+        throw refusal(kept.error, kept.reason);
     }
 }
 
@@ -84,11 +113,21 @@ bool field_slot::needs_group() const noexcept {
            (!context_.group.is_readable() || (changes_cell && !context_.has_replayed));
 }
 
-void field_slot::adopt_epoch() {
+bool field_slot::must_join() const noexcept {
+    return tiers_->local.has_changes() || (where() != tier::consensus && !tiers_->cell.is_marked());
+}
+
+void field_slot::join_into_cell() {
+    if (tiers_->cell.is_adopted) {
+        return;
+    }
     tiers_->local.hand_over();
     if (where() != tier::consensus && !tiers_->cell.is_marked()) {
         tiers_->cell.seed();
     }
+}
+
+void field_slot::adopt_epoch() {
     tiers_->local.begin_epoch();
     tiers_->consensus.begin_epoch();
     tiers_->cell.is_adopted = true;
@@ -96,10 +135,12 @@ void field_slot::adopt_epoch() {
 }
 
 void field_slot::try_adopt_epoch() {
-    if (is_ready() || (context_.host.is_loading() && where() != tier::consensus) || needs_group()) {
+    if (is_ready() || (context_.host.is_loading() && where() != tier::consensus) || needs_group() ||
+        (must_join() && !tiers_->cell.is_here())) {
         return;
     }
     try {
+        join_into_cell();
         adopt_epoch();
     } catch (const refusal&) { // NOLINT(bugprone-empty-catch): the store refuses writes for now
     }
@@ -120,7 +161,11 @@ void field_slot::close() noexcept {
     context_.slots.erase(key_);
     try {
         if (has_stranded_changes()) {
+            if (!tiers_->cell.is_here()) {
+                throw refusal(errc::unavailable, "no replica of the field has taken them");
+            }
             tiers_->local.hand_over();
+            tiers_->local.begin_epoch();
         }
     } catch (const std::exception& e) {
         context_.loop.log(
@@ -134,30 +179,46 @@ void field_slot::close() noexcept {
 net::task<bool> field_slot::confirm_epoch(net::nanoseconds timeout) {
     const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
     try {
-        co_await tiers_->cell.until_loaded(deadline);
+        co_await tiers_->cell.until_node_loaded(deadline);
         co_await tiers_->consensus.until_replayed(deadline);
         co_await until_ready(deadline);
         check_declaration();
-        if (!context_.group.is_readable()) {
+        field_cell& cell = tiers_->cell;
+        // A copy that this node does not serve may have changes that no replica has yet.
+        if (cell.home().is_in_transit()) {
             co_return false;
         }
-        const tier_epoch confirmed = tiers_->cell.epoch();
-        // After a restart, the cell's mark tells this node the tier before the group can.
-        tiers_->cell.seed();
-        if (confirmed.stage == epoch_stage::removed && where() == tier::local &&
-            field_.cells->is_removable()) {
-            // No node would ever read or remove the updates that were concurrent with the removal.
-            field_removal removal(*this);
-            tiers_->cell.apply(removal, false);
-        }
-        if (context_.has_disk) {
-            const result<acknowledgements> kept = co_await context_.host.acknowledge_writes(
-                *field_.stored, true, consistency_level::local.durable(), context_.time_left(deadline));
-            if (!kept) {
-                co_return false;
+        const tier_epoch confirmed = cell.epoch();
+        const bool was_here = cell.is_here();
+        const auto is_undisturbed = [&] {
+            return context_.group.is_readable() && cell.epoch() == confirmed;
+        };
+        const std::function<void()> step = [&] {
+            if (!is_undisturbed()) {
+                throw refusal(errc::stale, "the field has moved");
             }
+            // After a restart, the cell's mark tells this node the tier before the group can.
+            cell.seed();
+            if (confirmed.stage == epoch_stage::removed && where() == tier::local &&
+                field_.cells->is_removable()) {
+                // No node would ever read or remove the updates that were concurrent with the removal.
+                field_removal removal(*this);
+                cell.apply(removal, false);
+            }
+        };
+        const result<write_receipt> seeded = co_await cell.change(step, deadline);
+        result<> kept = seeded;
+        if (seeded && cell.has_disk()) {
+            kept = co_await cell.home().acknowledge(*field_.stored, seeded.value, true,
+                                                    consistency_level::local.durable(), deadline);
+        }
+        if (!kept || cell.is_here() != was_here) {
+            co_return false;
         }
         co_await tiers_->consensus.commit_late_changes(deadline);
+        if (cell.is_here() != was_here) {
+            co_return false;
+        }
         std::vector<std::byte> command = raft_fields::encode(confirm_command{key_, confirmed, node()});
         const auto sent = co_await context_.group.propose(std::move(command), context_.time_left(deadline));
         co_return sent.is_ok();
@@ -194,7 +255,8 @@ net::task<result<>> field_slot::update(std::unique_ptr<field_operation> change, 
             }
             check_declaration();
             check_level(wanted);
-            const bool had_value = has_shared_value();
+            const bool had_value =
+                has_shared_value() || (tiers_->cell.is_tier_of_cell() && !tiers_->cell.is_here());
             tier_backend::pending_update pending = tiers_->current().update(*change, wanted, deadline);
             if (pending) {
                 status = co_await std::move(*pending);
@@ -202,9 +264,12 @@ net::task<result<>> field_slot::update(std::unique_ptr<field_operation> change, 
             }
             if (had_value && !has_shared_value() && status.outcome != outcome::rejected &&
                 !change->removes_agent()) [[unlikely]] {
-                context_.on_emptied(*this);
+                co_await context_.on_emptied(this, deadline);
             }
             if (!pending) {
+                if (is_watched_ && tiers_->cell.home().space() != nullptr) [[unlikely]] {
+                    context_.watches.schedule(key_);
+                }
                 context_.count(where(), outcome::ok);
                 co_return result<>();
             }
@@ -241,6 +306,16 @@ net::task<result<>> field_slot::remove(removal_scope scope, consistency_level wa
         if (where() == tier::consensus && !has_value()) {
             co_await tiers_->consensus.catch_up(deadline);
             co_await until_ready(deadline);
+        }
+        if (where() == tier::local && tiers_->cell.has_value()) {
+            // The next handle on a demoted field would begin with the cell's value again.
+            field_removal removal(*this, scope);
+            const std::function<void()> step = [&] {
+                tiers_->cell.apply(removal, false);
+            };
+            check_declaration();
+            check_level(scope == removal_scope::field ? wanted : consistency_level::local);
+            co_await change_in_epoch(step, deadline);
         }
     } catch (const refusal& why) {
         context_.count(where(), outcome::rejected);
@@ -308,7 +383,8 @@ result<> field_slot::named(result<> status) const {
 // --- Reads.
 
 std::optional<field_source> field_slot::try_locate(const consistency_level& wanted) {
-    if (!is_ready() || where() == tier::consensus || !wanted.is_local()) {
+    if (!is_ready() || where() == tier::consensus || !wanted.is_local() ||
+        (tiers_->cell.is_tier_of_cell() && !tiers_->cell.is_here())) {
         return std::nullopt;
     }
     const field_source found = tiers_->current().held();
@@ -334,7 +410,8 @@ net::task<result<field_source>> field_slot::locate(consistency_level wanted, net
 }
 
 std::optional<field_source> field_slot::held() {
-    if (!is_ready() || (where() == tier::consensus && !context_.group.is_readable())) {
+    if (!is_ready() || tiers_->cell.is_missing() ||
+        (where() == tier::consensus && !context_.group.is_readable())) {
         return std::nullopt;
     }
     return tiers_->current().held();
@@ -343,6 +420,10 @@ std::optional<field_source> field_slot::held() {
 net::task<result<>> field_slot::until_held(net::monotonic_time deadline) {
     try {
         co_await until_ready(deadline);
+        if (tiers_->cell.is_tier_of_cell() || tiers_->cell.is_missing()) {
+            co_await tiers_->cell.until_loaded(deadline);
+            co_await until_ready(deadline);
+        }
         if (where() == tier::consensus && !context_.group.is_readable()) {
             co_await tiers_->consensus.until_readable(deadline);
         }

@@ -102,7 +102,7 @@ struct cell_change {
     /// In cluster time: see cell::editor::change().
     std::uint64_t now;
     std::uint64_t deadline;
-    std::uint64_t time = 0;
+    write_time time = {};
 };
 
 /// An update, in the form that each tier needs. The functions may throw `refusal`.
@@ -172,6 +172,14 @@ public:
     /// The key of the field in the store, the group and the cache, such as "worker.settings/7".
     [[nodiscard]] static std::string key_of(std::string_view field, std::string_view agent);
 
+    [[nodiscard]] static std::string_view field_in(std::string_view key) noexcept {
+        return key.substr(0, key.find('/'));
+    }
+
+    [[nodiscard]] static std::string_view agent_in(std::string_view key) noexcept {
+        return key.substr(key.find('/') + 1);
+    }
+
     [[nodiscard]] const std::string& key() const noexcept { return key_; }
 
     [[nodiscard]] std::string_view agent() const noexcept {
@@ -213,6 +221,7 @@ public:
     /// awaited first.
     [[nodiscard]] std::optional<field_source> held();
 
+    /// Also fetches the present value, if only other nodes keep it.
     [[nodiscard]] net::task<result<>> until_held(net::monotonic_time deadline);
 
     /// True if this node holds a value of the field. Ignores the cache.
@@ -299,7 +308,12 @@ private:
     [[nodiscard]] bool is_pending() const noexcept;
     /// True if adopt_epoch() must wait for the group.
     [[nodiscard]] bool needs_group() const noexcept;
+    /// True if the cell needs join_into_cell() before adopt_epoch().
+    [[nodiscard]] bool must_join() const noexcept;
+    void join_into_cell();
     void adopt_epoch();
+    /// Runs `step` like field_cell::change(), if the epoch is still the present one. Throws `refusal` if that fails.
+    [[nodiscard]] net::task<> change_in_epoch(std::function<void()> step, net::monotonic_time deadline);
     /// A quicker has_value() for the shared tiers, which ignores changes that are on their way between tiers.
     [[nodiscard]] bool has_shared_value() const;
     void check_declaration() const;

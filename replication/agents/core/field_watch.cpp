@@ -1,6 +1,7 @@
 #include <phoenix/replication/agents/core/field_watch.hpp>
 
 #include <phoenix/replication/agents/core/field_tiers.hpp>
+#include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/shard/store/change_feed.hpp>
 
 #include <algorithm>
@@ -39,9 +40,6 @@ subscription field_watch::start() {
     subscription started(
         std::shared_ptr<void>(this, [watch = shared_from_this()](void*) { watch->close(); }));
     if (tiers_.cell.epoch().where != tier::cache) {
-        // In any tier, the cell may show a new epoch or late changes.
-        cell_changes_ = list_.changes().subscribe(*slot_->definition().stored, slot_->key(),
-                                                  [this](const change&) { shared_from_this()->update(); });
         capture();
     }
     schedule();
@@ -51,6 +49,7 @@ subscription field_watch::start() {
 void field_watch::close() noexcept {
     is_open_ = false;
     cell_changes_.end();
+    remote_changes_.end();
     cell_patches_.end();
     list_.remove(*slot_, *this);
 }
@@ -62,7 +61,14 @@ void field_watch::schedule() {
         return;
     }
     list_.changes().defer([weak = weak_from_this()] {
-        if (const std::shared_ptr<field_watch> watch = weak.lock()) {
+        if (const std::shared_ptr<field_watch> watch = weak.lock(); watch != nullptr && watch->is_open_) {
+            // A round of the node covers all earlier changes, so it must not wait for the round of a placed copy.
+            if (change_feed* const feed = watch->tiers_.cell.home().changes();
+                watch->copy_ != 0 && feed != nullptr) {
+                feed->deliver([&](const std::exception_ptr& failure) {
+                    watch->list_.changes().defer([failure] { std::rethrow_exception(failure); });
+                });
+            }
             watch->is_scheduled_ = false;
             watch->update();
         }
@@ -80,6 +86,7 @@ void field_watch::update() {
             report_failure();
         }
         capture();
+        start_fetch();
     }
     deliver();
     if (is_open_ && on_loaded_ &&
@@ -106,11 +113,69 @@ void field_watch::report_failure() {
     list_.changes().defer([failure = std::current_exception()] { std::rethrow_exception(failure); });
 }
 
+// --- Following the cell from node to node.
+
+void field_watch::subscribe() {
+    const cell_home& home = tiers_.cell.home();
+    const object_type& type = *slot_->definition().stored;
+    const object_store* const store = home.store();
+    const std::uint64_t copy = store != nullptr && home.space() != nullptr ? store->self().incarnation : 0;
+    if (std::exchange(copy_, copy) != copy) {
+        cell_changes_.end();
+        cell_patches_.end();
+    }
+    if (store != nullptr && !cell_changes_.is_active()) {
+        // In any tier, the cell may show a new epoch or late changes.
+        cell_changes_ = home.changes()->subscribe(type, slot_->key(), [this](const change&) {
+            if (copy_ == 0) {
+                return shared_from_this()->update();
+            }
+            schedule();
+            capture();
+        });
+    }
+    if (store != nullptr || !tiers_.cell.is_tier_of_cell()) {
+        remote_changes_.end();
+    } else if (!remote_changes_.is_active()) {
+        // The reported state may be older than this node's own updates, so it only causes a fetch.
+        remote_changes_ = home.space()->watch_raw(type, slot_->key(), [this](const change&) {
+            is_outdated_ = true;
+            schedule();
+        });
+    }
+}
+
+void field_watch::start_fetch() {
+    field_context& context = tiers_.context;
+    const field_cell& cell = tiers_.cell;
+    if (is_fetching_ || cell.is_here() || (!is_outdated_ && cell.is_adopted && !cell.is_missing())) {
+        return;
+    }
+    if (context.tasks == nullptr || context.loop.now() < next_fetch_) {
+        return list_.wake_at(*this, context.loop.now() + held_poll);
+    }
+    is_fetching_ = true;
+    is_outdated_ = false;
+    context.tasks->spawn(fetch(shared_from_this()));
+}
+
+net::task<> field_watch::fetch(std::shared_ptr<field_watch> self) {
+    net::loop& loop = self->tiers_.context.loop;
+    const net::monotonic_time deadline = net::later(loop.now(), default_timeout);
+    const std::string failure = co_await failure_of(or_throw(self->slot_->until_held(deadline)));
+    if (!failure.empty()) {
+        self->is_outdated_ = true;
+        self->next_fetch_ = net::later(loop.now(), std::chrono::milliseconds(250));
+    }
+    self->is_fetching_ = false;
+    self->schedule();
+}
+
 // --- Making patches.
 
 bool field_watch::is_held() const {
     const field_cell& cell = tiers_.cell;
-    const bool is_handed_over = cell.is_adopted || !tiers_.local.has_changes();
+    const bool is_handed_over = (cell.is_adopted || !tiers_.local.has_changes()) && !cell.is_missing();
     switch (cell.epoch().where) {
     case tier::local:
         return cell.is_adopted;
@@ -126,9 +191,12 @@ void field_watch::capture() {
     try {
         tiers_.cell.refresh();
         const tier where = tiers_.cell.epoch().where;
+        if (where != tier::cache) {
+            subscribe();
+        }
         if (!is_held()) {
             list_.wake_at(*this, tiers_.context.loop.now() + held_poll);
-        } else if (maker_.copy_cell != nullptr && (where == tier::crdt || where == tier::persistent)) {
+        } else if (maker_.copy_cell != nullptr && tiers_.cell.is_tier_of_cell() && tiers_.cell.is_here()) {
             follow_cell();
         } else if (where != tier::cache) {
             cell_patches_.end();
@@ -149,10 +217,13 @@ void field_watch::follow_cell() {
     object_patch& first = queue_patch(cell != nullptr ? maker_.copy_cell(*cell) : type.create_delta());
     first.is_replacement = true;
     first.last_time = tiers_.context.store.wall_time();
-    cell_patches_ = list_.changes().follow(
+    cell_patches_ = tiers_.cell.home().changes()->follow(
         {.type = &type, .key = slot_->key(), .wants_expiry = true, .snapshot = maker_.copy_cell},
         [this](const replication::detail::shared_patch& patch) {
             queue_.push_back(patch);
+            if (copy_ != 0) {
+                return schedule();
+            }
             shared_from_this()->deliver();
         });
 }
@@ -170,6 +241,11 @@ void field_watch::capture_value() {
     } else if (const stored_object* const cell = tiers_.cell.object()) {
         end = cell->deadline();
         has_expired = end <= tiers_.context.store.wall_time();
+        if (!has_expired && end != no_expiry && !tiers_.cell.is_here()) {
+            const std::chrono::microseconds left(
+                std::min<std::uint64_t>(end - tiers_.context.store.wall_time(), 3'600'000'000));
+            list_.wake_at(*this, net::later(tiers_.context.loop.now(), left));
+        }
     }
     if (revision_ != source.at) {
         replace(&source, end, has_expired);

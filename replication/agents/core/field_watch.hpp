@@ -53,6 +53,13 @@ private:
     /// Asks the owner of a cached field at intervals, and ends values that it has not confirmed.
     void poll_cache();
 
+    // --- Following the cell from node to node.
+    /// Subscribes to the store that has the cell, or else to its replicas.
+    void subscribe();
+    /// Starts fetch() if the field's value needs a replica's answer.
+    void start_fetch();
+    [[nodiscard]] static net::task<> fetch(std::shared_ptr<field_watch> self);
+
     // --- Making patches.
     [[nodiscard]] bool is_held() const;
     void follow_cell();
@@ -73,6 +80,8 @@ private:
     bool is_open_ = true;
     bool is_scheduled_ = false;
 
+    /// The incarnation of the placed copy to which the next two subscriptions refer; 0 if there is none.
+    std::uint64_t copy_ = 0;
     subscription cell_changes_;
     /// Active while the subscriber has a copy of the cell.
     subscription cell_patches_;
@@ -84,6 +93,13 @@ private:
     std::size_t queued_bytes_ = 0;
     /// The delta of the last queued patch, if further local deltas may be joined into it.
     field_delta* open_delta_ = nullptr;
+
+    // --- While the cell is not here.
+    subscription remote_changes_;
+    /// True if a replica has reported a change since the last fetch began.
+    bool is_outdated_ = false;
+    bool is_fetching_ = false;
+    net::monotonic_time next_fetch_ = {};
 
     // --- The tier `cache`.
     /// True from the first request until its answer, or until the second request.

@@ -12,10 +12,10 @@ tier_backend::pending_update local_backend::update(field_operation& change, cons
         return std::nullopt;
     }
     if (const auto ttl = field_.declared.ttl()) {
-        check_memory(&change);
+        check_memory(context_.store, &change);
         deadline_ = net::later(context_.loop.now(), *ttl);
     } else if (deadline_ != net::no_deadline) [[unlikely]] {
-        check_memory(&change);
+        check_memory(context_.store, &change);
         deadline_ = slot_.has_local_value() ? deadline_ : net::no_deadline;
     }
     changed_at_ = context_.loop.now();
@@ -33,10 +33,7 @@ void local_backend::note_change() {
 }
 
 void local_backend::remove(field_operation& removal) {
-    if (cell_.has_value()) {
-        // The next handle on a demoted field would begin with the cell's value again.
-        cell_.apply(removal, false);
-    }
+
     removal.apply_locally(writer_);
     has_changes_ = false;
     deadline_ = net::no_deadline;
@@ -50,7 +47,7 @@ net::task<result<bool>> local_backend::expire_after(std::optional<std::chrono::m
         co_return result<bool>::ok(false);
     }
     if (time && deadline_ == net::no_deadline) {
-        check_memory();
+        check_memory(context_.store);
     }
     deadline_ = time ? net::later(context_.loop.now(), *time) : net::no_deadline;
     note_change();
@@ -94,13 +91,18 @@ encoded_state local_backend::export_state() {
 void local_backend::hand_over() {
     expire();
     if (has_changes_ && cell_.epoch().stage == epoch_stage::active) {
-        cell_.join(export_state(), std::nullopt,
+        // A repetition must not give the same dot another timestamp.
+        if (handed_over_.empty()) {
+            handed_over_ = export_state();
+        }
+        cell_.join(handed_over_, std::nullopt,
                    write_times().record(slot_.node(), context_.next_write_time()));
     }
-    has_changes_ = false;
 }
 
 void local_backend::begin_epoch() {
+    has_changes_ = false;
+    handed_over_ = encoded_state();
     const bool is_demoted = cell_.epoch().where == tier::local && cell_.epoch().number != 0;
     slot_.reset_local(is_demoted ? cell_.object() : nullptr);
     ++revision_;

@@ -28,7 +28,7 @@ public:
 
     /// Returns the value as a state for the cell.
     [[nodiscard]] encoded_state export_state();
-    /// Joins the changes into the cell, if there are any. Drops them if the agent was removed.
+    /// Joins the changes into the cell, if there are any. May be repeated until begin_epoch(). Drops them if the agent was removed.
     void hand_over();
     /// Starts the present epoch: with the cell's value if the field is local now, and otherwise empty.
     void begin_epoch();
@@ -43,6 +43,7 @@ private:
     crdt::replica_id writer_ = choose_writer();
     std::uint64_t revision_ = 0;
     bool has_changes_ = false;
+    encoded_state handed_over_;
     net::monotonic_time changed_at_;
     net::monotonic_time deadline_ = net::no_deadline;
 };

@@ -96,11 +96,12 @@ net::task<> raft_backend::until_replayed(net::monotonic_time deadline) {
     }
 }
 
-bool raft_backend::has_enough_voters() const noexcept {
+bool raft_backend::has_enough_voters() const {
     // A commit must need as many nodes as it would in a group that has `factor` voters. This also keeps a group that
     // was bootstrapped by mistake, and has found no other member, from answering.
     const std::size_t voters = voters_in(context_.group);
-    return voters > 0 && voters / 2 >= field_.declared.factor() / 2;
+    const std::size_t factor = field_.declared.factor();
+    return voters > 0 && (voters >= factor || voters / 2 >= context_.at_most_members(factor) / 2);
 }
 
 net::task<> raft_backend::until_enough_voters(net::monotonic_time deadline) {
@@ -135,14 +136,16 @@ net::task<> raft_backend::catch_up(net::monotonic_time deadline) {
     }
     co_await or_refuse(or_throw(context_.group.catch_up(context_.time_left(deadline))));
     context_.has_replayed = true;
+    cell_.refresh();
     if (may_lack_cell()) {
         co_await cell_.until_loaded(deadline);
     }
 }
 
 bool raft_backend::may_lack_cell() const {
-    return context_.host.is_loading() && !field_.declared.ttl() &&
-           context_.agreed.find(cell_.key()) == nullptr;
+    const bool is_unknown = context_.host.is_loading() || !cell_.is_known();
+    return is_unknown && !field_.declared.ttl() &&
+           (context_.agreed.find(cell_.key()) == nullptr || cell_.is_missing());
 }
 
 bool raft_backend::has_copies() const {
@@ -155,7 +158,7 @@ crdt::timestamp raft_backend::stamp() {
     // In a type such as lww_map, a later commit must win even if its writer's clock is behind. The node's own clock is
     // left alone, so that a wrong time in one field cannot spread to other objects.
     const crdt::timestamp successor{stamp_.wall_us, stamp_.logical + 1};
-    stamp_ = std::max(context_.store.stamp(), successor);
+    stamp_ = std::max(cell_.stamp(), successor);
     return stamp_;
 }
 
@@ -213,23 +216,46 @@ std::vector<std::byte> raft_backend::write_command_for(field_operation* change,
 void raft_backend::mark_cell() {
     // A later release may declare another tier. A starting node must then see at once that the value is in the group.
     cell_.refresh();
-    if (cell_.epoch().where == tier::consensus && !cell_.is_marked() && !field_.declared.ttl() &&
-        context_.store.can_change(*field_.stored, cell_.key())) {
-        cell_.join({}, cell_.epoch());
+    if (cell_.is_known() && needs_mark() && !field_.declared.ttl()) {
+        cell_.change_soon([this] {
+            if (needs_mark() && !context_.store.is_frozen() &&
+                cell_.store()->can_change(*field_.stored, cell_.key()) &&
+                context_.agreed.find(cell_.key()) != nullptr) {
+                cell_.join({}, cell_.epoch());
+            }
+        });
     }
 }
 
+bool raft_backend::needs_mark() const noexcept {
+    return cell_.epoch().where == tier::consensus && !cell_.is_marked();
+}
+
 net::task<> raft_backend::begin_commit(waiting_update* first) {
+    if (needs_mark() && cell_.object() != nullptr && with_late_changes(cell_.raft_value().bytes)) {
+        const std::function<void()> mark = [this] {
+            if (needs_mark()) {
+                cell_.join({}, cell_.epoch());
+            }
+        };
+        const result<write_receipt> marked = co_await cell_.change(mark, first->deadline);
+        if (!marked) {
+            throw refusal(marked.error, marked.reason);
+        }
+        co_return;
+    }
     const auto shared = std::make_shared<shared_commit>();
     std::optional<encoded_state> state;
     // The first attempt saves a round trip by assuming that this node's copy is up to date.
     try {
         state = with_late_changes(cell_.raft_value().bytes);
-        if (state && !cell_.is_marked()) {
-            cell_.join({}, cell_.epoch());
-        }
+
         const raft_field* const found = context_.agreed.find(cell_.key());
         stamp_ = found != nullptr ? found->stamp : crdt::timestamp();
+        if (state) {
+            // Nodes that never see the cell must exceed its timestamps, too.
+            stamp_ = std::max(stamp_, cell_.stamp());
+        }
         writer_ = found != nullptr && found->writer != 0 ? found->writer : context_.next_writer();
         write_time_ = 0;
         shared->command = write_command_for(first->change, state);
@@ -246,13 +272,13 @@ net::task<> raft_backend::begin_commit(waiting_update* first) {
         co_return;
     }
     first->join(shared);
-    if (context_.shared_commits != nullptr) {
+    if (context_.tasks != nullptr) {
         add_successors(shared, std::move(state));
     }
     const net::nanoseconds timeout = context_.time_left(shared->deadline);
     if (shared->updates.size() > 1) {
         // The proposal must survive the cancellation of any one update.
-        context_.shared_commits->spawn(shared_commit::run(shared, context_.group, timeout));
+        context_.tasks->spawn(shared_commit::run(shared, context_.group, timeout));
     } else {
         auto sent = co_await context_.group.propose(std::move(shared->command), timeout);
         shared->sent = std::move(sent);
@@ -351,6 +377,11 @@ net::task<result<raft::log_index>> raft_backend::until_accepted(field_operation*
 net::task<result<>> raft_backend::commit(field_operation* change, consistency_level wanted,
                                          net::monotonic_time deadline) {
     const result<raft::log_index> accepted = co_await until_accepted(change, deadline);
+    if (accepted && change != nullptr && change->is_modification() &&
+        field_.declared.durability() == durability_level::replicated &&
+        voters_in(context_.group) / 2 < field_.declared.factor() / 2) {
+        co_return too_few_members();
+    }
     if (!accepted || wanted.is_local()) {
         co_return accepted;
     }

@@ -43,10 +43,11 @@ public:
 private:
     /// True if the field is still in this tier.
     [[nodiscard]] bool is_current();
-    [[nodiscard]] bool has_enough_voters() const noexcept;
+    [[nodiscard]] bool has_enough_voters() const;
     [[nodiscard]] net::task<> until_enough_voters(net::monotonic_time deadline);
-    /// True if an earlier release may have left the field's value in a cell that this node has not loaded yet.
+    /// True if an earlier release or tier may have left the field's value in a cell that this node has not loaded yet.
     [[nodiscard]] bool may_lack_cell() const;
+    [[nodiscard]] bool needs_mark() const noexcept;
     void mark_cell();
     /// Returns a state in the version that the cluster writes. The result may refer to `buffer`.
     [[nodiscard]] encoded_view to_written_version(encoded_view state, encoded_value& buffer) const;

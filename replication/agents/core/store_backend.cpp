@@ -19,37 +19,73 @@ consistency_level store_backend::promised_level() const noexcept {
     return needs_disk ? consistency_level::local.durable() : consistency_level::local;
 }
 
-tier_backend::pending_update store_backend::update(field_operation& change, consistency_level wanted,
-                                                   net::monotonic_time deadline) {
-    const consistency_level promised = promised_level();
-    if (promised.is_durable() && !context_.has_disk) {
+bool store_backend::apply(field_operation& change, consistency_level promised, bool is_awaited) {
+    const object_store& store = *cell_.store();
+    if (promised.is_durable() && !cell_.has_disk()) {
         throw refusal(errc::invalid_options, "the tier persistent needs a disk: set node_options::directory");
     }
-    if (promised.is_durable() && context_.store.is_disk_full()) {
-        throw refusal(errc::storage_full, "the disk of this node is full or has failed");
+    if (promised.is_durable() && store.is_disk_full()) {
+        throw refusal(errc::storage_full,
+                      fmt::format("the disk of node {} is full or has failed", store.self().node));
     }
-    check_memory(&change);
-    const bool is_awaited = !promised.is_local() || !wanted.is_local();
-    const bool has_own_delta = cell_.apply(change, is_awaited);
-    return is_awaited ? pending_update(confirm(has_own_delta, promised, wanted, deadline)) : std::nullopt;
+    check_memory(store, &change);
+    return cell_.apply(change, is_awaited);
 }
 
-net::task<result<>> store_backend::confirm(bool has_own_delta, consistency_level promised,
-                                           consistency_level wanted, net::monotonic_time deadline) {
-    result<acknowledgements> found;
+tier_backend::pending_update store_backend::update(field_operation& change, consistency_level wanted,
+                                                   net::monotonic_time deadline) {
+    if (!cell_.can_change_now()) {
+        return apply_when_possible(&change, wanted, deadline);
+    }
+    const consistency_level promised = promised_level();
+    const bool is_awaited = !promised.is_local() || !wanted.is_local();
+    const bool has_own_delta = apply(change, promised, is_awaited);
+    return is_awaited
+               ? pending_update(confirm(cell_.home().receipt(), has_own_delta, promised, wanted, deadline))
+               : std::nullopt;
+}
+
+net::task<result<>> store_backend::apply_when_possible(field_operation* change, consistency_level wanted,
+                                                       net::monotonic_time deadline) {
+    const consistency_level promised = promised_level();
+    const tier_epoch began = cell_.epoch();
+    bool has_moved = false;
+    bool has_own_delta = false;
+    const std::function<void()> step = [&] {
+        has_moved = cell_.epoch() != began;
+        has_own_delta = !has_moved && apply(*change, promised, true);
+    };
+    const result<write_receipt> applied = co_await cell_.change(step, deadline);
+    if (has_moved) {
+        co_return result<>::rejected(errc::stale, "the field has moved");
+    }
+    if (!applied) {
+        co_return applied;
+    }
+    co_return co_await confirm(applied.value, has_own_delta, promised, wanted, deadline);
+}
+
+net::task<result<>> store_backend::confirm(write_receipt written, bool has_own_delta,
+                                           consistency_level promised, consistency_level wanted,
+                                           net::monotonic_time deadline) {
+    result<> found;
+    const std::size_t disks = std::max<std::size_t>(promised.node_count(), 1);
     if (!promised.is_local()) {
-        found = co_await context_.host.acknowledge_writes(*field_.stored, has_own_delta, promised,
-                                                          context_.time_left(deadline));
+        const std::size_t present = context_.at_most_members(disks);
+        const consistency_level possible =
+            present < disks ? consistency_level::nodes(present).durable() : promised;
+        found = co_await cell_.home().acknowledge(*field_.stored, written, has_own_delta, possible, deadline);
+        if (found && present < disks) {
+            found = too_few_members();
+        }
     }
     if (!found) {
-        const std::size_t disks = std::max<std::size_t>(promised.node_count(), 1);
         co_return result<>::unconfirmed(
             errc::not_durable,
             fmt::format("expected the update on {} disk{}; {}", disks, disks == 1 ? "" : "s", found.reason));
     }
     if (!wanted.is_local()) {
-        found = co_await context_.host.acknowledge_writes(*field_.stored, has_own_delta, wanted,
-                                                          context_.time_left(deadline));
+        found = co_await cell_.home().acknowledge(*field_.stored, written, has_own_delta, wanted, deadline);
     }
     co_return found;
 }
@@ -60,6 +96,10 @@ net::task<result<bool>> store_backend::expire_after(std::optional<std::chrono::m
         throw refusal(
             errc::unsupported_type,
             "a deadline needs a plain value or a removable CRDT, such as counter, set or map, but no record");
+    }
+    co_await cell_.until_loaded(deadline);
+    if (!cell_.is_adopted || !cell_.is_tier_of_cell()) {
+        throw refusal(errc::invalid_request, moved_expiry_advice);
     }
     if (!cell_.has_value()) {
         co_return result<bool>::ok(false);
@@ -77,18 +117,12 @@ field_source store_backend::held() {
 }
 
 net::task<field_source> store_backend::read(consistency_level wanted, net::monotonic_time deadline) {
-    if (!wanted.is_local()) {
-        const auto fresh = co_await context_.host.read_barrier(wanted, context_.time_left(deadline));
-        if (!fresh) {
-            throw refusal(fresh.error, fresh.reason);
-        }
-        cell_.refresh();
-    }
+    co_await cell_.until_loaded(deadline, wanted);
     co_return held();
 }
 
 std::vector<node_id> store_backend::replicas() const {
-    return context_.schema.members();
+    return cell_.home().replicas();
 }
 
 } // namespace phoenix::replication::agents::detail

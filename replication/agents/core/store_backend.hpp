@@ -20,8 +20,13 @@ public:
 private:
     /// Returns the level at which the policy's durability is met in the present tier.
     [[nodiscard]] consistency_level promised_level() const noexcept;
-    [[nodiscard]] net::task<result<>> confirm(bool has_own_delta, consistency_level promised,
-                                              consistency_level wanted, net::monotonic_time deadline);
+    /// Changes a cell that is here. Returns the result of field_cell::apply().
+    [[nodiscard]] bool apply(field_operation& change, consistency_level promised, bool is_awaited);
+    [[nodiscard]] net::task<result<>> apply_when_possible(field_operation* change, consistency_level wanted,
+                                                          net::monotonic_time deadline);
+    [[nodiscard]] net::task<result<>> confirm(write_receipt written, bool has_own_delta,
+                                              consistency_level promised, consistency_level wanted,
+                                              net::monotonic_time deadline);
 };
 
 } // namespace phoenix::replication::agents::detail

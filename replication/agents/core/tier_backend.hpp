@@ -39,12 +39,20 @@ protected:
     ~tier_backend() = default;
 
     /// Refuses to add data while the memory is full.
-    void check_memory(const field_operation* change = nullptr) const {
-        if (context_.store.is_memory_full() && (change == nullptr || change->may_add_data())) [[unlikely]] {
-            throw refusal(errc::memory_full,
-                          "the objects of this node exceed their share of node_options::memory_max: "
-                          "free memory with remove() or shrink(), or raise the limit");
+    static void check_memory(const object_store& store, const field_operation* change = nullptr) {
+        if (store.is_memory_full() && (change == nullptr || change->may_add_data())) [[unlikely]] {
+            throw refusal(errc::memory_full, "the objects of node " + std::to_string(store.self().node) +
+                                                 " exceed their share of node_options::memory_max: "
+                                                 "free memory with remove() or shrink(), or raise the limit");
         }
+    }
+
+    /// Returns the result of an update with durability_level::replicated that all members are too few for.
+    [[nodiscard]] result<> too_few_members() const {
+        return result<>::unconfirmed(errc::not_durable, "the replication factor is " +
+                                                            std::to_string(field_.declared.factor()) +
+                                                            ", but the number of members is " +
+                                                            std::to_string(context_.schema.members().size()));
     }
 
     field_context& context_;

@@ -88,7 +88,7 @@ void watch_list::written(std::string_view key) {
     });
 }
 
-void watch_list::restoring() {
+void watch_list::schedule_all() {
     for (const auto& [key, watch] : watches_) {
         watch->schedule();
     }

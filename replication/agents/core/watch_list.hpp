@@ -31,6 +31,10 @@ public:
     void add(field_slot& slot, field_watch& watch);
     void remove(field_slot& slot, field_watch& watch) noexcept;
 
+    [[nodiscard]] bool empty() const noexcept { return watches_.empty(); }
+
+    void schedule_all();
+
     /// Schedules the watch at this time, unless its timer is set to an earlier one.
     void wake_at(field_watch& watch, net::monotonic_time time);
 
@@ -48,7 +52,7 @@ private:
 
     void expiring(std::string_view key) override { expire(key, tier::consensus); }
 
-    void restoring() override;
+    void restoring() override { schedule_all(); }
 
     [[nodiscard]] bool watches(std::string_view key) const override { return watches_.contains(key); }
 

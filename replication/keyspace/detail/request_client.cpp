@@ -30,8 +30,9 @@ constexpr net::nanoseconds retry_pause_max = std::chrono::milliseconds(50);
 
 } // namespace
 
-net::task<codec::placement_reply>
-request_client::call(space_machine& space, codec::placement_request& request, net::nanoseconds timeout) {
+net::task<codec::placement_reply> request_client::call(space_machine& space,
+                                                       codec::placement_request& request,
+                                                       net::nanoseconds timeout, node_id preferred) {
     space.expect_node();
     net::loop& owner = *shared_.node.loop;
     const net::monotonic_time deadline = net::later(owner.now(), timeout);
@@ -42,7 +43,7 @@ request_client::call(space_machine& space, codec::placement_request& request, ne
     net::nanoseconds pause = retry_pause_min;
     std::optional<codec::placement_reply> last;
     for (std::size_t attempts = 0; owner.now() < deadline; pause = std::min(2 * pause, retry_pause_max)) {
-        if (const std::optional<link_id> link = choose(space, shard, attempts)) {
+        if (const std::optional<link_id> link = choose(space, shard, attempts, preferred)) {
             const net::monotonic_time until = std::min(deadline, net::later(owner.now(), patience));
             space.counters().forwarded += *link != own_link ? 1 : 0;
             request.transfer = next_number();
@@ -81,10 +82,14 @@ request_client::call(space_machine& space, codec::placement_request& request, ne
 }
 
 std::optional<link_id> request_client::choose(const space_machine& space, std::uint32_t shard,
-                                              std::size_t attempts) const {
+                                              std::size_t attempts, node_id preferred) const {
     // All nodes prefer the same replica, so that successive writes of a key usually see each other.
     std::vector<std::tuple<bool, bool, std::uint64_t, link_id>> ranked;
     for (const auto& [link, peer] : space.shard(shard).peers()) {
+        if (peer.node == preferred && attempts == 0 && peer.theirs.serves &&
+            !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node)) {
+            return shared_.calls->has_room(link, shared_.method()) ? std::optional(link) : std::nullopt;
+        }
         if (peer.theirs.serves && shared_.calls->has_room(link, shared_.method())) {
             const bool is_responsive = !shared_.calls->is_overdue(link) &&
                                        !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node);

@@ -19,12 +19,13 @@ public:
 
     /// Returns the last reply. Without one, the status is `failed` if the request was sent, and `elsewhere` if it was
     /// not. Sets the space of `request`, which must outlive the task.
-    [[nodiscard]] net::task<codec::placement_reply>
-    call(space_machine& space, codec::placement_request& request, net::nanoseconds timeout);
+    [[nodiscard]] net::task<codec::placement_reply> call(space_machine& space,
+                                                         codec::placement_request& request,
+                                                         net::nanoseconds timeout, node_id preferred);
 
     /// Returns the link for a request's next attempt; nothing if no node can take it now.
     [[nodiscard]] std::optional<link_id> choose(const space_machine& space, std::uint32_t shard,
-                                                std::size_t attempts) const;
+                                                std::size_t attempts, node_id preferred = 0) const;
 
     /// Returns a number above 0 that this process has not used for a transfer or a poll.
     [[nodiscard]] std::uint64_t next_number() noexcept { return ++last_number_; }

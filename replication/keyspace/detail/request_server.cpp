@@ -101,7 +101,8 @@ std::optional<codec::placement_reply> request_server::begin(net::monotonic_time 
             operation_effect effect = carry_out(shared_, objects, data.subscribers().changes(), request);
             open.has_own_delta = effect.has_own_delta;
             open.value = std::move(effect.value);
-            open.awaits_disk = data.has_disk() && (objects.has_strict_changes() || data.is_disk_behind());
+            open.awaits_disk = data.has_disk() &&
+                               (effect.awaits_disk || objects.has_strict_changes() || data.is_disk_behind());
             // The level may take long, and the argument may be large.
             open.request.argument = std::vector<std::byte>();
         }

@@ -182,8 +182,9 @@ void space_machine::receive(net::monotonic_time now, link_id link,
 
 void space_machine::accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request) {
     const std::uint32_t shard = request.shard;
-    const bool is_prefix =
-        request.action == codec::placement_action::list || request.action == codec::placement_action::watch;
+    // An operation without a key may name any shard: see request_options::shard.
+    const bool is_prefix = request.key.empty() || request.action == codec::placement_action::list ||
+                           request.action == codec::placement_action::watch;
     if (const shard_range range = shards_of(options(), request.key, is_prefix);
         shard < range.first || shard >= range.end) {
         return send_reply(

@@ -201,9 +201,13 @@ net::task<> write_manifest_file(std::string path, std::vector<std::byte> encoded
     std::vector<std::byte> content;
     append_record(content, head, encoded);
     content.resize((content.size() / manifest_block_bytes + 1) * manifest_block_bytes);
+    const std::size_t second = content.size();
     append_record(content, head, encoded);
     net::file file = co_await net::file::open(std::move(path), write_truncated);
-    co_await file.write_at(0, content);
+    // A single write that is lost or misdirected must not take both records with it.
+    const std::span<const std::byte> bytes = content;
+    co_await file.write_at(0, bytes.first(second));
+    co_await file.write_at(second, bytes.subspan(second));
     co_await file.sync_data();
 }
 

@@ -103,6 +103,12 @@ const stored_object& object_store::unpack(std::size_t index) const {
     return working_set_->admit(objects_.at(index));
 }
 
+const stored_object& object_store::lend(std::size_t index) {
+    stored_object& object = working_set_->admit(objects_.at(index));
+    object.is_lent_ = true;
+    return use(object);
+}
+
 void object_store::erase(stored_object& object) noexcept {
     working_set_->erase(object);
     objects_.erase(object);
@@ -493,6 +499,7 @@ void object_store::write(const stored_object& object, writer write, std::uint64_
 
 void object_store::note_pending(stored_object& object) {
     ++pending_changes_;
+    object.is_lent_ = false;
     if (!object.is_pending_) {
         pending_.push_back(&object);
         object.is_pending_ = true;

@@ -322,6 +322,14 @@ public:
         return objects_.find(type, key);
     }
 
+    // --- Changes that another node computes under this store's identity.
+
+    /// Unpacks an object. Its is_lent() is then true until its next local change, or until it is packed or relocated.
+    const stored_object& lend(std::size_t index);
+
+    /// The numbers above which the dots and shares of a new object start.
+    [[nodiscard]] const crdt::used_numbers& erased_numbers() const noexcept { return used_; }
+
     // --- The compact form. Reading or changing a state unpacks its object; at() and find_object() do not.
 
     /// Returns an object of this store as a typed_object, and keeps it in that form for a while.

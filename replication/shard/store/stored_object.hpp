@@ -160,6 +160,9 @@ public:
 
     [[nodiscard]] bool is_watched() const noexcept { return is_watched_; }
 
+    /// See object_store::lend().
+    [[nodiscard]] bool is_lent() const noexcept { return is_lent_; }
+
     /// The number of the object's last change (object_store::changes).
     [[nodiscard]] std::uint64_t changed() const noexcept { return changed_; }
 
@@ -180,6 +183,7 @@ private:
     bool is_pending_ : 1 = false;
     bool is_watched_ : 1 = false;
     bool is_removed_ : 1 = false;
+    bool is_lent_ : 1 = false;
     /// True if the object was used since the working set's last visit. It is then unpacked, and a member of that set.
     bool is_used_ : 1 = false;
 };

@@ -162,7 +162,7 @@ BOOST_FIXTURE_TEST_SUITE(founded, worker_lab)
 
 BOOST_AUTO_TEST_CASE(a_full_disk_rejects_only_the_updates_that_need_it) {
     world.change_disk(machine(1), {.capacity_bytes = 1});
-    for (int round = 0; round < 20 && !node(1).objects().is_disk_full(); ++round) {
+    for (int round = 0; round < 20 && !testing::store_of(on(1).audit).is_disk_full(); ++round) {
         (void)finish(1, on(1).on_disk.set(std::string(50'000, 'x'), 100ms));
     }
     BOOST_TEST(says(text_of(1, on(1).audit.update(append_entry)), {"rejected", "is full"}));
@@ -172,7 +172,7 @@ BOOST_AUTO_TEST_CASE(a_full_disk_rejects_only_the_updates_that_need_it) {
 
 BOOST_AUTO_TEST_CASE(fields_can_only_shrink_while_the_memory_is_full) {
     apply(1, on(1).tags.update([](auto all) { all.add("red"); }));
-    node(1).objects().set_exceeded_share(1);
+    testing::store_of(on(1).name).set_exceeded_share(1);
     BOOST_TEST(says(text_of(1, on(1).name.set("ann")), {"rejected", "memory_max"}));
     apply(1, on(1).name.shrink([](std::string& name) { name.clear(); }));
     apply(1, on(1).tags.shrink([](auto all) { all.remove("red"); }));

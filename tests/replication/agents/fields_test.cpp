@@ -53,7 +53,7 @@ struct worker {
     field<std::string> lease{policy::consensus.with_ttl(10s)};
     field<std::string> session{policy::crdt.with_ttl(10s)};
     field<std::string> on_disk{policy::crdt.with_durability(durability_level::disk)};
-    field<std::string> payment{on_two_disks};
+    field<std::string> payment{on_two_disks.on_all_nodes()};
     field<std::string> name;
     field<set<std::string>> tags;
     field<crdt::lww_map<std::string, int>> scores;
@@ -263,7 +263,7 @@ BOOST_AUTO_TEST_CASE(ttl) {
         BOOST_TEST(value_of(1, (on(1).*member).read(consistency_level::all)) == "carol");
     }
     world.run_for(60s);
-    BOOST_TEST(node(1).objects().size() == 0U);
+    BOOST_TEST(cells_on(1) == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_field_that_a_provisional_time_hides_is_not_started_anew) {
@@ -271,7 +271,7 @@ BOOST_AUTO_TEST_CASE(a_field_that_a_provisional_time_hides_is_not_started_anew) 
     // The absence of a member keeps the expired field in the store.
     world.isolate(machine(3));
     world.run_for(11s);
-    node(1).objects().deadlines().set_trust(time_trust::provisional);
+    testing::store_of(on(1).session).deadlines().set_trust(time_trust::provisional);
     BOOST_TEST((finish(1, on(1).session.set("bob")).outcome == outcome::rejected));
     // The node confirms its time again within a second.
     world.run_for(2s);
@@ -311,7 +311,7 @@ BOOST_AUTO_TEST_CASE(local_state) {
     BOOST_TEST(value_of(1, on(1).local_count.read(total)) == 1);
     BOOST_TEST(value_of(1, open<worker>(1, "8").scratch.read()) == 0);
     BOOST_TEST(value_of(2, on(2).scratch.read()) == 0);
-    BOOST_TEST(node(1).objects().size() == 0U);
+    BOOST_TEST(cells_on(1) == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(crdt_state) {
@@ -928,7 +928,7 @@ BOOST_AUTO_TEST_CASE(errors_at_the_start_name_the_field) {
     BOOST_TEST(says(error_of(start), {"worker.settings", "node_options::directory"}));
     options.directory = "unused";
     options.members = {1, 2};
-    BOOST_TEST(says(error_of(start), {"worker.settings", "with_factor()"}));
+    BOOST_TEST(error_of(start) == "no error");
 
     replication::node self(here, options, schema().add<first_release>("worker"));
     BOOST_TEST(says(error_of([&] { (void)self.open_agent<worker>("7"); }), {"schema::add"}));

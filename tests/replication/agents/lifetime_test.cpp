@@ -82,7 +82,7 @@ struct session_lab : testing::state_lab<session> {
         world.run_for(15s);
         for (const node_id id : {1, 2, 3}) {
             BOOST_TEST(ids_on(id).empty());
-            BOOST_TEST(node(id).objects().size() == 0U);
+            BOOST_TEST(cells_on(id) == 0U);
             BOOST_TEST(says(metrics_of(id), {"in_group 0", "moving 0", "kept_bytes 0"}));
         }
     }
@@ -351,10 +351,10 @@ BOOST_AUTO_TEST_CASE(a_field_can_be_given_a_deadline_in_every_tier) {
 BOOST_AUTO_TEST_CASE(a_token_covers_the_updates_of_fields) {
     world.isolate(machine(2));
     apply(1, on(1).shared.set(1));
-    const causal_token token = node(1).token();
-    BOOST_TEST(!finish(2, node(2).reach(token, 100ms)));
+    const causal_token token = on(1).token();
+    BOOST_TEST(!finish(2, on(2).reach(token, 100ms)));
     world.rejoin(machine(2));
-    apply(2, node(2).reach(token, 10s));
+    apply(2, on(2).reach(token, 10s));
     BOOST_TEST(value_of(2, on(2).shared.read()) == 1);
 }
 

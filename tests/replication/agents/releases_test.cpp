@@ -113,8 +113,9 @@ net::task<file_hashes> hash_files() {
 }
 
 struct release_lab : testing::any_state_lab {
-    explicit release_lab(const release& initial, bool has_disks = true) : any_state_lab(3, initial) {
-        for (const node_id id : {1, 2, 3}) {
+    explicit release_lab(const release& initial, bool has_disks = true, std::uint64_t nodes = 3)
+        : any_state_lab(nodes, initial) {
+        for (node_id id = 1; id <= nodes; ++id) {
             at(id).options.directory = has_disks ? "/" : "";
             at(id).options.durability.snapshot_after_bytes = 4096;
             at(id).options.raft.snapshot_after_entries = 10;
@@ -615,6 +616,13 @@ BOOST_AUTO_TEST_CASE(a_conversion_that_fails_on_a_field_ends_no_node) {
     }
 }
 
+void with_finalized_fields(schema& kinds) {
+    using state = service_state<second::feature>;
+    kinds.add<state>("service",
+                     {version(&state::settings, 2), version(&state::profile, 2), version(&state::cached, 2),
+                      version(&state::merged, 2), version(&state::audit, 2)});
+}
+
 BOOST_AUTO_TEST_CASE(fields_of_all_tiers_are_converted) {
     using state = service_state<second::feature>;
     const release convert = with_converted_fields(up);
@@ -642,11 +650,7 @@ BOOST_AUTO_TEST_CASE(fields_of_all_tiers_are_converted) {
 
     lab.deploy({2, 1}, convert);
     BOOST_TEST(lab.finalize(3) == "ok");
-    lab.deploy({1, 2, 3}, [](schema& kinds) {
-        kinds.add<state>("service",
-                         {version(&state::settings, 2), version(&state::profile, 2),
-                          version(&state::cached, 2), version(&state::merged, 2), version(&state::audit, 2)});
-    });
+    lab.deploy({1, 2, 3}, with_finalized_fields);
     auto& last = lab.open<state>(2);
     for (const auto* const each : {&last.settings, &last.profile, &last.merged}) {
         BOOST_TEST(lab.value_of(2, each->read()).percent == 100);
@@ -655,6 +659,33 @@ BOOST_AUTO_TEST_CASE(fields_of_all_tiers_are_converted) {
         BOOST_TEST(std::ranges::equal(lab.value_of(2, lab.open<state>(2, id).audit.read()), std::vector{100},
                                       {}, &second::feature::percent));
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_is_no_replica_takes_part_in_a_conversion) {
+    using state = service_state<second::feature>;
+    release_lab lab(with_agents<first::feature>, true, 4);
+    lab.bootstrap();
+    const std::vector<node_id> replicas = lab.open<service_state<first::feature>>(1).audit.replicas();
+    const node_id other(1 + 2 + 3 + 4 - replicas.at(0) - replicas.at(1) - replicas.at(2));
+    const auto append = [](int percent) {
+        return [percent](auto all) {
+            all.append({percent});
+        };
+    };
+    lab.deploy({other}, with_converted_fields(up));
+    auto& latest = lab.open<state>(other);
+    lab.apply(other, latest.profile.set(second::feature{100}));
+    lab.apply(other, latest.audit.update(append(100)));
+    BOOST_TEST(says(lab.text_of(other, latest.audit.update(append(20))), {"rejected", "finalize_upgrade"}));
+
+    lab.deploy(replicas, with_converted_fields(up));
+    BOOST_TEST(lab.finalize(other) == "ok");
+    lab.apply(other, latest.audit.update(append(20)));
+    lab.deploy({1, 2, 3, 4}, with_finalized_fields);
+    auto& last = lab.open<state>(other);
+    BOOST_TEST(lab.value_of(other, last.profile.read()).percent == 100);
+    BOOST_TEST(std::ranges::equal(lab.value_of(other, last.audit.read()), std::vector{100, 20}, {},
+                                  &second::feature::percent));
 }
 
 // --- Raft state machines.

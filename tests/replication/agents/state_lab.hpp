@@ -8,6 +8,7 @@
 
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/agents/core/field_tiers.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
@@ -43,6 +44,11 @@ namespace phoenix::replication::testing {
         return e.what();
     }
     return "no error";
+}
+
+/// Precondition: the field's node is one of its replicas.
+[[nodiscard]] inline object_store& store_of(const agents::field_base& field) {
+    return *agents::detail::field_access::bound_slot(field)->tiers().cell.store();
 }
 
 class agent_machine {
@@ -106,6 +112,7 @@ public:
             added.options = sim_lab::options(id, addresses);
             added.options.members = members;
             added.options.directory = "/";
+            added.options.placement.field_shards = 2;
             // Filling a simulated segment of the default size takes longer than most tests.
             added.options.durability.journal.segment_bytes = 64UL * 1024;
             added.options.raft.log.journal.segment_bytes = 64UL * 1024;
@@ -126,6 +133,16 @@ public:
     [[nodiscard]] replication::node& node(node_id id) {
         run_until([&] { return at(id).running != nullptr; });
         return *at(id).running;
+    }
+
+    /// Returns the number of objects in all shards of a node, including removed ones.
+    [[nodiscard]] std::size_t cells_on(node_id id) {
+        const node_status status = node(id).status();
+        std::size_t count = status.objects;
+        for (const placement::space_status& each : status.keyspaces) {
+            count += each.objects;
+        }
+        return count;
     }
 
     /// The agent lasts until the process ends.

@@ -41,6 +41,8 @@ public:
     virtual subscription on_prefix(std::string prefix, event_handler handler,
                                    std::function<void()> on_loaded) = 0;
 
+    [[nodiscard]] virtual bool has_prefix_events() const { return true; }
+
     [[nodiscard]] virtual bool is_settled() const = 0;
     [[nodiscard]] virtual bool is_replica_of(const std::string& key) const = 0;
     /// The number of objects in this node's memory, including removed ones.

@@ -1,5 +1,6 @@
 // One suite of behaviour for all kinds of replicated objects.
 #include "behaviour_lab.hpp"
+#include "field_adapter.hpp"
 
 namespace phoenix::replication::testing::behaviour {
 
@@ -9,7 +10,8 @@ void for_each_kind(const std::function<void(behaviour_lab&)>& test, const node_o
     const state_kind ordinary{"ordinary", [](node& self) {
                                   return std::make_unique<ordinary_adapter>(self);
                               }};
-    for (const state_kind& kind : {ordinary, placed_kind(true), placed_kind(false)}) {
+    for (const state_kind& kind :
+         {ordinary, placed_kind(true), placed_kind(false), field_kind(true), field_kind(false)}) {
         BOOST_TEST_CONTEXT(kind.name) {
             behaviour_lab lab(kind, options);
             test(lab);
@@ -138,6 +140,9 @@ BOOST_AUTO_TEST_CASE(the_subscriber_of_a_key_gets_each_kind_of_event) {
 
 BOOST_AUTO_TEST_CASE(the_subscriber_of_a_prefix_gets_the_present_objects_and_misses_nothing_in_a_partition) {
     for_each_kind([](behaviour_lab& lab) {
+        if (!lab.at(lab.user).has_prefix_events()) {
+            return;
+        }
         lab.put(lab.key, "tea");
         lab.put("{u}a", "gin");
         event_log events;

@@ -1,0 +1,135 @@
+// One node for million_agents.py.
+//
+//   phoenix_bench_agents_node ID FOLDER placed|full FOUNDERS PORT...
+//
+// The node listens on the port with the number ID. It answers each line of its standard input with one line:
+//
+//   write FIRST END     updates the agents with these ids, and prints the number of failures
+//   check FIRST END     reads them, and prints the number of wrong or failed reads
+//   status              prints: 1 if settled, the members, cells, loaded shards, and bytes received for new shards
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/node.hpp>
+
+#include <chrono>
+#include <cstdint>
+#include <iostream>
+#include <string>
+#include <vector>
+
+#include <poll.h>
+
+namespace {
+
+using namespace phoenix;
+using namespace std::chrono_literals;
+namespace agents = replication::agents;
+
+template <bool IsPlaced>
+struct visitor {
+    static constexpr agents::policy rules =
+        IsPlaced ? agents::policy::crdt : agents::policy::crdt.on_all_nodes();
+
+    agents::field<agents::counter> visits{agents::runtime_policy(rules)};
+    agents::field<std::string> name{agents::runtime_policy(rules)};
+};
+
+struct job {
+    bool is_write = false;
+    std::uint64_t next = 0;
+    std::uint64_t end = 0;
+    std::uint64_t failures = 0;
+};
+
+template <class State>
+net::task<> work(replication::node* self, job* shared) {
+    const auto increment = [](auto visits) {
+        visits.increment();
+    };
+    while (shared->next < shared->end) {
+        const std::string id = std::to_string(shared->next++);
+        const std::string name = "visitor " + id;
+        agents::agent<State> one = self->open_agent<State>(id);
+        if (shared->is_write) {
+            const replication::result<> counted = co_await one.visits.update(increment, 60s);
+            const replication::result<> named = co_await one.name.set(name, 60s);
+            shared->failures += counted && named ? 0U : 1U;
+            co_await self->throttle();
+        } else {
+            const auto seen = co_await one.snapshot(60s);
+            shared->failures +=
+                seen.value[&State::visits].value() == 1 && seen.value[&State::name] == name ? 0U : 1U;
+        }
+        co_await net::yield();
+    }
+}
+
+void print_status(replication::node& self) {
+    const auto spaces = self.status().keyspaces;
+    if (spaces.empty()) {
+        std::cout << !self.is_loading() << " 1 " << self.objects().size() << " 0 0" << std::endl;
+        return;
+    }
+    const replication::placement::space_status& now = spaces.front();
+    std::cout << now.is_settled() << ' ' << self.members()->status().members.size() << ' ' << now.objects
+              << ' ' << now.counters.loaded << ' ' << now.counters.moved_bytes << std::endl;
+}
+
+template <class State>
+net::task<> obey(replication::node* self) {
+    constexpr std::size_t clients = 64;
+    for (;;) {
+        for (pollfd input{0, POLLIN, 0}; ::poll(&input, 1, 0) == 0;) {
+            co_await net::sleep_for(20ms);
+        }
+        std::string command;
+        if (!(std::cin >> command)) {
+            co_return;
+        }
+        if (command == "status") {
+            print_status(*self);
+            continue;
+        }
+        job shared{.is_write = command == "write"};
+        std::cin >> shared.next >> shared.end;
+        std::vector<net::task<>> all;
+        while (all.size() < clients) {
+            all.push_back(work<State>(self, &shared));
+        }
+        co_await net::when_all(std::move(all));
+        std::cout << shared.failures << std::endl;
+    }
+}
+
+template <class State>
+void run(const replication::node_options& options) {
+    net::loop loop;
+    replication::node self(loop, options, agents::schema().add<State>("visitor"));
+    loop.run(net::when_any(self.run(), obey<State>(&self)));
+}
+
+} // namespace
+
+int main(int count, char** words) {
+    const std::vector<std::string> arguments(words, words + count);
+    if (arguments.size() < 6) {
+        std::cerr << "usage: phoenix_bench_agents_node ID FOLDER placed|full FOUNDERS PORT...\n";
+        return 2;
+    }
+    replication::node_options options;
+    options.id = std::stoi(arguments[1]);
+    options.directory = arguments[2];
+    options.cluster = "visitors";
+    options.secret = "the secret of a benchmark on loopback";
+    for (std::size_t index = 5; index < arguments.size(); ++index) {
+        options.peers.push_back("127.0.0.1:" + arguments[index]);
+    }
+    const std::string address = options.peers.at(options.id - 1);
+    options.listen = net::endpoint::parse(address);
+    options.raft_members = replication::member_options{.address = address};
+    options.bootstrap_expect = std::stoul(arguments[4]);
+    arguments[3] == "placed" ? run<visitor<true>>(options) : run<visitor<false>>(options);
+}
