@@ -337,8 +337,9 @@ public:
     /// Opens a Raft group that holds a map of strings. Like open_group(), but may be called again for the same name.
     [[nodiscard]] raft::kv open_kv(const std::string& name);
 
-    /// Opens a keyspace, which lives as long as the node. Call this before run(), with equal layouts on all members.
-    /// Throws errc::invalid_options if the node runs, if an option is invalid, or if the name is in use.
+    /// Opens a keyspace, before or during run(). It lives as long as the node. Open it on all members, with equal layouts.
+    /// Until then, a node keeps the keyspace's data, but counts as a member that is down. Throws errc::invalid_options if
+    /// an option is invalid, if the name is in use, or if the node has restored objects with another number of shards.
     [[nodiscard]] placement::keyspace& open_keyspace(const placement::space_options& layout);
 
     /// Opens the causal broadcast, which lives as long as the node. Call this once, before run(), on all members.

@@ -5,6 +5,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
@@ -92,6 +93,8 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                                              options.directory, options.durability)),
       shard_({owner, types_, members_, clocks_, work_, *this, log_.get()}, first_identity(owner, options),
              shard_options_of(options)),
+      placed_({owner, types_, list_, clocks_, shard_, log_.get(), options.placement.log_bytes_max},
+              shard_options_of(options)),
       domains_(domain_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), options.session, *this),
       detector_(options.detector, options.session.ping_interval),
@@ -102,7 +105,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.delta.frames)),
       protocols_(owner, options.id), memory_(memory_shares_of(options)),
       admits_restrictive_nodes_(options.admits_restrictive_nodes),
-      upgrades_(owner, list_, shard_, log_.get(), *this, options.finalizes_upgrades) {
+      upgrades_(owner, list_, shard_, placed_, log_.get(), *this, options.finalizes_upgrades) {
     declare_types(formats(), types_);
     formats().on_change([this] {
         shard_.publish_capabilities();
@@ -144,7 +147,6 @@ node_impl::~node_impl() {
 }
 
 void node_impl::add(service& added) {
-    PHOENIX_ASSERT(!is_running_, "services are added before run()");
     added.attach({loop_, self(), others(), detector_, rpc_, domains_, *this});
     for (protocol* const each : added.protocols()) {
         if (each != &added) {
@@ -165,6 +167,7 @@ void node_impl::members_changed() {
         list_.merge({.node = self().node, .zone = {self().incarnation, zone_}});
     }
     shard_.members_changed();
+    placed_.members_changed();
     have_targets_changed_ = true;
     work_.set();
 }
@@ -217,8 +220,10 @@ net::task<> node_impl::interrupt_recovery() {
 net::task<> node_impl::recover() {
     const bool has_peers = !mesh_.targets().empty();
     const net::monotonic_time began = loop_.now();
-    co_await net::when_any(log_->recover(has_peers), interrupt_recovery());
+    const copy_factory create_copy = std::bind_front(&placed_shards::restore, &placed_);
+    co_await net::when_any(log_->recover(has_peers, create_copy), interrupt_recovery());
     shard_.publish_capabilities();
+    placed_.members_changed();
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(loop_.now() - began);
     loop_.log(net::log_level::info, node_component, "restored",
               fmt::format("restored {} objects from disk in {} ms", log_->objects(), took.count()),
@@ -245,13 +250,19 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     children.spawn(self->upgrades_.run());
     co_await self->stop_requested_.wait();
     self->shard_.begin_stop();
+    const net::monotonic_time handover_due =
+        net::later(self->loop_.now(), self->domains_.shard.life.handover_max);
     self->presence_->stop();
     const bool has_left = self->is_non_member_ && self->source_->has_handed_over();
     if (!has_left) {
         co_await self->shard_.until_handed_over();
     }
     const net::monotonic_time deadline = net::later(self->loop_.now(), std::chrono::seconds(1));
-    while (self->protocols_.delays_stop() && self->loop_.now() < deadline) {
+    // The shards give up by themselves, and log what they have not delivered. Their limit here is only a safeguard.
+    const net::monotonic_time shards_due =
+        net::later(std::max(handover_due, deadline), std::chrono::seconds(1));
+    while ((self->protocols_.delays_stop() && self->loop_.now() < deadline) ||
+           (self->placed_.is_handing_over() && self->loop_.now() < shards_due)) {
         co_await net::sleep_for(std::chrono::milliseconds(1));
     }
     if (self->log_) {
@@ -748,6 +759,12 @@ void node_impl::set_leaving(leaving_step step) {
     work_.set();
 }
 
+std::string node_impl::leaving_obstacle() const {
+    const std::string unclaimed = placed_.find_unclaimed();
+    return unclaimed.empty() ? protocols_.leaving_obstacle()
+                             : unclaimed + " cannot move until this node opens the keyspace";
+}
+
 void node_impl::write_metrics(telemetry::metric_writer& out) {
     const node_status now = status(status_scope::brief);
     write_node_metrics(out, now);
@@ -798,12 +815,15 @@ placement::domain_settings node_impl::domain_settings_of(const node_options& opt
             .members = &list_,
             .clocks = &clocks_,
             .census = &shard_.census(),
+            .placed = &placed_,
             .log = log_.get(),
             .is_fenced = std::bind_front(&node_impl::is_fenced, this),
             .has_unsent_frames = std::bind_front(&node_impl::has_unsent_frames, this),
-            .spawn = [this](net::task<> work) {
-                tasks_->spawn(std::move(work));
-            }};
+            .update_windows = [this] { protocols_.update_windows(); },
+            .spawn =
+                [this](net::task<> work) {
+                    tasks_->spawn(std::move(work));
+                }};
 }
 
 cluster_lag node_impl::lag() {

@@ -192,7 +192,7 @@ private:
 
     void set_leaving(leaving_step step) override;
 
-    [[nodiscard]] std::string leaving_obstacle() const override { return protocols_.leaving_obstacle(); }
+    [[nodiscard]] std::string leaving_obstacle() const override;
 
     [[nodiscard]] bool keeps_data() const noexcept override { return shard_.has_disk(); }
 
@@ -255,6 +255,7 @@ private:
     /// Null without node_options::directory.
     const std::unique_ptr<shard_log> log_;
     shard shard_;
+    placed_shards placed_;
     const placement::domain_settings domains_;
     /// Empty without recording_options::path.
     std::optional<frame_recorder> recorder_;

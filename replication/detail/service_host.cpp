@@ -1,6 +1,7 @@
 #include <phoenix/replication/detail/service_host.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
@@ -53,12 +54,18 @@ void service_host::attach(node_impl& core) {
 
 void service_host::add(service& added) {
     if (has_started_) {
-        throw_error(
-            errc::invalid_options,
-            "adding a service, a keyspace or causal broadcast: expected a node that does not run yet");
+        throw_error(errc::invalid_options,
+                    "adding a service or causal broadcast: expected a node that does not run yet");
     }
+    add_at_any_time(added);
+}
+
+void service_host::add_at_any_time(service& added) {
     core_->add(added);
     services_.push_back(&added);
+    if (tasks_ != nullptr) {
+        tasks_->spawn(added.run());
+    }
 }
 
 void service_host::keep(std::shared_ptr<void> owned) {
@@ -89,7 +96,9 @@ net::task<> service_host::run_services(net::scope& children, service_host* host)
     for (service* const each : host->services_) {
         children.spawn(each->run());
     }
-    co_await children.join();
+    host->tasks_ = &children;
+    const scope_exit at_end([host] { host->tasks_ = nullptr; });
+    co_await net::sleep_until(net::no_deadline);
 }
 
 net::task<> service_host::bootstrap(net::nanoseconds timeout) {

@@ -35,6 +35,9 @@ public:
     [[nodiscard]] net::task<> run();
     [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout);
 
+    /// Like add(), for a service that copes with peers that have begun without it.
+    void add_at_any_time(service& added);
+
     /// Keeps an object alive as long as the node. Precondition: it is not null.
     void keep(std::shared_ptr<void> owned);
 
@@ -60,6 +63,8 @@ private:
     std::optional<member_service> members_;
     std::vector<std::shared_ptr<void>> owned_;
     std::vector<service*> services_;
+    /// Null unless the services run.
+    net::scope* tasks_ = nullptr;
     bool has_started_ = false;
 };
 

@@ -125,7 +125,7 @@ net::task<bool> upgrade_coordinator::convert() {
             are_converted = (!declared.convert || declared.convert()) && are_converted;
         }
     }
-    if (finalized.empty() || !are_converted || !shard_.is_current()) {
+    if (finalized.empty() || !are_converted || !shard_.is_current() || !placed_.pass_barrier()) {
         co_return finalized.empty();
     }
     // The question follows the catalog on each link. So the answers cover all batches in the previous version.

@@ -11,7 +11,7 @@
 #include <phoenix/replication/cluster/format_catalog.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/result.hpp>
-#include <phoenix/replication/shard/shard.hpp>
+#include <phoenix/replication/shard/placed_shards.hpp>
 
 #include <string>
 #include <vector>
@@ -23,16 +23,19 @@ void declare_types(format_catalog& formats, const type_registry& types);
 class upgrade_coordinator {
 public:
     /// All references must outlive the object. See node_options::finalizes_upgrades for `is_automatic`.
-    upgrade_coordinator(net::loop& owner, member_list& members, shard& data, const shard_log* log,
-                        const shard_host& host, bool is_automatic) noexcept
-        : loop_(owner), members_(members), formats_(members.formats()), shard_(data), log_(log), host_(host),
-          is_automatic_(is_automatic) {}
+    upgrade_coordinator(net::loop& owner, member_list& members, shard& data, placed_shards& placed,
+                        const shard_log* log, const shard_host& host, bool is_automatic) noexcept
+        : loop_(owner), members_(members), formats_(members.formats()), shard_(data), placed_(placed),
+          log_(log), host_(host), is_automatic_(is_automatic) {}
 
     /// Runs until it is cancelled.
     [[nodiscard]] net::task<> run();
 
     /// Must be called when the catalog has changed.
-    void formats_changed() noexcept { changed_.set(); }
+    void formats_changed() noexcept {
+        placed_.reset_barrier();
+        changed_.set();
+    }
 
     /// See node::finalize_upgrade().
     [[nodiscard]] net::task<result<>> finalize(net::nanoseconds timeout);
@@ -54,6 +57,7 @@ private:
     const member_list& members_;
     format_catalog& formats_;
     shard& shard_;
+    placed_shards& placed_;
     /// Null if the node has no directory.
     const shard_log* log_;
     const shard_host& host_;

@@ -1,7 +1,9 @@
 #include <phoenix/replication/keyspace/placement_service.hpp>
 
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/keyspace/detail/request_actions.hpp>
 #include <phoenix/replication/keyspace/detail/request_client.hpp>
 #include <phoenix/replication/keyspace/detail/space_machine.hpp>
@@ -61,11 +63,12 @@ struct placement_service::parts {
     }
 
     [[nodiscard]] static net::task<> run_watches(net::scope& children, parts* all) {
-        all->is_running = true;
+        all->tasks = &children;
+        const scope_exit at_end([all] { all->tasks = nullptr; });
         for (auto& each : all->spaces) {
             children.spawn(each.second.watches.run());
         }
-        co_await children.join();
+        co_await net::sleep_until(net::no_deadline);
     }
 
     detail::service_state shared;
@@ -73,7 +76,8 @@ struct placement_service::parts {
     std::map<std::uint64_t, hosted_space> spaces;
     subscription serving;
     subscription serving_watches;
-    bool is_running = false;
+    /// Null unless the service runs.
+    net::scope* tasks = nullptr;
     leaving_step leaving = leaving_step::none;
     /// The node's condition at the last observe_node(): the changes of its member list, its number of peers, its
     /// identity, its phase, whether it was fenced, and `leaving`.
@@ -95,18 +99,29 @@ placement_service::~placement_service() = default;
 
 keyspace& placement_service::add_space(const space_options& options) {
     options.validate();
-    const shard_log* const log = parts_->shared.node.log;
-    if (parts_->is_running || parts_->observed || !parts_->shared.links.empty() ||
-        (log != nullptr && !log->accepts_spaces())) {
-        throw_error(errc::invalid_options,
-                    "adding keyspace '" + options.name + "': expected a node that does not run yet");
-    }
     const auto [added, is_new] = parts_->spaces.try_emplace(space_id(options.name), *parts_, options);
     if (!is_new) {
         throw_error(errc::invalid_options, "adding keyspace '" + options.name + "': expected an unused name");
     }
-    added->second.machine.attach_disk();
-    return added->second.handle;
+    parts::hosted_space& space = added->second;
+    try {
+        space.machine.attach_disk();
+    } catch (...) {
+        parts_->spaces.erase(added);
+        throw;
+    }
+    for (const auto& [link, peer] : parts_->shared.links) {
+        space.machine.link_up(link);
+    }
+    if (!parts_->shared.links.empty()) {
+        parts_->shared.node.update_windows();
+    }
+    if (parts_->tasks != nullptr) {
+        parts_->tasks->spawn(space.watches.run());
+    }
+    parts_->observed.reset();
+    request_tick();
+    return space.handle;
 }
 
 // --- The node.
@@ -121,7 +136,8 @@ void placement_service::attach(const node_context& node) {
     if (others_ != nullptr) {
         throw_error(errc::invalid_options, "adding a placement_service: expected one that no node has used");
     }
-    detail::shard_copy::options_for(node.domains.shard.delta, parts_->shared.options).validate();
+    replication::detail::placed_delta_options(node.domains.shard.delta, parts_->shared.options.log_bytes_max)
+        .validate();
     parts_->shared.node = node.domains;
     for (auto& [id, space] : parts_->spaces) {
         space.machine.attach_disk();
@@ -241,7 +257,8 @@ net::monotonic_time placement_service::next_tick() const noexcept {
 std::uint64_t placement_service::bulk_window() const noexcept {
     const detail::service_state& shared = parts_->shared;
     const std::uint64_t channel =
-        detail::shard_copy::options_for(shared.node.shard.delta, shared.options).bulk_window();
+        replication::detail::placed_delta_options(shared.node.shard.delta, shared.options.log_bytes_max)
+            .bulk_window();
     // The lane holds this node's requests, and its replies to the peer's requests.
     const std::uint64_t requests =
         std::min<std::uint64_t>(shared.options.requests_max, std::uint64_t{1} << 32);

@@ -22,8 +22,8 @@ public:
     explicit placement_service(const placement_options& options = {});
     ~placement_service() override;
 
-    /// Adds a keyspace, which lives as long as the service. Call it before node::run(), with equal options on all
-    /// members. Throws errc::invalid_options if an option is invalid, or if the name is in use.
+    /// Adds a keyspace, which lives as long as the service. Call it at any time, with equal options on all
+    /// members. Throws like node::open_keyspace().
     keyspace& add_space(const space_options& options);
 
 private:

@@ -2,7 +2,7 @@
 //
 //   shard replica({loop, types, members, clocks, work, host, log}, self, options);
 //   for (protocol* each : replica.protocols()) { ... }      // the host connects them to its links
-//   co_await log->recover(has_peers);
+//   co_await log->recover(has_peers, create_copy);
 //   replica.start(children);
 //   replica.before_tick();                                  // then the host ticks the protocols
 //   replica.notify(has_sent);

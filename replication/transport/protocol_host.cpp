@@ -41,6 +41,11 @@ constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
             }};
 }
 
+[[nodiscard]] bool gets_link(const protocol& which, const link_peer& peer, bool is_held_back) noexcept {
+    return peer.is_admin_client() ? which.serves_admin_clients()
+                                  : !is_held_back || which.serves_non_members();
+}
+
 } // namespace
 
 protocol_host::~protocol_host() {
@@ -65,22 +70,41 @@ void protocol_host::add(protocol& added) {
     for (const codec::frame_kind kind : added.kinds()) {
         by_kind_[static_cast<std::uint8_t>(kind)] = &added;
     }
+    for (const auto& [id, link] : links_) {
+        set_windows(*link.to);
+        if (const link_peer peer = describe_peer(*link.to); gets_link(added, peer, link.is_held_back)) {
+            added.link_up(loop_.now(), id, peer);
+        }
+    }
+}
+
+void protocol_host::update_windows() noexcept {
+    for (const auto& [id, link] : links_) {
+        set_windows(*link.to);
+    }
+}
+
+void protocol_host::set_windows(session& of) const noexcept {
+    std::uint64_t control = 0;
+    std::uint64_t bulk = 0;
+    for (const hosted& each : protocols_) {
+        control += capped(each.self->control_window());
+        bulk += capped(each.self->bulk_window());
+    }
+    of.set_windows(control, bulk);
 }
 
 void protocol_host::link_up(net::monotonic_time now, session& added, bool is_held_back) {
     const link_id link = link_of(added);
     const link_peer peer = describe_peer(added);
-    for (const hosted& each : protocols_) {
-        added.widen(capped(each.self->control_window()), capped(each.self->bulk_window()));
-    }
+    set_windows(added);
     try {
         for (const hosted& each : protocols_) {
-            if (peer.is_admin_client() ? each.self->serves_admin_clients()
-                                       : !is_held_back || each.self->serves_non_members()) {
+            if (gets_link(*each.self, peer, is_held_back)) {
                 each.self->link_up(now, link, peer);
             }
         }
-        links_.emplace(link, hosted_link{&added});
+        links_.emplace(link, hosted_link{&added, is_held_back});
     } catch (...) {
         for (const hosted& each : protocols_) {
             each.self->link_down(now, link);
@@ -97,6 +121,7 @@ void protocol_host::open(net::monotonic_time now, session& held) {
                 each.self->link_up(now, link_of(held), peer);
             }
         }
+        links_.at(link_of(held)).is_held_back = false;
     } catch (...) {
         for (const hosted& each : protocols_) {
             if (!each.self->serves_non_members()) {

@@ -20,6 +20,7 @@
 #include <array>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <map>
 #include <string>
 #include <string_view>
@@ -44,8 +45,11 @@ public:
     ~protocol_host();
 
     /// Adds a protocol, which must outlive the host. Throws errc::invalid_options if one of its frame kinds
-    /// is in use already, or would be refused by peers.
+    /// is in use already, or would be refused by peers. The protocol gets the links that are up.
     void add(protocol& added);
+
+    /// Applies the protocols' present windows to all links.
+    void update_windows() noexcept;
 
     /// Lets the protocol that was added first withhold frames. Before a frame of another protocol is sent on a link,
     /// `send_withheld` produces the frames that must precede it.
@@ -124,6 +128,7 @@ private:
 
     struct hosted_link {
         session* to;
+        bool is_held_back = false;
         /// True while `written_` contains this link.
         bool is_written = false;
     };
@@ -131,6 +136,7 @@ private:
     /// Calls `work`. If it throws, logs that as a failure of `owner`, and schedules a retry.
     template <class Work>
     void run_guarded(net::monotonic_time now, hosted& owner, Work work);
+    void set_windows(session& of) const noexcept;
     void send_preambles(net::monotonic_time now);
     void send(protocol_output& out, traffic& sent);
     void flush(const closer& close, traffic& sent);
@@ -138,7 +144,8 @@ private:
 
     net::loop& loop_;
     const node_id node_;
-    std::vector<hosted> protocols_;
+    /// A callback of one protocol may add another.
+    std::list<hosted> protocols_;
     std::array<protocol*, 256> by_kind_{};
     std::array<traffic, 256> received_by_kind_{};
     std::map<link_id, hosted_link> links_;

@@ -95,10 +95,10 @@ public:
     /// Shares the work of shortening batches with other sessions. `cache` must outlive all calls of send().
     void use_cache(codec::short_batch_cache& cache) noexcept { shortener_.use_cache(cache); }
 
-    /// Lets this many more bytes wait in each lane, in addition to the limits of session_options.
-    void widen(std::uint64_t control, std::uint64_t bulk) noexcept {
-        control_.window += control;
-        bulk_.window += bulk;
+    /// Lets this many bytes wait in each lane, in addition to the limits of session_options.
+    void set_windows(std::uint64_t control, std::uint64_t bulk) noexcept {
+        control_.window = control;
+        bulk_.window = bulk;
     }
 
     /// Ends the session: drops queued bulk frames, and tries for at most session_options::close_timeout to

@@ -208,12 +208,13 @@ std::string shards_ledger::find_unfinished(const std::vector<placement::keyspace
     return {};
 }
 
-std::string shards_ledger::judge(placement::keyspace& space, bool is_exact) const {
+std::string shards_ledger::judge(placement::keyspace& space, const std::set<std::uint32_t>& excused) const {
     for (const object& each : objects_) {
         const replication::object_store* const objects = space.serving_store(each.key);
         if (objects == nullptr) {
             continue;
         }
+        const bool is_exact = !excused.contains(space.shard_of(each.key));
         content found = read(*objects, each);
         for (std::size_t index = 0; index < each.items.size(); ++index) {
             const item& promised = each.items[index];

@@ -19,6 +19,7 @@
 #include <chrono>
 #include <deque>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -82,7 +83,7 @@ public:
             wrong = converge();
         }
         std::ranges::for_each(machines_, [this](const shard_machine& each) { count_events(each); });
-        tallies_["inexact_runs"] = is_exact_ ? 0 : 1;
+        tallies_["excused_shards"] = excused_.size();
         net::sim::outcome found = net::sim::conclude(world_, wrong);
         found.about = fmt::format("{} nodes in a {} list, {} shards with factor {}", machines_.size(),
                                   list_ == list_kind::raft       ? "Raft-managed"
@@ -132,7 +133,12 @@ private:
         loop.log.level = world_.keeps_journal() ? net::log_level::trace : net::log_level::warning;
         loop.log.messages_per_window = 10'000;
         loop.log.sink = [this](const net::log_record& record) {
-            is_exact_ = is_exact_ && record.event != "transfer_stale";
+            for (std::uint32_t shard = 0; record.event == "transfer_stale" && shard < layout_.shards;
+                 ++shard) {
+                if (record.message.starts_with(fmt::format("shard {} of", shard))) {
+                    excused_.insert(shard);
+                }
+            }
         };
         made.start_in(world_, loop);
     }
@@ -344,7 +350,7 @@ private:
         std::string wrong = "not judged yet";
         while (!wrong.empty() && world_.elapsed() < deadline) {
             for (shard_machine& each : machines_) {
-                each.options.repair.interval = is_exact_ ? 0s : 1s;
+                each.options.repair.interval = excused_.empty() ? 0s : 1s;
             }
             attend();
             world_.run_for(250ms);
@@ -354,7 +360,9 @@ private:
         }
         for (const shard_machine& each : machines_) {
             if (wrong.empty() && each.is_wanted()) {
-                wrong = ledger_.judge(each.placed->space, is_exact_);
+                wrong = ledger_.judge(each.placed->space, excused_);
+                tallies_["runs_that_needed_the_excuse"] |=
+                    wrong.empty() && !ledger_.judge(each.placed->space, {}).empty() ? 1U : 0U;
             }
         }
         std::ranges::for_each(machines_, [this](const shard_machine& each) { note_copies(each); });
@@ -400,9 +408,9 @@ private:
     /// If true, all requests wait for a majority.
     const bool may_lose_disk_;
     const bool has_short_logs_;
-    /// False once a stale copy had to send or accept whole objects. Removed data may then return, and the replicas may
-    /// differ until they compare their objects (docs/reference/guarantees.md).
-    bool is_exact_ = true;
+    /// The shards in which a stale copy had to send or accept whole objects. Removed data may then return, and the
+    /// replicas may differ until they compare their objects (docs/reference/guarantees.md).
+    std::set<std::uint32_t> excused_;
     shards_ledger ledger_;
     std::uint64_t durable_requests_ = 0;
     std::map<std::string, std::uint64_t> tallies_;

@@ -11,63 +11,15 @@
 
 namespace phoenix::replication::placement::detail {
 
-namespace {
+using replication::detail::inner_frame_bytes;
 
-/// A new replica should get each object once, rather than the history of its changes. So the log keeps only enough
-/// acknowledged batches for a peer that was a moment behind when its channel opened.
-constexpr std::size_t shard_log_bytes_kept = 8UL * 1024;
-
-/// Returns the size limit for the frames inside an envelope.
-[[nodiscard]] std::uint32_t inner_frame_bytes(std::uint32_t outer) noexcept {
-    return outer - std::min(outer, codec::placement_envelope::overhead_bytes);
-}
-
-[[nodiscard]] shard_options options_of_copy(const space_state& space, std::uint32_t number) {
-    shard_options options = space.shared.node.shard;
-    options.name = space.name_of(number);
-    options.id = {space.id, space.options.shards, number};
-    options.updates_kept = 0;
-    options.delta = shard_copy::options_for(options.delta, space.shared.options);
-    // The node's census enforces the memory limit, and the shards of a keyspace share the limits below.
-    options.objects_share = 0;
-    options.store.unpacked_objects_min /= space.options.shards;
-    options.store.unpacked_objects_max /= space.options.shards;
-    options.gc.copies_bytes_max = options.gc.copies_bytes_max / space.options.shards + 1;
-    // The host knows which channels to wait for. Other replicas serve meanwhile, so a slow peer is never skipped.
-    constexpr std::chrono::years never(100);
-    options.life.loading = {
-        .links_max = {}, .links_max_beside_open = {}, .stall_max = never, .stall_max_of_source = never};
-    // A stopping node gives every protocol a second.
-    options.life.handover_max =
-        std::max<net::nanoseconds>(options.life.handover_max, std::chrono::seconds(1));
-    return options;
-}
-
-} // namespace
-
-delta_options shard_copy::options_for(delta_options node, const placement_options& options) noexcept {
-    node.frames.frame_bytes_max = inner_frame_bytes(node.frames.frame_bytes_max);
-    node.buffer_bytes_max = std::max<std::size_t>(options.log_bytes_max, node.frames.frame_bytes_max);
-    node.buffer_bytes_kept = shard_log_bytes_kept;
-    return node;
-}
-
-shard_copy::shard_copy(space_state& space, std::uint32_t number, const crdt::replica_id& self,
-                       shard_host& host)
-    : space_(space), number_(number), list_(member_list::of_shard(*space.shared.node.members)),
-      exchange_(list_, options_for(space.shared.node.shard.delta, space.shared.options).frames,
-                space.shared.node.shard.delta.acks.nodes_max, [this] { data_.members_changed(); }),
-      data_({*space.shared.node.loop, space.shared.node.types, exchange_, *space.shared.node.clocks, work_,
-             host, space.shared.node.log},
-            self, options_of_copy(space, number)),
-      protocols_{&exchange_} {
+shard_copy::shard_copy(space_state& space, std::unique_ptr<placed_shard> placed, shard_host& host)
+    : space_(space), number_(placed->id.number), placed_(std::move(placed)), protocols_{&exchange_} {
+    placed_->set_host(&host);
     std::ranges::copy(data_.protocols(), std::back_inserter(protocols_));
     for (protocol* const each : protocols_) {
         each->set_host([this] { work_.set(); });
     }
-    exchange_.set_incarnation_check(std::bind_front(&ack_guard::check_incarnation, &data_.guard()));
-    data_.census().report_to(*space.shared.node.census);
-    data_.publish_capabilities();
     data_.life().begin(space.shared.node.loop->now());
 }
 
@@ -96,6 +48,7 @@ net::task<> shard_copy::serve(net::scope& children, shard_copy* self) {
 void shard_copy::drop() noexcept {
     data_.close();
     watches_.clear();
+    placed_->set_host(nullptr);
     is_dropped_ = true;
     work_.set();
 }
@@ -149,6 +102,12 @@ void shard_copy::open_channel(net::monotonic_time now, link_id link, const codec
 
 void shard_copy::close_channel(net::monotonic_time now, link_id link) noexcept {
     if (const auto closed = channels_.extract(link)) {
+        const auto& links = data_.progress().links();
+        if (const auto peer = links.find(closed.mapped().id); peer != links.end() &&
+                                                              data_.objects().pending() == 0 &&
+                                                              data_.delta().joined().leq(peer->second.has)) {
+            delivered_changes_ = data_.objects().changes();
+        }
         data_.life().link_down(closed.mapped().id);
         for (protocol* const each : protocols_) {
             each->link_down(now, closed.mapped().id);

@@ -9,7 +9,7 @@
 #include <phoenix/replication/cluster/departure.hpp>
 #include <phoenix/replication/keyspace/detail/service_state.hpp>
 #include <phoenix/replication/keyspace/detail/watch_server.hpp>
-#include <phoenix/replication/shard/shard.hpp>
+#include <phoenix/replication/shard/placed_shards.hpp>
 
 #include <functional>
 #include <map>
@@ -19,8 +19,8 @@
 
 namespace phoenix::replication::placement::detail {
 
+using replication::detail::placed_shard;
 using replication::detail::shard_host;
-using replication::detail::shard_options;
 
 class shard_copy {
 public:
@@ -32,12 +32,8 @@ public:
         crdt::replica_id peer;
     };
 
-    /// `space` and `host` must outlive the copy. No other copy of the shard may ever have had the identity `self`.
-    shard_copy(space_state& space, std::uint32_t number, const crdt::replica_id& self, shard_host& host);
-
-    /// Returns the options of a shard's replicator, given those of the node.
-    [[nodiscard]] static delta_options options_for(delta_options node,
-                                                   const placement_options& options) noexcept;
+    /// `space` and `host` must outlive the copy.
+    shard_copy(space_state& space, std::unique_ptr<placed_shard> placed, shard_host& host);
 
     /// Runs the shard's tasks until drop() is called, and then frees the objects in steps.
     [[nodiscard]] static net::task<> run(std::shared_ptr<shard_copy> self);
@@ -75,6 +71,11 @@ public:
     /// member can read does not count: it came from a faulty node, or from one that was removed.
     [[nodiscard]] bool is_incomplete() const noexcept;
 
+    /// True if a peer had everything when its channel closed, and nothing has changed since.
+    [[nodiscard]] bool was_delivered() const noexcept {
+        return delivered_changes_ == data_.objects().changes();
+    }
+
 private:
     [[nodiscard]] static net::task<> serve(net::scope& children, shard_copy* self);
     void tick_protocols(net::monotonic_time now, protocol_output& produced);
@@ -82,16 +83,17 @@ private:
 
     space_state& space_;
     const std::uint32_t number_;
-    /// Set when the shard needs a tick.
-    net::event work_;
-    member_list list_;
-    member_exchange exchange_;
-    replication::detail::shard data_;
+    const std::unique_ptr<placed_shard> placed_;
+    net::event& work_ = placed_->work;
+    member_list& list_ = placed_->list;
+    member_exchange& exchange_ = placed_->exchange;
+    replication::detail::shard& data_ = placed_->data;
     watch_server watches_{space_.shared, data_};
     /// Begins with `exchange_`.
     std::vector<protocol*> protocols_;
     std::map<link_id, channel> channels_;
     std::uint64_t channels_opened_ = 0;
+    std::uint64_t delivered_changes_ = 0;
     bool is_dropped_ = false;
 };
 

@@ -1,7 +1,6 @@
 #include <phoenix/replication/keyspace/detail/shard_replica.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
 
 #include <fmt/format.h>
@@ -162,28 +161,24 @@ void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
 // --- Identity.
 
 void shard_replica::create_copy(net::monotonic_time now) {
-    const crdt::replica_id self{space_.shared.self.node, next_incarnation(0)};
-    copy_ = std::make_shared<shard_copy>(space_, number_, self, static_cast<shard_host&>(*this));
+    const service_state& shared = space_.shared;
+    host(now, shared.node.placed->create({space_.id, space_.options.shards, number_}, space_.name_of(number_),
+                                         shared.options.log_bytes_max, incarnation_));
+}
+
+void shard_replica::host(net::monotonic_time now, std::unique_ptr<placed_shard> placed) {
+    incarnation_ = placed->data.self().incarnation;
+    copy_ = std::make_shared<shard_copy>(space_, std::move(placed), static_cast<shard_host&>(*this));
     identity_ = identity_watch(ack_options().repeat_interval);
     is_running_ = is_restored_ = false;
     is_empty_ = true;
     load_deadline_ = net::later(now, space_.shared.options.load_timeout);
 }
 
-void shard_replica::restore() {
-    create_copy(space_.shared.node.loop->now());
+void shard_replica::restore(net::monotonic_time now, std::unique_ptr<placed_shard> placed) {
+    host(now, std::move(placed));
     is_empty_ = false;
-    is_restored_ = true;
-}
-
-std::uint64_t shard_replica::next_incarnation(std::uint64_t above) {
-    // A new copy may lack the writes of this node's earlier copies, so it must not continue their dots and batch numbers.
-    // The random part sets apart two processes that overtake the same incarnation.
-    net::loop& loop = *space_.shared.node.loop;
-    const std::uint64_t time = incarnation_at(space_.shared.node.clocks->at(loop.now()));
-    const std::uint64_t highest = std::max({above, incarnation_, space_.shared.self.incarnation});
-    const std::uint64_t spread_us = highest <= usual_incarnation_max ? 1'000'000 : 10'000;
-    return incarnation_ = time > highest ? time : highest + 1 + loop.random() % spread_us;
+    is_restored_ = copy_->data().disk()->is_filled();
 }
 
 void shard_replica::watch_identity(net::monotonic_time now) {
@@ -218,7 +213,8 @@ void shard_replica::watch_identity(net::monotonic_time now) {
 void shard_replica::overtake(std::uint64_t highest) {
     const net::monotonic_time now = space_.shared.node.loop->now();
     identity_.renewed(now);
-    copy_->data().begin_incarnation(next_incarnation(highest), [&] { close_channels(now); });
+    incarnation_ = space_.shared.node.placed->next_incarnation(std::max(highest, incarnation_));
+    copy_->data().begin_incarnation(incarnation_, [&] { close_channels(now); });
 }
 
 // --- Loading.
@@ -291,6 +287,13 @@ named_peers shard_replica::expected_peers() const {
     for (const auto& [link, channel] : copy_->channels()) {
         named.push_back({channel.peer.node, true});
     }
+    if (copy_->data().is_stopping() && !copy_->was_delivered()) {
+        for (const node_id node : replicas_) {
+            if (node != space_.shared.self.node && std::ranges::count(named, node, &named_peer::node) == 0) {
+                named.push_back({node, false});
+            }
+        }
+    }
     return named;
 }
 
@@ -311,7 +314,7 @@ bool shard_replica::may_finish_loading() const {
             loaded.insert(peer.node);
         }
     }
-    // Like a node, a copy with data from its disk goes on without the peers that do not return.
+    // Like a node, a copy that had loaded before its restart goes on without the peers that do not return.
     if (is_restored_ && !copy_->data().delta().joined().empty()) {
         return true;
     }

@@ -74,8 +74,8 @@ public:
     void receive(net::monotonic_time now, link_id link, const codec::placement_copy& theirs);
     void receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope);
 
-    /// Creates the copy that the node's disk is about to fill. Call it before the first tick.
-    void restore();
+    /// Takes a copy from the node's disk. Call it before the first tick.
+    void restore(net::monotonic_time now, std::unique_ptr<placed_shard> placed);
 
     /// Destroys the copy, since its node is about to be destroyed.
     void detach() noexcept { copy_.reset(); }
@@ -118,11 +118,6 @@ public:
     /// True if the copy is empty, and has no source yet.
     [[nodiscard]] bool needs_source() const noexcept {
         return stage() == codec::copy_stage::empty && !source_;
-    }
-
-    /// True while the node is stopping, and no other copy has everything that this one has.
-    [[nodiscard]] bool is_handing_over() const noexcept {
-        return copy_ != nullptr && copy_->data().is_stopping() && !copy_->data().life().is_over();
     }
 
     /// True if this node is a replica, or has a copy that the replicas have not taken over.
@@ -168,9 +163,9 @@ private:
     // --- The life of the copy.
 
     void create_copy(net::monotonic_time now);
+    void host(net::monotonic_time now, std::unique_ptr<placed_shard> placed);
     /// Takes the steps that depend on the peers. A replica that has loaded needs none while its peers are unchanged.
     void advance(net::monotonic_time now, bool is_in_use);
-    [[nodiscard]] std::uint64_t next_incarnation(std::uint64_t above);
     void watch_identity(net::monotonic_time now);
     /// True once all members have announced the same view as this node, or the load timeout has passed.
     [[nodiscard]] bool has_waited(net::monotonic_time now) const noexcept;
@@ -216,7 +211,7 @@ private:
     bool is_empty_ = false;
     /// True while a dropped copy is still on the disk.
     bool is_dropping_ = false;
-    /// True from restore() until the copy has loaded.
+    /// True from restore() until the copy has loaded, if it had loaded before the restart.
     bool is_restored_ = false;
     /// The latest incarnation of any copy of this process.
     std::uint64_t incarnation_ = 0;

@@ -62,6 +62,10 @@ void space_machine::reassign(net::monotonic_time now, bool was_alone) {
     space_.zones = find_zones();
     const std::uint64_t zones = space_.zones.empty() ? 0 : crdt::bytes_hash(space_.zones);
     space_.view = (crdt::bytes_hash(space_.candidates) ^ zones) | 1U;
+    for (std::unique_ptr<placed_shard>& each : shared().node.placed->claim(id(), options().shards)) {
+        shard_replica& replica = slots_.at(each->id.number).shard;
+        replica.restore(now, std::move(each));
+    }
     for (slot& each : slots_) {
         each.shard.reassign(now, was_alone);
     }
@@ -145,6 +149,9 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
     space_link& from = links_.at(link);
     if (message.groups != options().shards || message.factor != options().factor) {
         if (!std::exchange(from.is_mismatched, true)) {
+            // The peer may have missed the first greeting, and should report the mistake, too.
+            from.is_greeted = false;
+            is_census_due_ = true;
             const node_id peer = shared().links.at(link).replica.node;
             space_.shared.out.log(net::log_level::error, "space_mismatch",
                                   fmt::format("keyspace '{}' is not shared with node {}: expected {}, found "
@@ -155,6 +162,14 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
                                   {{"space", options().name}, {"peer", peer}});
         }
         return;
+    }
+    if (!std::exchange(from.has_space, true)) {
+        // The announcements so far were withheld.
+        outgoing_.erase(link);
+        for (slot& each : slots_) {
+            each.shard.link_up(link);
+        }
+        is_census_due_ = true;
     }
     for (const codec::placement_copy& each : message.copies) {
         schedule(each.group, at_once);
@@ -198,10 +213,7 @@ void space_machine::accept(net::monotonic_time now, const rpc_call& call, codec:
 
 void space_machine::attach_disk() {
     if (shard_log* const log = shared().node.log) {
-        const auto create_copy = [this](std::uint32_t number) {
-            slots_[number].shard.restore();
-        };
-        log->add_space(id(), {options().name, options().shards, options().factor > 1, create_copy});
+        log->add_space(id(), {options().name, options().shards, options().factor > 1});
     }
 }
 
@@ -256,7 +268,7 @@ void space_machine::tick(net::monotonic_time now, protocol_output& out) {
     const bool has_changed =
         std::erase_if(departed_, is_over) + std::erase_if(newcomers_, is_over) > 0 || is_census_due_;
     if (has_changed) {
-        if (find_candidates() != space_.candidates) {
+        if (space_.view == 0 || find_candidates() != space_.candidates) {
             reassign(now, false);
         }
         take_census();
@@ -306,6 +318,13 @@ void space_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) {
 
 void space_machine::send_announcements(protocol_output& out) {
     for (auto& [link, peer] : links_) {
+        if (!peer.has_space) {
+            if (!std::exchange(peer.is_greeted, true)) {
+                out.send(link,
+                         codec::encode(codec::placement_copies{id(), options().shards, options().factor}));
+            }
+            continue;
+        }
         std::span<const codec::placement_copy> rest = outgoing_[link];
         while (!rest.empty() || peer.announced_view != space_.view ||
                peer.announced_leaving != shared().is_leaving) {
@@ -341,8 +360,7 @@ net::monotonic_time space_machine::next_tick() const noexcept {
 // --- Status.
 
 bool space_machine::delays_stop() const noexcept {
-    return std::ranges::any_of(
-        slots_, [](const slot& each) { return each.shard.is_handing_over() || !each.requests.empty(); });
+    return std::ranges::any_of(slots_, [](const slot& each) { return !each.requests.empty(); });
 }
 
 std::string space_machine::leaving_obstacle() const {

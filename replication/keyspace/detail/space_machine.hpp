@@ -39,7 +39,7 @@ public:
 
     /// Destroys the copies, since their node is about to be destroyed.
     void detach() noexcept;
-    /// Lets the node's log restore the copies. Does nothing without a node, or if the node has no directory.
+    /// Calls shard_log::add_space(). Does nothing without a node, or if the node has no directory.
     void attach_disk();
 
     /// Appends announcements to `out`. All other output goes to service_state::out.
@@ -91,6 +91,10 @@ private:
         bool announced_leaving = false;
         /// True if the peer has other options for this keyspace. Its announcements are then ignored.
         bool is_mismatched = false;
+        /// A peer ignores announcements until it opens the keyspace. So it gets only an empty one, the greeting, until
+        /// it has sent one itself.
+        bool has_space = false;
+        bool is_greeted = false;
     };
 
     void schedule(std::uint32_t shard, net::monotonic_time due);

@@ -286,6 +286,9 @@ private:
     if (each.kind == held_record) {
         return "the batches that other members hold";
     }
+    if (each.kind == dropped_record) {
+        return "the copy is dropped";
+    }
     if (each.kind == clock_record) {
         return "the cluster time";
     }

@@ -5,6 +5,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/shard/persistence/snapshot.hpp>
 #include <phoenix/replication/storage/file_io.hpp>
+#include <phoenix/replication/storage/journal_reader.hpp>
 
 #include <fmt/format.h>
 
@@ -68,6 +69,27 @@ constexpr std::size_t manifest_block_bytes = 4096;
     co_return found;
 }
 
+/// Adds the copies that the journal names to those with a snapshot, and removes the dropped ones.
+[[nodiscard]] net::task<> rebuild_manifest(std::string directory, manifest& found) {
+    std::set<std::uint64_t> dropped;
+    const auto visit = [&](record each) {
+        if (const stored_copy* const copy = found.route(each);
+            copy != nullptr && copy->tag.shard.is_placed() && each.kind == dropped_record) {
+            dropped.insert(copy->tag.copy);
+        }
+    };
+    co_await read_journal(directory, found.first_record, visit);
+    found.next_copy = found.unused_copy();
+    const std::map<std::uint64_t, stored_copy> all = found.copies;
+    found.remove_superseded();
+    for (const auto& [number, copy] : all) {
+        if (dropped.contains(number) || !found.copies.contains(number)) {
+            found.copies.erase(number);
+            found.leftovers.push_back(snapshot_path(directory, copy.tag, 0));
+        }
+    }
+}
+
 } // namespace
 
 record_kind copy_tag::stored_kind(record_kind kind) const noexcept {
@@ -125,7 +147,8 @@ std::uint64_t manifest::end_of_snapshots() const noexcept {
 
 std::string manifest::describe_space(std::uint64_t space) const {
     const auto found = names.find(space);
-    return found != names.end() ? fmt::format("'{}'", found->second) : fmt::format("{:016x}", space);
+    return found != names.end() && !found->second.empty() ? fmt::format("'{}'", found->second)
+                                                          : fmt::format("{:016x}", space);
 }
 
 std::vector<std::byte> manifest::encode() const {
@@ -142,6 +165,9 @@ std::vector<std::byte> manifest::encode() const {
     for (const auto& [number, copy] : copies) {
         out.write_raw(std::as_bytes(std::span(&copy.tag, 1)));
         out.write_varint(copy.snapshot_id);
+    }
+    for (const std::uint64_t space : unreplicated) {
+        out.write_fixed64(space);
     }
     return out.take();
 }
@@ -164,6 +190,9 @@ manifest manifest::decode(std::span<const std::byte> encoded) {
     for (std::uint64_t left = in.read_varint(); left > 0; --left) {
         const copy_tag tag = tag_at(in.read_raw(sizeof(copy_tag)));
         found.copies[tag.copy] = {tag, in.read_varint()};
+    }
+    while (in.remaining() > 0) {
+        found.unreplicated.insert(in.read_fixed64());
     }
     return found;
 }
@@ -190,7 +219,9 @@ net::task<manifest> read_manifest(std::string directory) {
             found.leftovers.push_back(path);
         }
     }
-    if (!found.has_file && !found.is_lost) {
+    if (found.is_lost) {
+        co_await rebuild_manifest(directory, found);
+    } else if (!found.has_file) {
         found.first_record = found.copies[0].next_record();
     }
     co_return found;

@@ -20,6 +20,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -60,6 +61,9 @@ struct copy_tag {
 /// Returns the path of a copy's snapshot with this id. All snapshots of a placed copy have the same path.
 [[nodiscard]] std::string snapshot_path(const std::string& directory, const copy_tag& tag, std::uint64_t id);
 
+/// The last record of a dropped copy, without a payload. It matters only if the manifest is lost.
+inline constexpr auto dropped_record = record_kind{9};
+
 inline constexpr std::string_view manifest_name = "manifest";
 inline constexpr std::string_view shard_file_prefix = "shard-";
 
@@ -83,13 +87,15 @@ struct manifest {
     std::uint64_t next_copy = 1;
     /// The names of the keyspaces, by id.
     std::map<std::uint64_t, std::string> names;
+    /// The ids of the keyspaces with factor 1.
+    std::set<std::uint64_t> unreplicated;
     /// The copies, by number.
     std::map<std::uint64_t, stored_copy> copies;
 
     // --- The findings of read_manifest().
 
     bool has_file = false;
-    /// True if the file is unreadable or missing, so that dropped copies cannot be told from the others.
+    /// True if the file is unreadable or missing. The copies are then those of the snapshots and of the journal.
     bool is_lost = false;
     /// The paths of unfinished snapshots, and of the snapshots of dropped copies.
     std::vector<std::string> leftovers;

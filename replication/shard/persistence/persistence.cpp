@@ -99,6 +99,7 @@ void persistence::resume(journal& records, const recovered_shard& found) {
     logged_bytes_ = found.logged_bytes;
     has_gap_ = found.has_gap;
     is_damaged_ = found.is_damaged;
+    is_filled_ = is_filled_ || (found.is_filled && !found.is_damaged);
     if (journal_->interruptions() > 0) {
         // The rows of other shards have overflowed the journal, which has dropped the records that it repeats.
         interrupt();
@@ -145,6 +146,7 @@ bool persistence::is_healed() const {
 
 void persistence::update_owner() {
     is_reloading_ = true;
+    loaded_.reset();
     if (journal_ != nullptr) {
         if (!tag_.shard.is_placed()) {
             journal_->set_owner(log_.owner());
@@ -167,7 +169,26 @@ void persistence::pin_next_record() {
 void persistence::append(record_kind kind, const codec::frame& content) {
     const std::array<std::span<const std::byte>, 2> pieces{tag_.prefix(), content.bytes()};
     pin_next_record();
+    log_.carried().add(tag_.copy, last_record_, tag_.stored_kind(kind), pieces);
     journal_->append(tag_.stored_kind(kind), pieces);
+}
+
+codec::member persistence::saved_row(codec::member row) const {
+    if (!is_filled_ && row.node == self().node) {
+        row.marks = {unfilled_mark};
+    }
+    return row;
+}
+
+void persistence::update_filled() {
+    if (!loaded_ && is_open()) {
+        loaded_ = delta_.joined();
+    }
+    if (loaded_ && loaded_->leq(durable_.entries())) {
+        loaded_.reset();
+        is_filled_ = true;
+        append_members();
+    }
 }
 
 void persistence::append_members() {
@@ -179,7 +200,7 @@ void persistence::append_members() {
         page.rows.clear();
     };
     for (const auto& [node, row] : all.rows()) {
-        page.rows.push_back(row);
+        page.rows.push_back(saved_row(row));
         if (page.rows.size() == delta_.options().frames.peers_max) {
             append_page();
         }
@@ -234,6 +255,10 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
         const record_kind kind =
             tag_.stored_kind(batch.is_stamp_refused ? unstamped_batch_record : batch_record);
         pin_next_record();
+        if (batch.large != nullptr) {
+            log_.carried().give_up(tag_.copy);
+        }
+        log_.carried().add(tag_.copy, last_record_, kind, pieces_);
         const std::uint64_t record =
             batch.large != nullptr
                 ? journal_->append(kind, std::make_unique<batch_payload>(tag_, batch.large))
@@ -256,6 +281,9 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
 void persistence::tick() {
     if (journal_ == nullptr) {
         return;
+    }
+    if (!is_filled_) {
+        update_filled();
     }
     append_held_if_due();
     if (open_group_ || objects_.has_strict_changes()) {
@@ -451,7 +479,7 @@ net::task<> persistence::write_snapshot_to(std::string path) {
     content.has = delta_.joined();
     content.latest = objects_.timestamps().last();
     for (const auto& [node, row] : delta_.acks().members().rows()) {
-        content.members.push_back(row);
+        content.members.push_back(saved_row(row));
     }
     content.formats = members_.list().formats().rows();
     const std::uint64_t outdated = outdated_changes();

@@ -101,6 +101,9 @@ public:
 
     [[nodiscard]] bool is_writing_snapshot() const noexcept { return is_writing_snapshot_; }
 
+    /// False while the disk may have only a part of a placed copy: it has not loaded since it was created or damaged.
+    [[nodiscard]] bool is_filled() const noexcept { return is_filled_; }
+
     /// See durability_status::needs_restart.
     [[nodiscard]] bool needs_restart() const noexcept { return is_open() && !has_all_durable(); }
 
@@ -151,6 +154,9 @@ public:
     /// The shard needs no record before this one; empty if it needs none at all.
     [[nodiscard]] std::optional<std::uint64_t> first_pinned() const noexcept { return first_pinned_; }
 
+    /// Must be called once all pinned records are durable for a second time, from the record `first` on.
+    void move_pin(std::uint64_t first) noexcept { first_pinned_ = first; }
+
     [[nodiscard]] bool delays_release() const noexcept {
         return first_pinned_ && *first_pinned_ < log_.release_target();
     }
@@ -197,6 +203,10 @@ private:
 
     void batch_joined(const crdt::replica_id& origin, const logged_batch& batch) noexcept override;
     void append(record_kind kind, const codec::frame& content);
+    /// Returns a row of the member list as it is saved.
+    [[nodiscard]] codec::member saved_row(codec::member row) const;
+    /// Saves that a placed copy has loaded, once everything that it then had is durable.
+    void update_filled();
     void append_members();
     void append_members_if_changed();
 
@@ -263,6 +273,9 @@ private:
     bool has_failed_ = false;
     bool is_closed_ = false;
     bool is_damaged_ = false;
+    bool is_filled_ = !tag_.shard.is_placed();
+    /// The batches with which a copy has finished loading, until `is_filled_`.
+    std::optional<batch_vector> loaded_;
     /// Batches that were made before the recovery ended.
     std::vector<early_batch> early_;
     std::uint64_t transfers_seen_ = 0;

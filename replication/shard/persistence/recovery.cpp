@@ -18,19 +18,18 @@
 namespace phoenix::replication {
 
 recovery::recovery(net::loop& owner, clock_exchange& clocks, std::string directory, const journal_owner& self,
-                   const std::map<std::uint64_t, opened_space>& spaces,
-                   std::function<shard_parts(const shard_id&)> parts_of, bool has_peers)
+                   std::map<std::uint64_t, logged_space>& spaces, shard_opener open_shard, bool has_peers)
     : loop_(owner), clocks_(clocks), directory_(std::move(directory)), self_(self), spaces_(spaces),
-      parts_of_(std::move(parts_of)), has_peers_(has_peers) {}
+      open_shard_(std::move(open_shard)), has_peers_(has_peers) {}
 
 net::task<recovered_data> recovery::run() {
     stored_ = co_await read_manifest(directory_);
-    if (stored_.is_lost) {
-        refuse_manifest();
-    }
     // The ordinary objects come first, with the node's members and formats.
     for (const auto& each : stored_.copies) {
         co_await restore_snapshot(each.second);
+    }
+    if (stored_.is_lost) {
+        report_damage(nullptr, "its manifest is missing or cannot be read");
     }
     const auto visit = [this](const record& each) {
         restore(each);
@@ -61,32 +60,35 @@ net::task<recovered_data> recovery::run() {
     found_.first_record = stored_.first_record;
     found_.next_copy = stored_.unused_copy();
     found_.leftovers = std::move(stored_.leftovers);
-    found_.has_manifest = stored_.has_file;
+    found_.has_manifest = stored_.has_file || stored_.is_lost;
     co_return std::move(found_);
 }
 
-recovery::restored_copy* recovery::open(const stored_copy& stored) {
+recovery::restored_copy& recovery::open(const stored_copy& stored) {
     if (const auto known = copies_.find(stored.tag.copy); known != copies_.end()) {
-        return &known->second;
+        return known->second;
     }
     const shard_id& id = stored.tag.shard;
-    if (found_.shards.contains(id)) {
-        refuse_manifest();
+    const std::string name = fmt::format("shard {} of {}", id.number, stored_.describe_space(id.space));
+    if (found_.shards.contains(id) || (id.is_placed() && id.number >= id.shards)) {
+        throw_error(
+            errc::unreadable_data,
+            fmt::format("reading {}: its manifest does not fit the copies of {}. Start with an empty "
+                        "directory if peers have the data, or else use phoenix-admin journal --repair",
+                        directory_, name));
     }
     bool has_peers = has_peers_;
     if (id.is_placed()) {
-        const auto space = spaces_.find(id.space);
-        if (space == spaces_.end() || space->second.shards != id.shards || id.number >= id.shards) {
-            return nullptr;
-        }
-        has_peers = has_peers && space->second.is_replicated;
-        space->second.create_copy(id.number);
+        const logged_space unopened{stored_.names[id.space], 0, !stored_.unreplicated.contains(id.space)};
+        const logged_space& space = spaces_.try_emplace(id.space, unopened).first->second;
+        has_peers = has_peers && space.is_replicated;
     }
     recovered_shard& found = found_.shards[id];
     found.copy = stored.tag.copy;
     found.snapshot = stored.head;
     found.first_record = std::max(stored_.first_record, stored.next_record());
-    return &copies_.try_emplace(found.copy, restored_copy{parts_of_(id), found, has_peers}).first->second;
+    return copies_.try_emplace(found.copy, restored_copy{open_shard_(id, name), found, has_peers})
+        .first->second;
 }
 
 void recovery::check_journal() {
@@ -129,34 +131,11 @@ void recovery::finish(restored_copy& copy) {
     });
 }
 
-net::task<> recovery::expect_empty(const stored_copy& stored) {
-    bool is_intact = !stored.has_lost_snapshot();
-    if (is_intact && stored.head) {
-        const std::string path = snapshot_path(directory_, stored.tag, stored.head->id);
-        const frame_visitor visit = [&](const codec::received_frame& frame) {
-            if (frame.kind() == codec::frame_kind::transfer_end &&
-                codec::decode<codec::transfer_end>(frame, any_limits()).objects > 0) {
-                refuse_keyspace(stored.tag.shard);
-            }
-        };
-        is_intact = co_await visit_frames(path, *stored.head, visit, on_damage::stop);
-        stored_.leftovers.push_back(path);
-    }
-    if (!is_intact) {
-        refuse_keyspace(stored.tag.shard);
-    }
-}
-
 net::task<> recovery::restore_snapshot(const stored_copy& stored) {
     if (stored.head) {
         expect_own(stored.head->owner);
     }
-    restored_copy* const opened = open(stored);
-    if (opened == nullptr) {
-        co_await expect_empty(stored);
-        co_return;
-    }
-    restored_copy& copy = *opened;
+    restored_copy& copy = open(stored);
     if (stored.has_lost_snapshot()) {
         report_damage(&copy, snapshot_path(directory_, stored.tag, stored.snapshot_id) +
                                  " is missing or cannot be read");
@@ -198,13 +177,10 @@ void recovery::restore(record found) {
     if (stored == nullptr) {
         return;
     }
-    if (restored_copy* const copy = open(*stored)) {
-        restore(*copy, found);
-        copy->found.logged_bytes += found.payload.size();
-        copy->objects.pack(loop_.now());
-    } else if (found.kind == batch_record || found.kind == unstamped_batch_record) {
-        refuse_keyspace(stored->tag.shard);
-    }
+    restored_copy& copy = open(*stored);
+    restore(copy, found);
+    copy.found.logged_bytes += found.payload.size();
+    copy.objects.pack(loop_.now());
 }
 
 void recovery::restore(restored_copy& copy, const record& found) {
@@ -245,9 +221,11 @@ void recovery::restore_members(restored_copy& copy, const codec::members& page) 
     for (const codec::data_format& each : page.formats) {
         copy.versions.try_emplace(each.name, each.version);
     }
-    for (const codec::member& each : page.rows) {
+    for (codec::member each : page.rows) {
         if (each.node == self_.node) {
             copy.former_types = each.types;
+            copy.found.is_filled =
+                copy.members.list().is_cluster() || std::erase(each.marks, unfilled_mark) == 0;
         }
         try {
             copy.members.restore(each);
@@ -295,26 +273,6 @@ void recovery::expect_own(const journal_owner& before) const {
                         ": it contains the data of another cluster; check the names of the "
                         "cluster and the directory");
     }
-}
-
-void recovery::refuse_keyspace(const shard_id& stored) const {
-    const auto opened = spaces_.find(stored.space);
-    throw_error(
-        errc::invalid_options,
-        fmt::format(
-            "reading {}: it contains objects of the keyspace {} with {} shards, which this program {}. "
-            "Open the keyspace as before, or start with an empty directory",
-            directory_, stored_.describe_space(stored.space), stored.shards,
-            opened == spaces_.end() ? "has not opened"
-                                    : fmt::format("opens with {}", opened->second.shards)));
-}
-
-void recovery::refuse_manifest() const {
-    throw_error(
-        errc::unreadable_data,
-        fmt::format("the data in {} is damaged: its manifest is missing or cannot be read. Start with an "
-                    "empty directory if peers have the data, or else use phoenix-admin journal --repair",
-                    directory_));
 }
 
 void recovery::expect_known_types(const restored_copy& copy) const {

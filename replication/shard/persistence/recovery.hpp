@@ -1,6 +1,6 @@
 // Restores the shards of a node from its directory.
 //
-//   recovery before(loop, clocks, directory, self, spaces, parts_of, has_peers);
+//   recovery before(loop, clocks, directory, self, spaces, open_shard, has_peers);
 //   const recovered_data found = co_await before.run();
 //
 // Joins (merges) the objects of each shard's latest snapshot, and then reads the journal once for the later batches.
@@ -39,6 +39,9 @@ inline constexpr auto held_record = record_kind{3};
 /// The two fields of a saved_clock, with 8 bytes each.
 inline constexpr auto clock_record = record_kind{7};
 
+/// A placed copy that has not loaded yet saves its own row with this value in codec::member::marks.
+inline constexpr std::uint64_t unfilled_mark = 1;
+
 /// The parts of a shard that are kept on disk.
 struct shard_parts {
     object_store& objects;
@@ -59,6 +62,8 @@ struct recovered_shard {
     bool is_damaged = false;
     /// True if the data names the previous version of a finalized upgrade.
     bool is_outdated = false;
+    /// See persistence::is_filled().
+    bool is_filled = false;
 };
 
 struct recovered_data {
@@ -74,15 +79,16 @@ struct recovered_data {
 
 class recovery {
 public:
-    /// All references must outlive the object. `parts_of` finds a shard that exists.
+    /// Returns the shard with this id and name, which it creates unless it is that of the ordinary objects.
+    using shard_opener = std::function<shard_parts(const shard_id&, std::string)>;
+
+    /// All references must outlive the object. The keyspaces of the restored copies are added to `spaces`.
     recovery(net::loop& owner, clock_exchange& clocks, std::string directory, const journal_owner& self,
-             const std::map<std::uint64_t, opened_space>& spaces,
-             std::function<shard_parts(const shard_id&)> parts_of, bool has_peers);
+             std::map<std::uint64_t, logged_space>& spaces, shard_opener open_shard, bool has_peers);
 
     /// Throws errc::unreadable_data if the data is damaged and there are no peers, and errc::unknown_type if it contains
-    /// objects of a type that is not registered. Throws errc::invalid_options if it belongs to another cluster, or has
-    /// objects of a keyspace that is not opened with the same number of shards. Throws errc::schema_mismatch if it has
-    /// an incompatible shape or version.
+    /// objects of a type that is not registered. Throws errc::invalid_options if it belongs to another cluster. Throws
+    /// errc::schema_mismatch if it has an incompatible shape or version.
     [[nodiscard]] net::task<recovered_data> run();
 
 private:
@@ -100,11 +106,9 @@ private:
         std::map<std::string, std::uint32_t> versions = {};
     };
 
-    /// Creates the copy if necessary. Returns null if its keyspace is not opened with the same number of shards.
-    [[nodiscard]] restored_copy* open(const stored_copy& stored);
+    /// Creates the copy if necessary.
+    [[nodiscard]] restored_copy& open(const stored_copy& stored);
     [[nodiscard]] net::task<> restore_snapshot(const stored_copy& stored);
-    /// Throws if the snapshot of a copy that cannot be opened may have objects.
-    [[nodiscard]] net::task<> expect_empty(const stored_copy& stored);
     void restore(record found);
     void restore(restored_copy& copy, const record& found);
     void restore_members(restored_copy& copy, const codec::members& page);
@@ -117,15 +121,13 @@ private:
     [[nodiscard]] net::task<> mark_damage();
     void expect_own(const journal_owner& before) const;
     void expect_known_types(const restored_copy& copy) const;
-    [[noreturn]] void refuse_keyspace(const shard_id& stored) const;
-    [[noreturn]] void refuse_manifest() const;
 
     net::loop& loop_;
     clock_exchange& clocks_;
     const std::string directory_;
     const journal_owner self_;
-    const std::map<std::uint64_t, opened_space>& spaces_;
-    const std::function<shard_parts(const shard_id&)> parts_of_;
+    std::map<std::uint64_t, logged_space>& spaces_;
+    const shard_opener open_shard_;
     const bool has_peers_;
     manifest stored_;
     recovered_data found_;

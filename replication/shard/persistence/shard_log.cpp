@@ -10,10 +10,13 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/shard/persistence/persistence.hpp>
 #include <phoenix/replication/shard/persistence/recovery.hpp>
 #include <phoenix/replication/storage/file_io.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
@@ -58,6 +61,31 @@ journal_owner shard_log::owner() const noexcept {
     return {cluster_, ordinary().self().node, ordinary().self().incarnation};
 }
 
+// --- Keyspaces.
+
+void shard_log::add_space(std::uint64_t id, logged_space space) {
+    if (journal_) {
+        expect_layout(id, space);
+        has_manifest_ = is_manifest_due_ = true;
+        work_.set();
+    }
+    spaces_[id] = std::move(space);
+}
+
+void shard_log::expect_layout(std::uint64_t id, const logged_space& space) const {
+    for (const auto& [stored, shard] : shards_) {
+        if (stored.is_placed() && stored.space == id && space.shards != 0 && stored.shards != space.shards &&
+            (shard->parts().objects.size() > 0 || shard->is_damaged())) {
+            throw_error(
+                errc::invalid_options,
+                fmt::format("reading {}: it contains objects of the keyspace '{}' with {} shards, which "
+                            "this program opens with {}. Open the keyspace as before, or start with an "
+                            "empty directory",
+                            directory_, space.name, stored.shards, space.shards));
+        }
+    }
+}
+
 // --- Shards.
 
 void shard_log::add(persistence& shard) {
@@ -76,16 +104,22 @@ void shard_log::remove(const persistence& shard) noexcept {
 
 void shard_log::drop(const persistence& shard, std::function<void()> dropped) {
     drops_.push_back({snapshot_path(directory_, shard.tag(), 0), std::move(dropped)});
+    journal_->append(shard.tag().stored_kind(dropped_record), shard.tag().prefix());
+    journal_->commit();
+    carried_.give_up(shard.tag().copy);
     remove(shard);
     work_.set();
 }
 
-net::task<> shard_log::recover(bool has_peers) {
+net::task<> shard_log::recover(bool has_peers, copy_factory create_copy) {
     lock_ = co_await lock_directory(directory_);
-    const auto parts_of = [this](const shard_id& id) {
+    const auto open_shard = [&](const shard_id& id, std::string name) {
+        if (id.is_placed()) {
+            create_copy(id, std::move(name));
+        }
         return shards_.at(id)->parts();
     };
-    recovery before(loop_, clocks_, directory_, owner(), spaces_, parts_of, has_peers);
+    recovery before(loop_, clocks_, directory_, owner(), spaces_, open_shard, has_peers);
     recovered_data found = co_await before.run();
     first_record_ = latest_snapshot_ = found.first_record;
     next_copy_ = found.next_copy;
@@ -101,6 +135,9 @@ net::task<> shard_log::recover(bool has_peers) {
     journal_base_ = has_keyspaces() ? 0 : journal_->bytes();
     for (const auto& [id, shard] : shards_) {
         shard->resume(*journal_, found.shards.at(id));
+    }
+    for (const auto& [id, space] : spaces_) {
+        expect_layout(id, space);
     }
     if (has_gap) {
         request_release();
@@ -192,6 +229,9 @@ net::task<result<>> shard_log::until_durable() {
     const std::shared_ptr<commit_group> first = ordinary().join_commit();
     std::vector<std::shared_ptr<commit_group>> others;
     for (auto each = std::next(shards_.begin()); each != shards_.end(); ++each) {
+        if (spaces_.at(each->first.space).shards != each->first.shards) {
+            continue; // an unclaimed copy has no changes, and gets no ticks
+        }
         if (auto group = each->second->join_commit()) {
             others.push_back(std::move(group));
         }
@@ -286,7 +326,7 @@ void shard_log::request_release() {
     // Under load, the previous release may never complete, so it ends with the snapshots that it has.
     is_manifest_due_ = is_manifest_due_ || (has_manifest_ && first_needed() > first_record_);
     journal_base_ = journal_->bytes();
-    release_target_ = journal_->last() + 1;
+    overdue_before_ = std::exchange(release_target_, journal_->last() + 1);
     if (std::ranges::none_of(shards_, [](const auto& each) { return each.second->delays_release(); })) {
         // The journal has only records of the clock and of dropped copies. Any snapshot releases them.
         ordinary().request_snapshot();
@@ -351,7 +391,14 @@ net::task<> shard_log::write_files() {
 }
 
 net::task<> shard_log::write_next() {
+    if (overdue_before_ > first_needed()) {
+        co_await carry_forward();
+    }
     if (is_manifest_due_ || !drops_.empty()) {
+        co_await checkpoint();
+    }
+    if (is_manifest_due_) {
+        // A keyspace may have been opened meanwhile.
         co_await checkpoint();
     }
     if (const persistence* const likely = find_due(); likely != nullptr && likely->tag().shard.is_placed()) {
@@ -379,6 +426,52 @@ net::task<> shard_log::write_next() {
     }
 }
 
+net::task<> shard_log::carry_forward() {
+    // The records must fit into the backlog, and must be few enough not to cause the next release.
+    const std::size_t bytes_max =
+        std::min<std::uint64_t>(options_.journal.backlog_bytes_max / 2, journal_->bytes() / 4);
+    carried_ = carried_records(bytes_max);
+    const scope_exit at_end([this] { carried_ = carried_records(); });
+    const std::uint64_t overdue = std::exchange(overdue_before_, 0);
+    for (const auto& [id, shard] : shards_) {
+        if (const std::uint64_t first = shard->first_pinned().value_or(overdue);
+            id.is_placed() && first < overdue && !shard->needs_snapshot() &&
+            shard->logged_bytes() < bytes_max) {
+            carried_.add_shard(shard->tag(), first);
+        }
+    }
+    if (carried_.copies().empty() || ordinary().is_interrupted() || !has_room()) {
+        co_return;
+    }
+    const std::uint64_t interruptions = journal_->interruptions();
+    const std::uint64_t end = journal_->last();
+    // If the disk fills up, the journal waits for the snapshots of this task.
+    co_await net::with_deadline(journal_->until_durable(end), finish_usual);
+    const auto keep = [this](const record& each) {
+        record content = each;
+        carried_.add(take_tag(content).copy, each.number, each.kind, std::span(&each.payload, 1));
+    };
+    const journal_content found = co_await read_journal(directory_, first_record_, keep);
+    if (found.next <= end || journal_->interruptions() != interruptions || journal_->is_behind() ||
+        !has_room() ||
+        std::ranges::any_of(found.damaged, [end](const record_range& each) { return each.first <= end; })) {
+        co_return;
+    }
+    const std::uint64_t first = journal_->last() + 1;
+    for (const auto& [copy, records] : carried_.copies()) {
+        for (const auto& [number, each] : records.by_number) {
+            journal_->append(each.kind, each.payload);
+        }
+    }
+    co_await net::with_deadline(journal_->until_durable(journal_->last()), finish_usual);
+    if (journal_->interruptions() == interruptions) {
+        for (const auto& [copy, records] : carried_.copies()) {
+            shards_.at(records.shard)->move_pin(first);
+        }
+        is_manifest_due_ = true;
+    }
+}
+
 net::task<> shard_log::checkpoint() {
     const std::uint64_t first = first_needed();
     const std::size_t drops = drops_.size();
@@ -388,6 +481,9 @@ net::task<> shard_log::checkpoint() {
         next.next_copy = next_copy_;
         for (const auto& [id, space] : spaces_) {
             next.names[id] = space.name;
+            if (!space.is_replicated) {
+                next.unreplicated.insert(id);
+            }
         }
         for (const auto& [id, shard] : shards_) {
             next.copies[shard->tag().copy] = {shard->tag(), shard->snapshot().id};
@@ -396,7 +492,7 @@ net::task<> shard_log::checkpoint() {
         const std::uint64_t bytes = 2 * encoded.size();
         co_await draw_on_reserve(bytes);
         co_await write_manifest(directory_, std::move(encoded));
-        is_manifest_due_ = false;
+        is_manifest_due_ = next.names.size() != spaces_.size();
     }
     if (std::exchange(first_record_, first) != first) {
         journal_->forget_before(first);

@@ -2,12 +2,13 @@
 //
 //   shard_log log(loop, formats, clocks, cluster, directory, options);
 //   persistence disk(log, id, objects, delta, members, wake);           // one for each shard
-//   co_await log.recover(has_peers);                                    // before the first link
+//   co_await log.recover(has_peers, create_copy);                       // before the first link
 //   children.spawn(log.run());
 //   log.tick();                                                         // in each turn, before the shards' ticks
 //
 // A shard pins the records that it has appended since its last snapshot; an idle shard pins none. When the journal has
 // grown enough, the shards that pin records write snapshots, one at a time, and the journal releases these records.
+// If a placed shard cannot write one for long, its records are appended again (carried_records.hpp).
 // The records of the node's formats and clock are restored with the ordinary objects.
 //
 // Use it only on the loop's thread.
@@ -21,6 +22,7 @@
 #include <phoenix/replication/cluster/clock_exchange.hpp>
 #include <phoenix/replication/cluster/format_catalog.hpp>
 #include <phoenix/replication/result.hpp>
+#include <phoenix/replication/shard/persistence/carried_records.hpp>
 #include <phoenix/replication/shard/persistence/durability_options.hpp>
 #include <phoenix/replication/shard/persistence/durability_status.hpp>
 #include <phoenix/replication/shard/persistence/manifest.hpp>
@@ -42,15 +44,17 @@ class persistence;
 
 inline constexpr std::string_view disk_component = "replication.durability";
 
-/// A keyspace that the program has opened.
-struct opened_space {
+/// A keyspace that the program has opened, or of which the disk has copies.
+struct logged_space {
     std::string name;
+    /// 0 until the keyspace is opened.
     std::uint32_t shards = 0;
     /// True if each shard has further replicas, which can replace damaged data.
     bool is_replicated = false;
-    /// Creates an empty copy of the shard with this number, into which the log then restores the data.
-    std::function<void(std::uint32_t)> create_copy;
 };
+
+/// Creates an empty copy of the placed shard with this id and name, into which the log then restores the data.
+using copy_factory = std::function<void(const shard_id&, std::string)>;
 
 class shard_log {
 public:
@@ -64,14 +68,13 @@ public:
 
     // --- For the node.
 
-    /// Must be called for each keyspace while accepts_spaces() is true.
-    void add_space(std::uint64_t id, opened_space space) { spaces_[id] = std::move(space); }
-
-    [[nodiscard]] bool accepts_spaces() const noexcept { return !lock_; }
+    /// Must be called when a keyspace is opened. Throws errc::invalid_options if it has objects with another number of
+    /// shards. If that is not known yet, recover() throws instead.
+    void add_space(std::uint64_t id, logged_space space);
 
     /// Restores all shards. Only that of the ordinary objects must exist yet. Throws like recovery::run(), and
     /// errc::storage_in_use if another process uses the directory.
-    [[nodiscard]] net::task<> recover(bool has_peers);
+    [[nodiscard]] net::task<> recover(bool has_peers, copy_factory create_copy);
 
     /// Writes the journal and snapshots until the task is cancelled. Call it after recover().
     [[nodiscard]] net::task<> run();
@@ -133,6 +136,9 @@ public:
         return has_keyspaces() && first_record_ < release_target_ && !has_room();
     }
 
+    /// Must be given each record of a shard.
+    [[nodiscard]] carried_records& carried() noexcept { return carried_; }
+
     /// The formats must precede all data that depends on them.
     void append_formats_if_changed();
     void append_clock();
@@ -145,6 +151,7 @@ private:
 
     [[nodiscard]] persistence& ordinary() const noexcept { return *shards_.begin()->second; }
 
+    void expect_layout(std::uint64_t id, const logged_space& space) const;
     void journal_progressed();
     /// Tells all shards if has_room() has changed.
     void publish_room();
@@ -160,6 +167,8 @@ private:
     [[nodiscard]] net::task<> write_files();
     /// Writes at most one snapshot, and releases the records and files that are no longer needed.
     [[nodiscard]] net::task<> write_next();
+    /// Moves the records of the placed shards that have missed a whole release to the end of the journal.
+    [[nodiscard]] net::task<> carry_forward();
     /// Makes the drops so far durable, and releases the records that no shard pins.
     [[nodiscard]] net::task<> checkpoint();
     /// Allocates space, so that the next snapshots can be written even when the disk is full.
@@ -177,7 +186,7 @@ private:
     std::optional<net::file> lock_;
     std::optional<journal> journal_;
 
-    std::map<std::uint64_t, opened_space> spaces_;
+    std::map<std::uint64_t, logged_space> spaces_;
     /// The first element is the shard of the ordinary objects.
     std::map<shard_id, persistence*> shards_;
     std::vector<persistence*> waiting_;
@@ -193,6 +202,10 @@ private:
     /// The first record after the start of the latest snapshot. It is kept, since the clock is saved from there on.
     std::uint64_t latest_snapshot_ = 1;
     std::uint64_t release_target_ = 0;
+    /// The target of the previous release, until carry_forward() has begun; then 0.
+    std::uint64_t overdue_before_ = 0;
+    /// Empty except during carry_forward().
+    carried_records carried_;
     /// Size of the journal after the last release, and at the last comparison with growth_max().
     std::uint64_t journal_base_ = 0;
     std::uint64_t journal_checked_ = 0;

@@ -86,6 +86,10 @@ std::uint64_t held_in_every_majority(const peer_table& peers, const member_list&
     // The worst majority consists of the nodes that have the least.
     std::ranges::sort(numbers);
     const std::size_t best = members.electorate().size() / 2;
+    if (!members.is_cluster() && numbers.size() == 1) {
+        // One of two replicas is no majority, but goes on alone if the cluster removes the other.
+        return numbers.front();
+    }
     return best < numbers.size() ? numbers[best] : std::numeric_limits<std::uint64_t>::max();
 }
 

@@ -519,6 +519,20 @@ BOOST_AUTO_TEST_CASE(an_upgrade_rewrites_the_files_of_idle_shards) {
     BOOST_TEST(lab.has(1, "a", second::feature{100}));
 }
 
+BOOST_AUTO_TEST_CASE(an_upgrade_waits_for_the_batches_of_all_copies) {
+    keyspace_lab lab(true);
+    lab.run<second::feature>({1, 2, 3}, with_conversion);
+    BOOST_TEST(lab.write[1]("a", 100) == "ok");
+    const node_id late = lab.spaces[1]->status(lab.spaces[1]->shard_of("a")).replicas.back();
+    const auto open = std::exchange(lab.at(late).prepare, [](replication::node&) {});
+    lab.deploy({late}, with_conversion);
+    BOOST_TEST(says(lab.finalize(1), {"has not ended"}));
+    open(lab.node(late));
+    BOOST_TEST(lab.finalize(1) == "ok");
+    lab.run<second::feature>({late}, with_features<second::feature>(2));
+    BOOST_TEST(lab.has(late, "a", second::feature{100}));
+}
+
 BOOST_AUTO_TEST_CASE(an_upgrade_can_be_rolled_back_until_it_is_finalized) {
     release_lab lab(with_features<first::feature>());
     lab.deploy({1, 2}, with_conversion);

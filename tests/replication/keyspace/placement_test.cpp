@@ -734,6 +734,23 @@ BOOST_AUTO_TEST_CASE(trap_stop_loses_writes) {
     BOOST_TEST(here[2].space.status().objects == 3U);
 }
 
+BOOST_AUTO_TEST_CASE(a_stopping_node_waits_for_an_absent_replica_only_if_that_lacks_writes) {
+    for (const bool writes : {false, true}) {
+        placement_lab here(2, 2, 1);
+        here.settle();
+        BOOST_TEST(here.increment(1, "hits").is_ok());
+        here.world().isolate(here.machine(2));
+        here.run_until([&] { return !here.peer(1).is_linked(2); });
+        BOOST_TEST((!writes || here.increment(1, "hits", consistency_level::local).is_ok()));
+        here.world().stop(here.machine(1));
+        here.world().run_for(2s);
+        BOOST_TEST(here.peer(1).is_running() == writes);
+        here.world().rejoin(here.machine(2));
+        here.run_until([&] { return !here.peer(1).is_running(); });
+        BOOST_TEST(here.nodes_with("hits", writes ? 2 : 1) == ids{2});
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_damaged_copy_is_repaired) {
     placement_lab here(3, 3, 1);
     here.settle();
@@ -893,7 +910,6 @@ BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
         throw std::runtime_error("no more tea");
     });
     here.settle();
-    BOOST_CHECK_EXCEPTION(here[1].service.add_space({"late"}), std::system_error, is_invalid("not run yet"));
     BOOST_CHECK_EXCEPTION((void)here.read(1, "k", consistency_level::all.durable()), std::system_error,
                           is_invalid("without durable()"));
     BOOST_CHECK_EXCEPTION((void)here.increment(1, "k", consistency_level::nodes(2)), std::system_error,

@@ -5,6 +5,7 @@
 #include <phoenix/replication/keyspace/rendezvous.hpp>
 #include <phoenix/replication/shard/persistence/backup.hpp>
 #include <phoenix/replication/shard/persistence/inspection.hpp>
+#include <phoenix/replication/shard/shard.hpp>
 #include <phoenix/replication/storage/file_io.hpp>
 
 #include "../node/sim_lab.hpp"
@@ -29,6 +30,9 @@ using text_set = crdt::or_set<std::string>;
 
 struct stored_program {
     explicit stored_program(const placement::space_options& layout) : space(service.add_space(layout)) {}
+
+    stored_program(node& running, const placement::space_options& layout)
+        : space(running.open_keyspace(layout)) {}
 
     placement::placement_service service;
     placement::keyspace& space;
@@ -97,6 +101,26 @@ public:
         world().run_for(500ms);
     }
 
+    /// Restarts all nodes without the keyspace.
+    void restart_unopened() {
+        lose_power();
+        for (sim_peer* const each : peers_) {
+            each->own_protocol = nullptr;
+            world().start(each->machine());
+        }
+        world().run_for(5s);
+    }
+
+    void open(node_id id) { latest_[id] = &programs_.emplace_back(*peer(id), layout); }
+
+    /// Makes ordinary writes, which push older records out of the journal.
+    void churn(node_id id, int rounds = 10) {
+        for (int round = 0; round < rounds; ++round) {
+            peer(id)->objects().edit<text_set>("filler", [](auto set) { set.add(std::string(30'000, 'x')); });
+            world().run_for(100ms);
+        }
+    }
+
     void restart_all() {
         lose_power();
         for (node_id id = 1; id <= peers_.size(); ++id) {
@@ -140,6 +164,13 @@ public:
         };
         BOOST_TEST_REQUIRE(world().run_until(have_ended, 10s));
         return std::ranges::all_of(results, [](const auto& each) { return static_cast<bool>(*each); });
+    }
+
+    /// Replaces a text on the disk of at least one replica.
+    void assign(node_id id, const std::string& key, const std::string& text) {
+        written[key] = text;
+        const consistency_level level = consistency_level::local.durable();
+        BOOST_TEST_REQUIRE(await(id, space(id).update(latest_.at(id)->assign, key, text, level, 5s)).is_ok());
     }
 
     /// Writes 12 keys, so that each of four shards has a snapshot, and some have later records.
@@ -193,6 +224,10 @@ private:
     co_await file.write_at(offset, garbage);
     co_await file.sync_data();
     co_return true;
+}
+
+[[nodiscard]] net::task<> receive_shard(placement::keyspace* space, node_id from) {
+    [[maybe_unused]] const auto synced = co_await space->serving_copy(0)->request_full_sync(from);
 }
 
 [[nodiscard]] net::task<bool> copy_by_backup(std::string from, std::string to) {
@@ -319,20 +354,128 @@ BOOST_AUTO_TEST_CASE(only_an_empty_keyspace_can_get_another_number_of_shards) {
     BOOST_TEST(lab.held(1) == 12U);
 }
 
-BOOST_AUTO_TEST_CASE(a_keyspace_with_objects_in_its_snapshots_must_be_opened) {
+BOOST_AUTO_TEST_CASE(running_nodes_open_a_keyspace_at_different_times) {
+    disk_lab lab(3, 2);
+    for (const std::size_t copies : {0U, 24U}) {
+        lab.restart_unopened();
+        for (const node_id id : {1, 2, 3}) {
+            lab.open(id);
+            lab.world().run_for(7s);
+        }
+        lab.settle();
+        BOOST_TEST(lab.held(1) + lab.held(2) + lab.held(3) == copies);
+        bool has_event = false;
+        const subscription watching = lab.space(3).on_change<text_set>(
+            "0", [&](const text_set&, const change_event<text_set>&) { has_event = true; });
+        lab.fill();
+        BOOST_TEST(has_event);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(an_unopened_keyspace_keeps_its_objects_without_pinning_the_journal) {
     disk_lab lab(1, 1);
     lab.settle();
     BOOST_TEST(lab.write(12));
-    // Ordinary writes push all batches of the keyspace out of the journal.
-    for (int round = 0; round < 10; ++round) {
-        lab.peer(1)->objects().edit<text_set>("filler", [](auto set) { set.add(std::string(30'000, 'x')); });
-        lab.world().run_for(100ms);
-    }
-    BOOST_TEST(lab.snapshots(1).size() == 4U);
-    BOOST_TEST(!lab.starts_with("other", 4));
-    BOOST_TEST(lab.has_failed_with("'lab' with 4 shards, which this program has not opened"));
-    BOOST_TEST_REQUIRE(lab.starts_with("lab", 4));
+    lab.restart_unopened();
+    BOOST_TEST(lab.await(1, lab.peer(1)->until_durable()).is_ok());
+    lab.churn(1, 30);
+    BOOST_TEST(lab.disk(1).journal_bytes < 400'000U);
+    BOOST_TEST_REQUIRE(lab.starts_with("other", 4));
+    lab.restart_unopened();
+    BOOST_CHECK_THROW((void)lab.peer(1)->open_keyspace({"lab", 8}), std::system_error);
+    lab.world().run_for(1s);
+    lab.layout.name = "lab";
+    lab.open(1);
+    lab.settle();
     BOOST_TEST(lab.held(1) == 12U);
+}
+
+BOOST_AUTO_TEST_CASE(a_copy_that_cannot_write_a_snapshot_does_not_pin_the_journal) {
+    disk_lab lab(2, 2, 1);
+    lab.peer(2).options.delta.stall_max = lab.peer(2).options.session.silence_max = 10min;
+    lab.settle();
+    BOOST_TEST(lab.write(12));
+    lab.world().clog(lab.peer(1).machine(), lab.peer(2).machine());
+    lab.peer(2).machine().here().spawn(receive_shard(&lab.space(2), 1));
+    for (int round = 0; round < 40; ++round) {
+        lab.assign(2, "late" + std::to_string(round), "tea");
+        lab.churn(2, 1);
+    }
+    BOOST_TEST(lab.snapshots(2).empty());
+    BOOST_TEST(lab.disk(2).journal_bytes < 600'000U);
+    const batch_vector before = lab.space(2).serving_copy(0)->delta().joined();
+    lab.lose_power();
+    lab.start(2);
+    lab.wait_until([&] { return lab.space(2).serving_copy(0) != nullptr; });
+    BOOST_TEST(lab.held(2) == 52U);
+    BOOST_TEST(before.leq(lab.space(2).serving_copy(0)->delta().joined()));
+}
+
+BOOST_AUTO_TEST_CASE(a_half_filled_copy_does_not_open_without_its_source) {
+    disk_lab lab(1, 1);
+    lab.settle();
+    lab.fill();
+    lab.add();
+    // Node 2 saves its first batches while it still waits for the others.
+    BOOST_TEST_REQUIRE(
+        lab.world().run_until([&] { return lab.peer(2).is_running() && lab.held(2) > 0; }, 20s));
+    lab.world().lose_power(lab.peer(1).machine());
+    lab.world().run_for(2s);
+    lab.lose_power();
+    lab.start(2);
+    lab.world().run_for(40s);
+    BOOST_TEST(lab.held(2) > 0U);
+    BOOST_TEST(lab.space(2).status().holding == 0U);
+    lab.start(1);
+    lab.settle();
+    lab.world().run_for(2s);
+    lab.lose_power();
+    lab.start(2);
+    lab.wait_until([&] { return lab.space(2).status().holding > 0; });
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_has_lost_its_manifest_keeps_exactly_the_copies_that_it_had) {
+    disk_lab lab(2, 2, 8);
+    lab.settle();
+    lab.fill();
+    BOOST_TEST(lab.write(12));
+    lab.add();
+    lab.settle();
+    lab.world().run_for(2s);
+    const std::size_t kept = lab.held(2);
+    BOOST_TEST_REQUIRE((kept > 0 && kept < 12));
+    lab.await(2, overwrite("/manifest", 40));
+    lab.await(2, overwrite("/manifest", 4096 + 40));
+    lab.lose_power();
+    lab.start(2);
+    BOOST_TEST_REQUIRE(lab.peer(2).has_said("manifest is missing or cannot be read; peers will repair it"));
+    BOOST_TEST(lab.held(2) == kept);
+    lab.start(1);
+    lab.start(3);
+    lab.wait_until([&] { return !lab.disk(2).is_damaged; });
+    lab.lose_power();
+    lab.start(2);
+    BOOST_TEST(lab.held(2) == kept);
+    BOOST_TEST(!lab.disk(2).is_damaged);
+}
+
+BOOST_AUTO_TEST_CASE(a_removed_replica_of_two_returns_with_its_changes_but_without_removed_data) {
+    disk_lab lab(2, 2, 1);
+    lab.settle();
+    lab.assign(2, "removed", "tea");
+    lab.world().run_for(1s);
+    lab.world().isolate(lab.peer(2).machine());
+    lab.assign(2, "kept", "rum");
+    lab.churn(2);
+    lab.world().kill(lab.peer(2).machine());
+    lab.wait_until([&] { return static_cast<bool>(lab.peer(1)->remove_member(2)); });
+    BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
+    lab.wait_until([&] { return lab.space(1).status().counters.collected_objects > 0; });
+    lab.world().rejoin(lab.peer(2).machine());
+    lab.start(2);
+    lab.settle();
+    BOOST_TEST(lab.space(1).find_here<text_set>("removed") == nullptr);
+    BOOST_TEST(lab.held(1) == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(snapshots_make_room_on_a_full_disk) {

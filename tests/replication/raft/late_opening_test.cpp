@@ -108,9 +108,10 @@ BOOST_AUTO_TEST_CASE(a_node_can_outlive_the_disk_of_its_groups) {
     BOOST_TEST(mentions(here.failure_of(1, or_throw(here.group(1, 1).catch_up())).what(), "has stopped"));
 }
 
-BOOST_AUTO_TEST_CASE(a_running_node_refuses_key_spaces_and_a_second_group_of_the_same_name) {
+BOOST_AUTO_TEST_CASE(a_running_node_refuses_a_second_keyspace_or_group_of_the_same_name) {
     service_lab here({.nodes = 1});
     node& running = here.at(1).running->self;
+    (void)running.open_keyspace({"late"});
     BOOST_CHECK_THROW((void)running.open_keyspace({"late"}), std::system_error);
     BOOST_CHECK_THROW((void)running.open_group("texts0", std::make_shared<text_list>()), std::system_error);
     BOOST_CHECK_THROW((void)running.agents(), std::system_error);
