@@ -5,6 +5,7 @@
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/keyspace/inspection.hpp>
 #include <phoenix/replication/shard/repair/merkle_tree.hpp>
 #include <phoenix/replication/shard/store/stored_object.hpp>
 
@@ -16,6 +17,7 @@
 #include <iterator>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -23,6 +25,8 @@
 namespace phoenix::replication {
 
 namespace {
+
+namespace inspection = placement::inspection;
 
 /// A range is not split further if ranges of its size hold fewer than this many objects on average.
 constexpr std::uint64_t objects_a_range = 8;
@@ -46,9 +50,42 @@ public:
 
     explicit source(admin_client& node) noexcept : node_(node) {}
 
+    [[nodiscard]] const crdt::replica_id& node() const noexcept { return node_.node(); }
+
+    /// Directs the queries to the node's first shard at or after `from`, and returns it.
+    [[nodiscard]] net::task<std::optional<inspection::position>> select(inspection::position from) {
+        const codec::frame request = codec::encode(codec::rpc_value{crdt::encode(from)}, node_.limits());
+        const result<codec::frame> reply = co_await node_.call(inspection::select_method.name, request);
+        if (reply.error == errc::unknown_method) {
+            co_return std::nullopt; // the node has no keyspaces
+        }
+        reply.throw_if_failed();
+        const auto found = crdt::decode<inspection::position>(
+            codec::decode_body<codec::rpc_value>(reply.value, node_.limits()).value);
+        if (found.first.empty()) {
+            co_return std::nullopt;
+        }
+        if (found < from) {
+            throw_error(errc::protocol_violation, "comparing two nodes: expected ascending shards");
+        }
+        shard_ = found;
+        co_return found;
+    }
+
+    /// Selects the same shard again, if any, after other sources have used the connection.
+    [[nodiscard]] net::task<> resume() {
+        const std::optional<inspection::position> wanted = shard_;
+        if (wanted) {
+            const auto found = co_await select(*wanted);
+            if (found != wanted) {
+                throw_unavailable(*wanted, "it has moved");
+            }
+        }
+    }
+
     [[nodiscard]] net::task<codec::state_digest> digest() {
         const codec::frame question = codec::encode(codec::state_digest(), node_.limits());
-        const codec::frame answer = co_await node_.ask(question, codec::frame_kind::state_digest);
+        const codec::frame answer = co_await exchange(question, codec::frame_kind::state_digest);
         co_return codec::decode<codec::state_digest>(answer.payload(), node_.limits());
     }
 
@@ -59,7 +96,7 @@ public:
 
     [[nodiscard]] net::task<codec::merkle_reply> ask(const codec::merkle_request* request) {
         const codec::frame sent = codec::encode(*request, node_.limits());
-        const codec::frame received = co_await node_.ask(sent, codec::frame_kind::merkle_reply);
+        const codec::frame received = co_await exchange(sent, codec::frame_kind::merkle_reply);
         auto reply = codec::decode<codec::merkle_reply>(received.payload(), node_.limits());
         const std::size_t expected = request->prefixes.size() * merkle_tree::fanout * request->hash_bytes;
         if (reply.hashes.size() != expected) {
@@ -81,7 +118,7 @@ public:
             question.names.assign(left.rbegin(), left.rbegin() + static_cast<std::ptrdiff_t>(count));
             question.digests.resize(count);
             const codec::frame sent = codec::encode(question, node_.limits());
-            const codec::frame received = co_await node_.ask(sent, codec::frame_kind::object_copies);
+            const codec::frame received = co_await exchange(sent, codec::frame_kind::object_copies);
             const auto answer = codec::decode<codec::object_copies>(received.payload(), node_.limits());
             for (const codec::object_copy& each : answer.copies) {
                 if (answer.offset != parts.size() || left.empty()) {
@@ -101,17 +138,39 @@ public:
     }
 
 private:
+    [[nodiscard]] net::task<codec::frame> exchange(codec::frame question, codec::frame_kind expected) {
+        if (!shard_) {
+            co_return co_await node_.ask(question, expected);
+        }
+        const codec::frame request = codec::encode(inspection::enclose(question), node_.limits());
+        const result<codec::frame> reply = co_await node_.call(inspection::ask_method.name, request);
+        if (!reply) {
+            throw_unavailable(*shard_, reply.reason);
+        }
+        codec::frame answer = inspection::enclosed_frame(
+            codec::decode_body<codec::rpc_value>(reply.value, node_.limits()), node_.limits());
+        codec::require_body(answer, expected);
+        co_return answer;
+    }
+
+    [[noreturn]] void throw_unavailable(const inspection::position& shard, std::string_view reason) const {
+        throw_error(errc::unavailable, fmt::format("comparing shard {} of '{}' on node {}: {}; try again",
+                                                   shard.second, shard.first, node().node, reason));
+    }
+
     admin_client& node_;
+    /// Empty for the ordinary objects.
+    std::optional<inspection::position> shard_;
     std::uint64_t requests_ = 0;
 };
 
 class comparer {
 public:
-    comparer(admin_client& first, admin_client& second, const type_registry& types) noexcept
-        : first_(first), second_(second), types_(types) {}
+    comparer(source first, source second, const type_registry& types) noexcept
+        : first_(std::move(first)), second_(std::move(second)), types_(types) {}
 
-    /// Fills in everything except compared_node::node.
-    [[nodiscard]] net::task<comparison> run() {
+    /// Returns true if some objects seem to differ.
+    [[nodiscard]] net::task<bool> find_suspects() {
         const codec::state_digest first = co_await first_.digest();
         const codec::state_digest second = co_await second_.digest();
         if (first.scope != second.scope) {
@@ -120,24 +179,27 @@ public:
                         "secret and repair method, found different ones");
         }
         objects_ = std::max(first.objects, second.objects);
-        comparison result{{{}, first.objects, from_wire(first.has), first.root},
-                          {{}, second.objects, from_wire(second.has), second.root},
-                          {}};
+        found_.first = {first_.node(), first.objects, from_wire(first.has), first.root};
+        found_.second = {second_.node(), second.objects, from_wire(second.has), second.root};
         if (first.root != second.root) {
             co_await search();
             co_await fetch();
         }
-        if (!first_copies_.empty()) {
-            co_await net::sleep_for(std::chrono::seconds(1));
+        co_return !names_.empty();
+    }
+
+    /// Fetches the suspects again, and reports those that still differ.
+    [[nodiscard]] net::task<compared_objects> confirm() {
+        if (!names_.empty()) {
+            co_await first_.resume();
+            co_await second_.resume();
             co_await fetch();
         }
-        for (const auto& [name, copy] : first_copies_) {
-            if (copy.hash != second_copies_.at(name).hash) {
-                result.differing.push_back(judge(copy, second_copies_.at(name)));
-            }
+        for (const std::uint64_t name : names_) {
+            found_.differing.push_back(judge(first_copies_.at(name), second_copies_.at(name)));
         }
-        std::ranges::sort(result.differing, {}, &differing_object::key);
-        co_return result;
+        std::ranges::sort(found_.differing, {}, &differing_object::key);
+        co_return std::move(found_);
     }
 
 private:
@@ -225,7 +287,24 @@ private:
     source::names names_;
     source::objects first_copies_;
     source::objects second_copies_;
+    compared_objects found_;
 };
+
+/// Selects the first shard at or after `from` that both nodes have, and returns it.
+[[nodiscard]] net::task<std::optional<inspection::position>> select_common(source* first, source* second,
+                                                                           inspection::position from) {
+    for (;;) {
+        const auto ours = co_await first->select(from);
+        if (!ours) {
+            co_return ours;
+        }
+        const auto theirs = co_await second->select(*ours);
+        if (!theirs || theirs == ours) {
+            co_return theirs;
+        }
+        from = *theirs;
+    }
+}
 
 } // namespace
 
@@ -236,10 +315,30 @@ net::task<comparison> compare_nodes(admin_client* first, admin_client* second, c
             fmt::format("comparing two nodes: expected two different nodes, found node {} at both addresses",
                         first->node().node));
     }
-    comparer both(*first, *second, *types);
-    comparison found = co_await both.run();
-    found.first.node = first->node();
-    found.second.node = second->node();
+    source ours(*first);
+    source theirs(*second);
+    comparer ordinary(ours, theirs, *types);
+    bool has_suspects = co_await ordinary.find_suspects();
+    std::map<inspection::position, comparer> shards;
+    for (inspection::position next;; ++next.second) {
+        const auto common = co_await select_common(&ours, &theirs, next);
+        if (!common) {
+            break;
+        }
+        next = *common;
+        comparer& added = shards.try_emplace(next, ours, theirs, *types).first->second;
+        const bool differs = co_await added.find_suspects();
+        has_suspects = has_suspects || differs;
+    }
+    if (has_suspects) {
+        co_await net::sleep_for(std::chrono::seconds(1));
+    }
+    compared_objects confirmed = co_await ordinary.confirm();
+    comparison found{std::move(confirmed), {}};
+    for (auto& each : shards) {
+        confirmed = co_await each.second.confirm();
+        found.shards.push_back({std::move(confirmed), each.first.first, each.first.second});
+    }
     co_return found;
 }
 

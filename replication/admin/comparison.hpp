@@ -50,16 +50,29 @@ struct compared_node {
     digest256 root{};
 };
 
-struct comparison {
+/// The result for one set of objects: the ordinary ones, or those of a shard.
+struct compared_objects {
     compared_node first;
     compared_node second;
     /// Sorted by key.
     std::vector<differing_object> differing;
 };
 
+struct compared_shard : compared_objects {
+    std::string keyspace;
+    std::uint32_t number = 0;
+};
+
+/// The base describes the ordinary objects.
+struct comparison : compared_objects {
+    /// The shards of which both nodes are loaded replicas, sorted by keyspace and number. They include placed fields.
+    std::vector<compared_shard> shards;
+};
+
 /// The arguments must outlive the returned task. For objects whose type is not in `types`, the result does not tell
 /// which node is behind. Throws errc::unsupported_type if the nodes have different types or secrets, and
 /// errc::invalid_options if both clients are connected to the same node. Passes on the errors of admin_client::ask().
+/// Throws errc::unavailable if a shard moves while it is compared.
 [[nodiscard]] net::task<comparison> compare_nodes(admin_client* first, admin_client* second,
                                                   const type_registry* types);
 

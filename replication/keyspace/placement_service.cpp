@@ -6,6 +6,7 @@
 #include <phoenix/replication/keyspace/detail/request_client.hpp>
 #include <phoenix/replication/keyspace/detail/space_machine.hpp>
 #include <phoenix/replication/keyspace/detail/watch_client.hpp>
+#include <phoenix/replication/keyspace/inspection.hpp>
 #include <phoenix/replication/keyspace/placement_options.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
 #include <phoenix/replication/rpc.hpp>
@@ -14,6 +15,7 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <iterator>
 #include <map>
 #include <optional>
@@ -60,6 +62,42 @@ struct placement_service::parts {
             });
     }
 
+    void select_copy(const rpc_call& call, const codec::rpc_value& request) {
+        const auto from = crdt::decode<inspection::position>(request.value);
+        end_inspection(call.id.link);
+        inspection::position first;
+        for (const auto& [id, space] : spaces) {
+            const space_options& layout = space.machine.options();
+            if (layout.name < from.first || (!first.first.empty() && first.first < layout.name)) {
+                continue;
+            }
+            for (std::uint32_t number = layout.name == from.first ? from.second : 0; number < layout.shards;
+                 ++number) {
+                if (space.machine.shard(number).counts_here()) {
+                    first = {layout.name, number};
+                    inspected[call.id.link] = &space.machine.shard(number);
+                    break;
+                }
+            }
+        }
+        shared.calls->reply(call.id, codec::rpc_value{crdt::encode(first)});
+    }
+
+    void ask_copy(const rpc_call& call, const codec::rpc_value& request) {
+        const auto found = inspected.find(call.id.link);
+        if (found == inspected.end() || !found->second->counts_here()) {
+            return shared.calls->fail(call.id, result<>::rejected(errc::unavailable, "it has moved"));
+        }
+        found->second->copy()->inspect(shared.node.loop->now(), call.id,
+                                       inspection::enclosed_frame(request, shared.node.shard.delta.frames));
+    }
+
+    void end_inspection(link_id link) noexcept {
+        if (const auto ended = inspected.extract(link); ended && ended.mapped()->copy() != nullptr) {
+            ended.mapped()->copy()->end_inspection(link);
+        }
+    }
+
     [[nodiscard]] static net::task<> run_watches(net::scope& children, parts* all) {
         all->is_running = true;
         for (auto& each : all->spaces) {
@@ -71,6 +109,10 @@ struct placement_service::parts {
     detail::service_state shared;
     detail::request_client client{shared};
     std::map<std::uint64_t, hosted_space> spaces;
+    /// The shard that each admin client has selected.
+    std::map<link_id, const detail::shard_replica*> inspected;
+    subscription selecting;
+    subscription inspecting;
     subscription serving;
     subscription serving_watches;
     bool is_running = false;
@@ -131,6 +173,10 @@ void placement_service::attach(const node_context& node) {
     parts_->shared.self = node.self;
     parts_->shared.detector = &node.detector;
     parts_->shared.calls = node.calls.service();
+    parts_->selecting = parts_->shared.calls->serve<codec::rpc_value>(
+        inspection::select_method, std::bind_front(&parts::select_copy, parts_.get()));
+    parts_->inspecting = parts_->shared.calls->serve<codec::rpc_value>(
+        inspection::ask_method, std::bind_front(&parts::ask_copy, parts_.get()));
     parts_->serving = parts_->serve(parts_->shared.method());
     parts_->serving_watches = parts_->serve(detail::watch_method);
 }
@@ -198,6 +244,7 @@ void placement_service::link_down(net::monotonic_time now, link_id link) noexcep
     for (auto& [id, space] : parts_->spaces) {
         space.machine.link_down(now, link);
     }
+    parts_->end_inspection(link);
     parts_->shared.bodies.link_down(link);
     parts_->shared.links.erase(link);
 }

@@ -132,7 +132,8 @@ redis_value value_of(const std::vector<std::byte>& state) {
     return state.empty() ? redis_value() : crdt::decode<redis_value>(state);
 }
 
-void print(const replication::comparison& all, const replication::differing_object& each, bool explains) {
+void print(const replication::compared_objects& all, const replication::differing_object& each,
+           bool explains) {
     const replication::compared_node& first = all.first;
     const replication::compared_node& second = all.second;
     std::cout << crdt::quoted_text(each.key) << ": "
@@ -163,6 +164,23 @@ void print(const replication::comparison& all, const replication::differing_obje
     const redis_value theirs = value_of(each.second);
     std::cout << "    " << name_of(first) << " has " << summary(ours, theirs) << '\n'
               << "    " << name_of(second) << " has " << summary(theirs, ours) << '\n';
+}
+
+/// Returns the number of objects that differ.
+std::size_t print_shards(const std::vector<replication::compared_shard>& shards, bool explains) {
+    std::size_t differing = 0;
+    for (const replication::compared_shard& shard : shards) {
+        for (const replication::differing_object& each : shard.differing) {
+            std::cout << "shard " << shard.number << " of " << crdt::quoted_text(shard.keyspace) << ", ";
+            print(shard, each, explains);
+        }
+        differing += shard.differing.size();
+    }
+    if (!shards.empty()) {
+        std::cout << "Keyspaces: " << count_of(differing, "difference") << " in the "
+                  << count_of(shards.size(), "shard") << " that both nodes hold\n";
+    }
+    return differing;
 }
 
 /// Tries all addresses of a host.
@@ -203,7 +221,8 @@ net::task<exit_code> compare(net::loop& here, diff_options options) {
               << (found.differing.size() == 1 ? " differs; " : " differ; ") << name_of(found.first) << " has "
               << found.first.objects << ", " << name_of(found.second) << " has " << found.second.objects
               << '\n';
-    co_return found.differing.empty() ? succeeded : found_problem;
+    const std::size_t placed = print_shards(found.shards, options.explains);
+    co_return found.differing.empty() && placed == 0 ? succeeded : found_problem;
 }
 
 } // namespace

@@ -3,6 +3,7 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/keyspace/inspection.hpp>
 
 #include <fmt/format.h>
 
@@ -94,6 +95,9 @@ net::task<> shard_copy::serve(net::scope& children, shard_copy* self) {
 }
 
 void shard_copy::drop() noexcept {
+    while (!inspectors_.empty()) {
+        end_inspection(inspectors_.begin()->first, "it has moved");
+    }
     data_.close();
     watches_.clear();
     is_dropped_ = true;
@@ -182,6 +186,50 @@ void shard_copy::receive(net::monotonic_time now, link_id link, const codec::pla
     }
 }
 
+// --- Admin clients.
+
+void shard_copy::inspect(net::monotonic_time now, call_id call, const codec::frame& request) {
+    if (!inspectors_.contains(call.link)) {
+        const codec::limits& bounds = space_.shared.calls->limits_for(call.link);
+        link_peer peer;
+        peer.replica.node = node_id(codec::admin_node);
+        peer.capabilities = {.object_bytes_max = bounds.object_bytes_max,
+                             .frame_bytes_max = bounds.frame_bytes_max - inspection::overhead_bytes,
+                             .entries_max = bounds.entries_max,
+                             .key_bytes_max = bounds.key_bytes_max};
+        const link_id id{++channels_opened_};
+        inspectors_.emplace(call.link, inspector{id});
+        data_.repairs().link_up(now, id, peer);
+    }
+    inspector& from = inspectors_.at(call.link);
+    data_.repairs().receive(now, from.id, request);
+    from.unanswered = call;
+    work_.set();
+}
+
+void shard_copy::end_inspection(link_id link, const std::string& reason) noexcept {
+    if (const auto ended = inspectors_.extract(link)) {
+        data_.repairs().link_down(space_.shared.node.loop->now(), ended.mapped().id);
+        if (const std::optional<call_id> call = ended.mapped().unanswered) {
+            space_.shared.calls->fail(*call, result<>::rejected(errc::unavailable, reason));
+        }
+    }
+}
+
+void shard_copy::answer_inspectors(const protocol_output& produced) {
+    for (auto next = inspectors_.begin(); next != inspectors_.end();) {
+        auto& [link, each] = *next++;
+        const auto answer = std::ranges::find(produced.frames, each.id, &protocol_output::outgoing::link);
+        const auto failed = std::ranges::find(produced.failed, each.id, &protocol_output::failed_link::link);
+        if (failed != produced.failed.end()) {
+            end_inspection(link, failed->why);
+        } else if (answer != produced.frames.end() && each.unanswered) {
+            space_.shared.calls->reply(*each.unanswered, inspection::enclose(answer->frame));
+            each.unanswered.reset();
+        }
+    }
+}
+
 // --- Ticks.
 
 net::monotonic_time shard_copy::tick(net::monotonic_time now) {
@@ -191,6 +239,7 @@ net::monotonic_time shard_copy::tick(net::monotonic_time now) {
     try {
         data_.before_tick();
         tick_protocols(now, produced);
+        answer_inspectors(produced);
         for (const auto& [link, each] : channels_) {
             send_in_envelopes(link, each, produced);
             if (const auto failed =

@@ -14,6 +14,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -59,6 +60,13 @@ public:
     /// Appends the shard's output to service_state::out. Returns the latest time for the next call.
     [[nodiscard]] net::monotonic_time tick(net::monotonic_time now);
 
+    // --- Admin clients (inspection.hpp).
+
+    /// Takes a request, which a later tick answers.
+    void inspect(net::monotonic_time now, call_id call, const codec::frame& request);
+    /// Rejects the link's unanswered request, if there is one.
+    void end_inspection(link_id link, const std::string& reason = {}) noexcept;
+
     // --- The data, and the nodes for which its collection waits.
 
     [[nodiscard]] replication::detail::shard& data() noexcept { return data_; }
@@ -76,9 +84,16 @@ public:
     [[nodiscard]] bool is_incomplete() const noexcept;
 
 private:
+    struct inspector {
+        /// The id under which the shard knows the admin client.
+        link_id id;
+        std::optional<call_id> unanswered = {};
+    };
+
     [[nodiscard]] static net::task<> serve(net::scope& children, shard_copy* self);
     void tick_protocols(net::monotonic_time now, protocol_output& produced);
     void send_in_envelopes(link_id link, const channel& to, const protocol_output& produced) const;
+    void answer_inspectors(const protocol_output& produced);
 
     space_state& space_;
     const std::uint32_t number_;
@@ -91,6 +106,7 @@ private:
     /// Begins with `exchange_`.
     std::vector<protocol*> protocols_;
     std::map<link_id, channel> channels_;
+    std::map<link_id, inspector> inspectors_;
     std::uint64_t channels_opened_ = 0;
     bool is_dropped_ = false;
 };

@@ -2,15 +2,19 @@
 // not disturb the nodes.
 #include <phoenix/replication/admin/admin_client.hpp>
 #include <phoenix/replication/admin/comparison.hpp>
+#include <phoenix/replication/keyspace/placement_service.hpp>
+#include <phoenix/replication/shard/shard.hpp>
 
 #include "../delta/lab.hpp"
 #include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
+#include <array>
 #include <chrono>
 #include <exception>
 #include <optional>
+#include <span>
 #include <string>
 
 namespace phoenix::replication::testing {
@@ -22,15 +26,17 @@ namespace {
 using namespace std::chrono_literals;
 using lag = differing_object::lag;
 
-/// Two linked nodes with automatic repair turned off, and a machine for the visitor.
+/// Linked nodes with automatic repair turned off, and a machine for the visitor, which compares the first two.
 class comparison_lab {
 public:
-    comparison_lab() {
+    /// There is a node for each service, or two nodes without keyspaces.
+    explicit comparison_lab(std::span<placement::placement_service> services = {}) {
         const std::vector<std::string> addresses{"10.0.0.1:7000", "10.0.0.2:7000"};
-        for (std::size_t id = 1; id <= 2; ++id) {
+        for (std::size_t id = 1; id <= std::max<std::size_t>(services.size(), 2); ++id) {
             node_options options = sim_lab::options(node_id(id), addresses);
             options.repair.interval = {};
             peers_.push_back(&here_.add(options));
+            peers_.back()->own_protocol = services.empty() ? nullptr : &services[id - 1];
         }
         BOOST_TEST_REQUIRE(here_.all.run_until([&] { return is_linked(0) && is_linked(1); }, 20s));
     }
@@ -114,6 +120,51 @@ BOOST_AUTO_TEST_CASE(each_difference_names_the_node_that_is_behind) {
     for (const differing_object& each : found.differing) {
         BOOST_TEST((each.behind == (std::stoi(each.key) % 2 == 0 ? lag::first : lag::second)));
         BOOST_TEST(each.type == "set");
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_shards_that_both_nodes_hold_are_compared) {
+    constexpr std::uint32_t shards = 8;
+    std::array<placement::placement_service, 3> services;
+    std::array<std::vector<placement::keyspace*>, 3> spaces;
+    for (std::size_t index = 0; index < services.size(); ++index) {
+        for (const char* const name : {"carts", "wishes"}) {
+            spaces[index].push_back(
+                &services[index].add_space({.name = name, .shards = shards, .factor = 2}));
+        }
+    }
+    comparison_lab here(services);
+    here.pass(15s);
+
+    std::vector<std::pair<std::string, std::uint32_t>> common;
+    for (std::size_t space = 0; space < 2; ++space) {
+        for (std::uint32_t number = 0; number < shards; ++number) {
+            auto* const first = spaces[0][space]->serving_copy(number);
+            auto* const second = spaces[1][space]->serving_copy(number);
+            if (first == nullptr || second == nullptr) {
+                continue;
+            }
+            // The first object needs more than one frame.
+            const std::string element(common.empty() ? 1'200'000 : 3, 't');
+            common.emplace_back(spaces[0][space]->options().name, number);
+            first->objects().edit<text_set>("kept", [](auto set) { set.add("tea"); });
+            first->objects().edit<text_set>("lost", [&](auto set) { set.add(element); });
+            here.pass(1s);
+            object_store& damaged = (number % 2 == 0 ? first : second)->objects();
+            damaged.restore(damaged.types().at<text_set>().id(), "lost", crdt::encode(text_set()));
+        }
+    }
+    BOOST_TEST_REQUIRE((common.size() < 2 * shards && common.at(0).first != common.back().first));
+
+    const comparison found = here.compare();
+    BOOST_TEST(found.differing.empty());
+    BOOST_TEST_REQUIRE(found.shards.size() == common.size());
+    for (std::size_t index = 0; index < common.size(); ++index) {
+        const compared_shard& each = found.shards[index];
+        BOOST_TEST((std::pair(each.keyspace, each.number) == common[index]));
+        BOOST_TEST_REQUIRE(each.differing.size() == 1U);
+        BOOST_TEST(each.differing[0].key == "lost");
+        BOOST_TEST((each.differing[0].behind == (each.number % 2 == 0 ? lag::first : lag::second)));
     }
 }
 
