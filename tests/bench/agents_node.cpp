@@ -6,7 +6,8 @@
 //
 //   write FIRST END     updates the agents with these ids, and prints the number of failures
 //   check FIRST END     reads them, and prints the number of wrong or failed reads
-//   status              prints: 1 if settled, the members, cells, loaded shards, and bytes received for new shards
+//   status              prints: 1 if settled, 1 if repair has hashed all cells, the members, cells, loaded shards, and
+//                       bytes received for new shards
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
@@ -68,13 +69,16 @@ net::task<> work(replication::node* self, job* shared) {
 }
 
 void print_status(replication::node& self) {
-    const auto spaces = self.status().keyspaces;
-    if (spaces.empty()) {
-        std::cout << !self.is_loading() << " 1 " << self.objects().size() << " 0 0" << std::endl;
+    const replication::node_status all = self.status();
+    const std::size_t members = self.members()->status().members.size();
+    if (all.keyspaces.empty()) {
+        const std::size_t cells = self.objects().size();
+        std::cout << !self.is_loading() << ' ' << (all.convergence.objects == cells) << ' ' << members << ' '
+                  << cells << " 0 0" << std::endl;
         return;
     }
-    const replication::placement::space_status& now = spaces.front();
-    std::cout << now.is_settled() << ' ' << self.members()->status().members.size() << ' ' << now.objects
+    const replication::placement::space_status& now = all.keyspaces.front();
+    std::cout << now.is_settled() << ' ' << (now.idle == now.holding) << ' ' << members << ' ' << now.objects
               << ' ' << now.counters.loaded << ' ' << now.counters.moved_bytes << std::endl;
 }
 

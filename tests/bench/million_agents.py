@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
-"""Small agents with factor 3 on nine processes, compared with one node that holds them all. Then a tenth node joins.
+"""Small agents with factor 3 on nine processes, compared with a full replica. Then a tenth node joins.
 
   million_agents.py PHOENIX_BENCH_AGENTS_NODE [--agents N]
 
 Each of the nine must hold at most 0.45 of the full replica's memory (anonymous resident pages) and disk (allocated
 blocks). At most 1.3 times the minimum, a tenth of all copies, may move. The last line is `right` or `WRONG`. With few
 agents, the costs of an empty node dominate, so the growth since the start is printed, too.
+
+The full replica is the smaller one of a pair, since a node without peers builds no Merkle tree. All nodes are measured
+after repair has hashed their cells.
 """
 
 import argparse
@@ -29,7 +32,7 @@ SHARDS = 256
 STEP_SECONDS_MAX = 600
 BEGUN = time.monotonic()
 
-Status = namedtuple("Status", "is_settled members cells loaded moved_bytes")
+Status = namedtuple("Status", "is_settled is_hashed members cells loaded moved_bytes")
 
 
 def say(text):
@@ -66,12 +69,13 @@ class Node:
         return {"memory": int(memory) / 1024, "disk": int(disk) / 1024}
 
 
-def settle(nodes, agents):
+def settle(nodes, agents, needs_hashes=False):
     cells = agents * FIELDS * min(FACTOR, len(nodes))
     deadline = time.monotonic() + STEP_SECONDS_MAX
     while True:
         found = [each.status() for each in nodes]
-        if all(each.is_settled and each.members == len(nodes) for each in found) and sum(each.cells for each in found) == cells:
+        is_quiet = all(each.is_settled and each.members == len(nodes) and each.is_hashed >= needs_hashes for each in found)
+        if is_quiet and sum(each.cells for each in found) == cells:
             return found
         if time.monotonic() > deadline:
             raise Failed(f"expected settled nodes with {cells} cells, found {found}")
@@ -87,23 +91,30 @@ def share_out(nodes, command, agents):
 
 
 def fill(nodes, agents):
-    """Returns the usage of each node before and after the writes."""
+    """Returns the usage of each node before the writes."""
     settle(nodes, 0)
     empty = [each.usage() for each in nodes]
     say(f"nodes: {len(nodes)}; writing {agents} agents")
     share_out(nodes, "write", agents)
-    settle(nodes, agents)
-    time.sleep(10)  # for packing and snapshots
-    return list(zip(empty, [each.usage() for each in nodes]))
+    say("written")
+    return empty
+
+
+def measure(nodes, agents):
+    settle(nodes, agents, needs_hashes=True)
+    return [each.usage() for each in nodes]
 
 
 def play(program, agents):
     with ExitStack() as stack:
-        [(empty, full)] = fill([Node(stack, program, 1, "full", 1, free_ports(1))], agents)
-    with ExitStack() as stack:
+        ports = free_ports(2)
+        pair = [Node(stack, program, number, "full", 2, ports) for number in (1, 2)]
+        empty = fill(pair, agents)[0]
         ports = free_ports(NODES + 1)
         nodes = [Node(stack, program, number + 1, "placed", NODES, ports[:NODES]) for number in range(NODES)]
-        usages = fill(nodes, agents)
+        usages = list(zip(fill(nodes, agents), measure(nodes, agents)))
+        both = measure(pair, agents)
+        full = {what: min(each[what] for each in both) for what in empty}
         is_right = True
         for what in ("memory", "disk"):
             most = max(after[what] for _, after in usages)
