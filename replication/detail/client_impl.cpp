@@ -184,7 +184,7 @@ net::task<> client_impl::run_link(net::endpoint address) {
     const scope_exit at_end([this] { end_link(); });
     frames_ = lowered(options_.frames, link.peer().capabilities);
     received_frames_ = 0;
-    link.widen(0, codec::client_write::in_flight_max * frames_.frame_bytes_max);
+    link.set_windows(0, codec::client_write::in_flight_max * frames_.frame_bytes_max);
     link.send(codec::encode(codec::client_subscribe{options_.whole_states}));
     co_await net::with_scope(&client_impl::serve, this);
 }
