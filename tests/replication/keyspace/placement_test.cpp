@@ -742,11 +742,10 @@ BOOST_AUTO_TEST_CASE(a_stopping_node_waits_for_an_absent_replica_only_if_that_la
         here.world().isolate(here.machine(2));
         here.run_until([&] { return !here.peer(1).is_linked(2); });
         BOOST_TEST((!writes || here.increment(1, "hits", consistency_level::local).is_ok()));
+        const net::nanoseconds began = here.world().elapsed();
+        here.world().after(2s, [&] { here.world().rejoin(here.machine(2)); });
         here.world().stop(here.machine(1));
-        here.world().run_for(2s);
-        BOOST_TEST(here.peer(1).is_running() == writes);
-        here.world().rejoin(here.machine(2));
-        here.run_until([&] { return !here.peer(1).is_running(); });
+        BOOST_TEST((here.world().elapsed() - began > 2s) == writes);
         BOOST_TEST(here.nodes_with("hits", writes ? 2 : 1) == ids{2});
     }
 }
