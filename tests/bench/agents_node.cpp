@@ -4,15 +4,17 @@
 //
 // The node listens on the port with the number ID. It answers each line of its standard input with one line:
 //
-//   write FIRST END     updates the agents with these ids, and prints the number of failures
-//   check FIRST END     reads them, and prints the number of wrong or failed reads
+//   write AGENTS        updates this node's share of the agents, and prints the number of failures
+//   check AGENTS        reads them, and prints the number of wrong or failed reads
 //   status              prints: 1 if settled, 1 if repair has hashed all cells, the members, cells, loaded shards, and
 //                       bytes received for new shards
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/keyspace/rendezvous.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <chrono>
@@ -28,6 +30,7 @@ namespace {
 using namespace phoenix;
 using namespace std::chrono_literals;
 namespace agents = replication::agents;
+namespace placement = replication::placement;
 
 template <bool IsPlaced>
 struct visitor {
@@ -38,7 +41,34 @@ struct visitor {
     agents::field<std::string> name{agents::runtime_policy(rules)};
 };
 
+/// Like a load balancer, it gives most agents to one of their replicas, and every 101st to an arbitrary node.
+class router {
+public:
+    explicit router(std::size_t nodes) {
+        while (members_.size() < nodes) {
+            members_.emplace_back(members_.size() + 1);
+        }
+        for (std::uint32_t shard = 0; shard < shards; ++shard) {
+            const auto replicas =
+                placement::replicas_of(placement::space_id("phoenix.fields/3"), shard, members_, 3);
+            chosen_.push_back(replicas[shard % replicas.size()]);
+        }
+    }
+
+    [[nodiscard]] node_id node_for(std::uint64_t agent) const {
+        return agent % 101 == 0 ? members_[agent % members_.size()]
+                                : chosen_[placement::shard_of(std::to_string(agent), shards)];
+    }
+
+private:
+    static constexpr std::uint32_t shards = placement::placement_options().field_shards;
+
+    std::vector<node_id> members_;
+    std::vector<node_id> chosen_;
+};
+
 struct job {
+    router routes;
     bool is_write = false;
     std::uint64_t next = 0;
     std::uint64_t end = 0;
@@ -51,20 +81,28 @@ net::task<> work(replication::node* self, job* shared) {
         visits.increment();
     };
     while (shared->next < shared->end) {
-        const std::string id = std::to_string(shared->next++);
+        const std::uint64_t number = shared->next++;
+        if (number % 1024 == 0) {
+            // The writes must not outrun the disk.
+            const replication::result<> saved = co_await self->until_durable();
+            saved.throw_if_failed();
+            co_await net::next_turn();
+        }
+        if (shared->routes.node_for(number) != self->self().node) {
+            continue;
+        }
+        const std::string id = std::to_string(number);
         const std::string name = "visitor " + id;
         agents::agent<State> one = self->open_agent<State>(id);
         if (shared->is_write) {
             const replication::result<> counted = co_await one.visits.update(increment, 60s);
             const replication::result<> named = co_await one.name.set(name, 60s);
             shared->failures += counted && named ? 0U : 1U;
-            co_await self->throttle();
         } else {
             const auto seen = co_await one.snapshot(60s);
             shared->failures +=
                 seen.value[&State::visits].value() == 1 && seen.value[&State::name] == name ? 0U : 1U;
         }
-        co_await net::yield();
     }
 }
 
@@ -77,14 +115,14 @@ void print_status(replication::node& self) {
                   << cells << " 0 0" << std::endl;
         return;
     }
-    const replication::placement::space_status& now = all.keyspaces.front();
+    const placement::space_status& now = all.keyspaces.front();
     std::cout << now.is_settled() << ' ' << (now.idle == now.holding) << ' ' << members << ' ' << now.objects
               << ' ' << now.counters.loaded << ' ' << now.counters.moved_bytes << std::endl;
 }
 
 template <class State>
 net::task<> obey(replication::node* self) {
-    constexpr std::size_t clients = 64;
+    constexpr std::size_t clients = 4;
     for (;;) {
         for (pollfd input{0, POLLIN, 0}; ::poll(&input, 1, 0) == 0;) {
             co_await net::sleep_for(20ms);
@@ -97,8 +135,9 @@ net::task<> obey(replication::node* self) {
             print_status(*self);
             continue;
         }
-        job shared{.is_write = command == "write"};
-        std::cin >> shared.next >> shared.end;
+        job shared{.routes = router(self->members()->status().members.size()),
+                   .is_write = command == "write"};
+        std::cin >> shared.end;
         std::vector<net::task<>> all;
         while (all.size() < clients) {
             all.push_back(work<State>(self, &shared));

@@ -8,7 +8,7 @@ blocks). At most 1.3 times the minimum, a tenth of all copies, may move. The las
 agents, the costs of an empty node dominate, so the growth since the start is printed, too.
 
 The full replica is the smaller one of a pair, since a node without peers builds no Merkle tree. All nodes are measured
-after repair has hashed their cells.
+after repair has hashed their cells. 99 % of the agents are used on one of their replicas.
 """
 
 import argparse
@@ -79,12 +79,12 @@ def settle(nodes, agents, needs_hashes=False):
             return found
         if time.monotonic() > deadline:
             raise Failed(f"expected settled nodes with {cells} cells, found {found}")
-        time.sleep(0.5)
+        time.sleep(1)
 
 
 def share_out(nodes, command, agents):
-    for index, each in enumerate(nodes):
-        each.tell(f"{command} {agents * index // len(nodes)} {agents * (index + 1) // len(nodes)}")
+    for each in nodes:
+        each.tell(f"{command} {agents}")
     failures = sum(each.answer()[0] for each in nodes)
     if failures:
         raise Failed(f"`{command}` has failed for {failures} agents")
