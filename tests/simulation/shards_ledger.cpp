@@ -1,6 +1,7 @@
 #include "shards_ledger.hpp"
 
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/shard/shard.hpp>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -17,6 +18,13 @@ using stored_counter = crdt::expiring<replication::counter>;
 
 /// A share with a huge total is not collected before its incarnation ends (crdt/core/share_table.hpp).
 constexpr std::size_t items_per_object = 14;
+
+/// Returns null unless the node serves the key's shard.
+[[nodiscard]] const replication::object_store* served_objects(placement::keyspace& space,
+                                                              const std::string& key) {
+    const replication::detail::shard* const copy = space.serving_copy(space.shard_of(key));
+    return copy != nullptr ? &copy->objects() : nullptr;
+}
 
 } // namespace
 
@@ -185,7 +193,7 @@ std::string shards_ledger::find_unfinished(const std::vector<placement::keyspace
         };
         std::vector<content> copies;
         for (placement::keyspace* const space : members) {
-            const replication::object_store* const objects = space->serving_store(each.key);
+            const replication::object_store* const objects = served_objects(*space, each.key);
             if (objects == nullptr) {
                 continue;
             }
@@ -210,7 +218,7 @@ std::string shards_ledger::find_unfinished(const std::vector<placement::keyspace
 
 std::string shards_ledger::judge(placement::keyspace& space, const std::set<std::uint32_t>& excused) const {
     for (const object& each : objects_) {
-        const replication::object_store* const objects = space.serving_store(each.key);
+        const replication::object_store* const objects = served_objects(space, each.key);
         if (objects == nullptr) {
             continue;
         }
