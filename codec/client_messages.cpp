@@ -10,6 +10,36 @@ using namespace detail;
 
 namespace {
 
+void check_client_subscribe(const client_subscribe& message) {
+    const bool has_space = !message.space.empty();
+    require_at_most("client_subscribe.space", client_subscribe::space_bytes_max, message.space.size());
+    require_at_most("client_subscribe.keys", has_space ? client_subscribe::keys_max : 0, message.keys.size());
+    require_at_most("client_subscribe.prefixes", has_space ? client_subscribe::prefixes_max : 0,
+                    message.prefixes.size());
+}
+
+[[nodiscard]] lists_writer<std::byte> write_selection(const std::vector<std::string>& keys) {
+    lists_writer<std::byte> all;
+    for (const std::string& key : keys) {
+        all.add_text(key);
+    }
+    return all;
+}
+
+[[nodiscard]] std::vector<std::string> read_selection(std::string_view where,
+                                                      const flatbuffers::Vector<std::uint32_t>* ends,
+                                                      std::span<const std::byte> values) {
+    const std::size_t count = column(where, ends).size();
+    require_at_most(where, client_subscribe::keys_max, count);
+    const auto all = read_lists(where, count, ends, values);
+    std::vector<std::string> keys;
+    keys.reserve(count);
+    for (std::size_t row = 0; row < count; ++row) {
+        keys.emplace_back(text(all[row]));
+    }
+    return keys;
+}
+
 void check_client_objects(const client_objects& message, const limits& bounds) {
     require_at_most("client_objects.types", bounds.entries_max, message.entries.size());
     require_at_most("client_objects.remaining", bounds.object_bytes_max, message.remaining);
@@ -30,12 +60,27 @@ void check_client_write(const client_write& message, const limits& bounds) {
 } // namespace
 
 frame encode(const client_subscribe& message, const limits& bounds) {
-    message_builder out(client_subscribe::kind, bounds, 0);
-    return out.finish(wire::CreateClientSubscribe(out.flat(), message.whole_states));
+    check_client_subscribe(message);
+    const auto keys = write_selection(message.keys);
+    const auto prefixes = write_selection(message.prefixes);
+    message_builder out(client_subscribe::kind, bounds, keys.values.size() + prefixes.values.size());
+    const auto space = out.column(std::as_bytes(std::span(message.space)));
+    const auto flat_key_ends = out.column(keys.ends);
+    const auto flat_keys = out.column(keys.values);
+    const auto flat_prefix_ends = out.column(prefixes.ends);
+    const auto flat_prefixes = out.column(prefixes.values);
+    return out.finish(wire::CreateClientSubscribe(out.flat(), message.whole_states, space, flat_key_ends,
+                                                  flat_keys, flat_prefix_ends, flat_prefixes));
 }
 
 client_subscribe client_subscribe::read(std::span<const std::byte> payload, const limits& bounds) {
-    return {verified<wire::ClientSubscribe>(kind, payload, bounds).whole_states()};
+    const auto& flat = verified<wire::ClientSubscribe>(kind, payload, bounds);
+    client_subscribe message{
+        flat.whole_states(), std::string(text(bytes(flat.space()))),
+        read_selection("client_subscribe.key_ends", flat.key_ends(), bytes(flat.keys())),
+        read_selection("client_subscribe.prefix_ends", flat.prefix_ends(), bytes(flat.prefixes()))};
+    check_client_subscribe(message);
+    return message;
 }
 
 frame encode(const client_objects& message, const limits& bounds) {
@@ -130,7 +175,7 @@ client_result client_result::read(std::span<const std::byte> payload, const limi
     const auto& flat = verified<wire::ClientResult>(kind, payload, bounds);
     const std::string_view reason = text(flat.reason());
     require_at_most("client_result.reason", client_result::reason_bytes_max, reason.size());
-    return {flat.number(), read_enum("client_result.outcome", flat.outcome(), client_outcome::unavailable),
+    return {flat.number(), read_enum("client_result.outcome", flat.outcome(), client_outcome::unknown),
             std::string(reason)};
 }
 

@@ -14,12 +14,22 @@
 
 namespace phoenix::codec {
 
-/// Asks for all objects of the sender's types, and for their changes.
+/// Asks for objects of the sender's types, and for their changes.
 struct client_subscribe {
     static constexpr frame_kind kind = frame_kind::client_subscribe;
+    static constexpr std::size_t space_bytes_max = 200;
+    static constexpr std::size_t keys_max = 1024;
+    static constexpr std::size_t prefixes_max = 16;
+    /// The space with the fields of agents.
+    static constexpr const char* agent_fields = "phoenix.fields";
 
     /// True if the client cannot join deltas.
     bool whole_states = false;
+    /// The space of the copy and of all later writes: a keyspace or `agent_fields`. Empty for the ordinary objects.
+    std::string space = {};
+    /// The objects of `space` that the copy is to have.
+    std::vector<std::string> keys = {};
+    std::vector<std::string> prefixes = {};
 
     [[nodiscard]] static client_subscribe read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const client_subscribe&, const client_subscribe&) = default;
@@ -101,6 +111,7 @@ enum class client_outcome : std::uint8_t {
     unconfirmed, ///< the write was applied, but has not met its level in time
     invalid,     ///< nothing was done, because the type or the object does not allow the write
     unavailable, ///< nothing was done, because the member cannot accept the write now
+    unknown,     ///< the member has passed the write on, and does not know whether it was applied
 };
 
 struct client_result {

@@ -1,6 +1,7 @@
 #include <phoenix/codec/placement_messages.hpp>
 
 #include <phoenix/codec/detail/flat.hpp>
+#include <phoenix/codec/trace_messages.hpp>
 
 #include <fmt/format.h>
 
@@ -26,6 +27,9 @@ void check_placement(const placement_request& message, const limits& bounds) {
     require_at_most("placement_request.key", bounds.key_bytes_max, message.key.size());
     require_at_most("placement_request.lifetime_us", placement_request::lifetime_us_max,
                     message.lifetime_us.value_or(0));
+    require_at_most("placement_request.traceparent", batch_trace::state_bytes_max,
+                    message.traceparent.size());
+    require_at_most("placement_request.tracestate", batch_trace::state_bytes_max, message.tracestate.size());
 }
 
 void check_placement(const placement_reply& message, const limits& bounds) {
@@ -65,14 +69,17 @@ placement_copies placement_copies::read(std::span<const std::byte> payload, cons
 frame encode(const placement_request& message, const limits& bounds) {
     check_placement(message, bounds);
     message_builder out(placement_request::kind, bounds,
-                        message.key.size() + message.argument.size() + message.token.size());
+                        message.key.size() + message.argument.size() + message.token.size() +
+                            message.traceparent.size() + message.tracestate.size());
     const auto key = out.column(std::as_bytes(std::span(message.key)));
     const auto argument = out.column(message.argument);
     const auto token = out.column(std::as_bytes(std::span(message.token)));
+    const auto traceparent = out.text(message.traceparent);
+    const auto tracestate = out.text(message.tracestate);
     return out.finish(wire::CreatePlacementRequest(
         out.flat(), message.space, static_cast<std::uint8_t>(message.action), message.target, key, argument,
         message.copies, message.is_durable, message.shard, token, message.lifetime_us.has_value(),
-        message.lifetime_us.value_or(0), message.transfer, message.offset));
+        message.lifetime_us.value_or(0), message.transfer, message.offset, traceparent, tracestate));
 }
 
 placement_request placement_request::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -89,7 +96,9 @@ placement_request placement_request::read(std::span<const std::byte> payload, co
         .token = std::string(text(bytes(flat.token()))),
         .lifetime_us = flat.has_lifetime() ? std::optional(flat.lifetime_us()) : std::nullopt,
         .transfer = flat.transfer(),
-        .offset = flat.offset()};
+        .offset = flat.offset(),
+        .traceparent = std::string(text(flat.traceparent())),
+        .tracestate = std::string(text(flat.tracestate()))};
     check_placement(message, bounds);
     return message;
 }

@@ -123,6 +123,9 @@ struct placement_request {
     std::uint64_t transfer = 0;
     /// The number of bytes of the argument that were uploaded before, or those of the result that have arrived.
     std::uint64_t offset = 0;
+    /// The W3C context of a traced write; otherwise empty. Only the sizes are checked here.
+    std::string traceparent = {};
+    std::string tracestate = {};
 
     /// True if the request changes nothing, and so may be repeated.
     [[nodiscard]] bool is_read() const noexcept {

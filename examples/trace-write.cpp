@@ -22,7 +22,7 @@ class span_recorder {
 public:
     void add(const replication::trace_event& event) {
         span& of = spans_[event.span];
-        if (event.step == trace_step::changed || event.step == trace_step::joined) {
+        if (of.events.empty()) {
             of.parent = event.context.traceparent();
         }
         std::string text(to_string(event.step));

@@ -16,6 +16,12 @@ void client_options::validate() const {
         }
     }
     expect(repair_interval >= net::nanoseconds(0), "repair_interval", "0 or more");
+    using limits = codec::client_subscribe;
+    expect(space.size() <= limits::space_bytes_max, "space", "at most 200 bytes long");
+    expect(keys.size() <= (space.empty() ? 0 : limits::keys_max), "keys",
+           "at most 1,024 keys, and none without `space`");
+    expect(prefixes.size() <= (space.empty() || space == agent_fields ? 0 : limits::prefixes_max), "prefixes",
+           "at most 16 prefixes, and none unless `space` is a keyspace");
     session.validate();
     detail::handshake_of(*this, type_registry()).validate("client_options");
 }

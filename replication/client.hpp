@@ -49,11 +49,20 @@ class client_impl;
 } // namespace detail
 
 struct client_options {
+    /// The `space` with the fields of agents. Their keys have the form "worker.region/7".
+    static constexpr const char* agent_fields = codec::client_subscribe::agent_fields;
+
     /// Name and secret of the cluster. The secret may be empty if `security` requires TLS.
     std::string cluster = {};
     std::string secret = {};
     /// At least one address, as in node_options::peers. The client tries them in turn, from a random one on.
     std::vector<std::string> members = {};
+    /// The name of a keyspace, or `agent_fields`. The client then reads and writes there, instead of the ordinary objects.
+    std::string space = {};
+    /// The objects of `space` that the copy has: up to 1,024 keys, and in a keyspace up to 16 prefixes. The client can
+    /// also write to other keys.
+    std::vector<std::string> keys = {};
+    std::vector<std::string> prefixes = {};
     /// The average time between two comparisons of the copy with the member's objects; 0 for none.
     net::nanoseconds repair_interval = std::chrono::minutes(5);
     /// The members' repair_options::method.
@@ -141,7 +150,8 @@ public:
     /// Returns the member's time in microseconds since 1970, late by the delay of the link; 0 before the first link.
     [[nodiscard]] std::uint64_t cluster_time() const noexcept;
 
-    /// Compares the copy with the member's objects as soon as it is current, and replaces those that differ.
+    /// Compares the copy with the member's objects as soon as it is current, and replaces those that differ. Does nothing
+    /// with client_options::space.
     void repair_now() noexcept;
 
     /// Uses other TLS credentials for later links. Throws like the constructor, and then changes nothing.
@@ -163,7 +173,7 @@ private:
 ///
 /// A write is sent when its task is awaited. If the task is cancelled, the write may still be applied. A rejected
 /// write has the error errc::unavailable if it may succeed later, and errc::invalid_request otherwise. An unconfirmed
-/// one has errc::level_not_met, and an unknown one net::errc::timed_out or errc::closed.
+/// one has errc::level_not_met, and an unknown one net::errc::timed_out, errc::closed or errc::interrupted.
 template <crdt::delta_crdt T>
 class client_object {
 public:

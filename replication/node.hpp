@@ -100,6 +100,7 @@ class schema;
 } // namespace agents
 
 namespace detail {
+struct client_access;
 class node_impl;
 class service_host;
 class view_host;
@@ -396,9 +397,18 @@ public:
     /// Calls change(), and traces its changes as one write: `node.traced(context, [&] { hits.update(...); })`. The
     /// trace hooks of all nodes are told the steps of this write (docs/guides/tracing.md). Nothing is traced if the
     /// context is not sampled, or if change() changes no object. Propagates the exceptions of change().
+    ///
+    /// A write to a keyspace or a field is traced if change() creates its task. If change() returns a task, so does this.
     template <class Change>
-    void traced(const trace_context& context, Change&& change) {
-        trace(context, [&change] { std::forward<Change>(change)(); });
+    auto traced(const trace_context& context, Change&& change) {
+        using returned = decltype(std::forward<Change>(change)());
+        if constexpr (net::detail::is_task<returned>) {
+            std::optional<returned> write;
+            trace(context, [&] { write.emplace(std::forward<Change>(change)()); });
+            return std::move(write).value();
+        } else {
+            trace(context, [&change] { std::forward<Change>(change)(); });
+        }
     }
 
     /// Calls `hook` for each step of a traced write on this node (telemetry/trace_event.hpp). Calls come from traced(),
@@ -547,6 +557,7 @@ public:
 
 private:
     friend class detail::view_host;
+    friend struct detail::client_access;
 
     template <class T>
     [[nodiscard]] const object_type& type_of() const {

@@ -41,6 +41,32 @@ namespace {
     co_return failed != all.end() ? *failed : result<>();
 }
 
+[[nodiscard]] net::task<result<>> remove_fields(slot_list slots, consistency_level wanted,
+                                                net::nanoseconds timeout, shared_trace trace) {
+    std::vector<net::task<result<>>> removals;
+    for (const std::shared_ptr<field_slot>& slot : slots) {
+        try {
+            if (field_tiers& tiers = slot->tiers();
+                !slot->definition().cells->is_removable() && slot->is_shared()) {
+                co_await tiers.cell.until_loaded(net::later(tiers.context.loop.now(), timeout));
+            }
+            slot->check_removal();
+        } catch (const refusal& why) {
+            co_return slot->named(result<>::rejected(why.error, why.what()));
+        }
+        removals.push_back(slot->remove(removal_scope::agent, wanted, timeout, trace));
+    }
+    const std::vector<result<>> all = co_await net::when_all(std::move(removals));
+    if (all.empty()) {
+        co_return result<>();
+    }
+    const auto [best, worst] = std::ranges::minmax_element(all, {}, &result<>::outcome);
+    if (worst->outcome == outcome::rejected && best->outcome != outcome::rejected) {
+        co_return result<>::unknown(worst->error, "only some fields were removed: " + worst->reason);
+    }
+    co_return *worst;
+}
+
 } // namespace
 
 net::task<result<>> fetch_agent(slot_list slots, net::monotonic_time deadline) {
@@ -78,28 +104,8 @@ net::task<result<>> reach_in_agent(slot_list slots, causal_token awaited, net::n
 }
 
 net::task<result<>> remove_agent(slot_list slots, consistency_level wanted, net::nanoseconds timeout) {
-    std::vector<net::task<result<>>> removals;
-    for (const std::shared_ptr<field_slot>& slot : slots) {
-        try {
-            if (field_tiers& tiers = slot->tiers();
-                !slot->definition().cells->is_removable() && slot->is_shared()) {
-                co_await tiers.cell.until_loaded(net::later(tiers.context.loop.now(), timeout));
-            }
-            slot->check_removal();
-        } catch (const refusal& why) {
-            co_return slot->named(result<>::rejected(why.error, why.what()));
-        }
-        removals.push_back(slot->remove(removal_scope::agent, wanted, timeout));
-    }
-    const std::vector<result<>> all = co_await net::when_all(std::move(removals));
-    if (all.empty()) {
-        co_return result<>();
-    }
-    const auto [best, worst] = std::ranges::minmax_element(all, {}, &result<>::outcome);
-    if (worst->outcome == outcome::rejected && best->outcome != outcome::rejected) {
-        co_return result<>::unknown(worst->error, "only some fields were removed: " + worst->reason);
-    }
-    co_return *worst;
+    shared_trace trace = slots.empty() ? nullptr : slots.front()->current_trace();
+    return remove_fields(std::move(slots), wanted, timeout, std::move(trace));
 }
 
 net::task<result<agent_description>> describe_agent(slot_list slots, consistency_level wanted,

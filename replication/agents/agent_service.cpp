@@ -2,6 +2,7 @@
 
 #include <phoenix/replication/agents/core/field_service.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/detail/node_impl.hpp>
 #include <phoenix/replication/detail/service_host.hpp>
 #include <phoenix/replication/node.hpp>
 
@@ -35,11 +36,11 @@ void check_policies(net::loop& loop, const agents::schema& declared, const node_
 /// Connects a field_service to its node.
 class hosted_agents final : public agents::detail::field_service {
 public:
-    hosted_agents(net::loop& owner, node& host, change_feed& changes, raft::raft_service& groups,
-                  const agents::schema& declared)
+    hosted_agents(net::loop& owner, node& host, change_feed& changes, detail::write_tracing& traces,
+                  raft::raft_service& groups, const agents::schema& declared)
         : field_service(owner, host.objects(), changes, groups, declared, host.options().cache,
                         !host.options().directory.empty()),
-          node_(host) {
+          node_(host), tracing_(traces) {
         place_fields(host.options().placement.field_shards, std::bind_front(&node::open_keyspace, &host));
     }
 
@@ -47,6 +48,8 @@ private:
     bool is_loading() const noexcept override { return node_.is_loading(); }
 
     net::task<> caught_up() override { return node_.caught_up(); }
+
+    detail::write_tracing& tracing() const noexcept override { return tracing_; }
 
     causal_token token() override { return node_.token(); }
 
@@ -66,6 +69,7 @@ private:
     }
 
     node& node_;
+    detail::write_tracing& tracing_;
 };
 
 } // namespace
@@ -75,7 +79,8 @@ private:
 node::node(net::loop& owner, const node_options& options, const agents::schema& schema)
     : node(owner, schema.types().with_opened_types(), options) {
     check_policies(owner, schema, options);
-    const auto added = std::make_shared<hosted_agents>(owner, *this, changes_, services_->groups(), schema);
+    const auto added = std::make_shared<hosted_agents>(owner, *this, changes_, impl_->data().tracing(),
+                                                       services_->groups(), schema);
     add(added);
     services_->agents = added.get();
 }

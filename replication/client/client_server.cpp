@@ -1,6 +1,9 @@
 #include <phoenix/replication/client/client_server.hpp>
 
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 
 #include <fmt/format.h>
 
@@ -9,6 +12,7 @@
 #include <string>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -19,6 +23,21 @@ constexpr std::size_t client_window_max = 1024UL * 1024;
 constexpr std::size_t client_frames_a_turn = 4;
 constexpr net::nanoseconds client_heartbeat = std::chrono::seconds(1);
 constexpr std::uint32_t client_timeout_ms = 5000;
+/// A forwarded write may outlast its client, so its time is limited.
+constexpr std::uint32_t forwarded_timeout_ms_max = 60'000;
+
+[[nodiscard]] std::uint32_t timeout_ms_of(const codec::client_write& write) noexcept {
+    return write.timeout_ms != 0 ? write.timeout_ms : client_timeout_ms;
+}
+
+[[nodiscard]] std::size_t forwarding_cost(const codec::client_write& write) noexcept {
+    constexpr std::size_t task_bytes = 1024;
+    return task_bytes + write.key.size() + write.operation.size();
+}
+
+[[nodiscard]] bool uses_space(const std::optional<codec::client_subscribe>& subscribed) noexcept {
+    return subscribed && !subscribed->space.empty();
+}
 
 /// Returns the pause between two announcements of changes. It grows with their cost, which is a frame for each client.
 [[nodiscard]] net::nanoseconds pause_for_clients(std::size_t clients) noexcept {
@@ -38,13 +57,45 @@ constexpr std::uint32_t client_timeout_ms = 5000;
 [[nodiscard]] bool is_temporary_refusal(const std::error_code& code) noexcept {
     return code == errc::unavailable || code == errc::stopping || code == errc::fenced ||
            code == errc::reloading || code == errc::storage_full || code == errc::unsupported_type ||
-           code == errc::provisional_time || code == errc::members_absent || code == errc::memory_full;
+           code == errc::provisional_time || code == errc::members_absent || code == errc::memory_full ||
+           code == errc::not_ready || code == errc::busy || code == errc::interrupted ||
+           code == net::errc::timed_out;
+}
+
+[[nodiscard]] codec::client_outcome outcome_for_client(const result<>& status) noexcept {
+    switch (status.outcome) {
+    case outcome::ok:
+        return codec::client_outcome::applied;
+    case outcome::unconfirmed:
+        return codec::client_outcome::unconfirmed;
+    case outcome::rejected:
+        return is_temporary_refusal(status.error) ? codec::client_outcome::unavailable
+                                                  : codec::client_outcome::invalid;
+    case outcome::unknown:
+        break;
+    }
+    return codec::client_outcome::unknown;
 }
 
 } // namespace
 
 void client_server::set_handler(const object_type& type, write_handler handler) {
     handlers_[type.id()] = std::move(handler);
+}
+
+void client_server::add_space(const std::string& name, std::unique_ptr<client_space> space) {
+    if (!spaces_.try_emplace(name, offered_space{std::move(space)}).second) {
+        throw_error(errc::invalid_options, "offering '" + name + "' to clients: expected an unused name");
+    }
+}
+
+client_space* client_server::find_space(const std::string& name) const {
+    const auto found = spaces_.find(name);
+    return found != spaces_.end() ? found->second.space.get() : nullptr;
+}
+
+const object_store& client_server::objects_of(const client_link& link) const {
+    return link.selection != nullptr ? link.selection->copy().source()->objects() : objects_;
 }
 
 std::span<const codec::frame_kind> client_server::kinds() const noexcept {
@@ -78,9 +129,12 @@ void client_server::receive(net::monotonic_time now, link_id link, const codec::
     client_link& sender = found->second;
     if (frame.kind() == codec::frame_kind::client_write) {
         writers_.insert(link);
-        receive_write(now, sender, codec::decode<codec::client_write>(frame, frames_));
+        receive_write(now, link, sender, codec::decode<codec::client_write>(frame, frames_));
     } else if (frame.kind() == codec::frame_kind::client_subscribe && !sender.subscribed) {
         sender.subscribed = codec::decode<codec::client_subscribe>(frame, frames_);
+        if (uses_space(sender.subscribed) && sender.last_write != 0) {
+            throw_error(errc::protocol_violation, "expected the subscription to a space before all writes");
+        }
     } else if (frame.kind() == codec::frame_kind::client_ack && sender.stream) {
         sender.stream->acknowledge(codec::decode<codec::client_ack>(frame, frames_).frames);
         sender.acknowledged = now;
@@ -94,7 +148,7 @@ void client_server::receive(net::monotonic_time now, link_id link, const codec::
 
 // --- Writes.
 
-void client_server::receive_write(net::monotonic_time now, client_link& link,
+void client_server::receive_write(net::monotonic_time now, link_id id, client_link& link,
                                   const codec::client_write& write) {
     if (write.number <= link.last_write) {
         throw_error(errc::protocol_violation, fmt::format("expected a write with a number above {}, found {}",
@@ -106,7 +160,20 @@ void client_server::receive_write(net::monotonic_time now, client_link& link,
                                 link.results.size()));
     }
     link.last_write = write.number;
-    unsent_result& added = link.results.emplace_back(unsent_result{apply(write)});
+    unsent_result& added = link.results.emplace_back(unsent_result{admit_write(link, write)});
+    if (added.result.outcome == codec::client_outcome::applied) {
+        if (uses_space(link.subscribed)) {
+            added.is_forwarded = true;
+            added.deadline = net::later(
+                now, std::chrono::milliseconds(std::min(timeout_ms_of(write), forwarded_timeout_ms_max)));
+            const auto end = std::make_shared<net::event>();
+            host_.spawn(forward(std::make_unique<forwarded_write>(
+                forwarded_write{id, &added, write, std::exchange(link.last_ends[write.key], end), end})));
+            forwarded_bytes_ += forwarding_cost(write);
+            return;
+        }
+        added.result = apply(write);
+    }
     if (added.result.outcome != codec::client_outcome::applied) {
         ++rejected_;
         return;
@@ -114,25 +181,40 @@ void client_server::receive_write(net::monotonic_time now, client_link& link,
     ++applied_;
     added.changes = objects_.changes();
     added.check = host_.watch_level(*objects_.types().find(write.type), requested_level(write));
-    added.deadline = net::later(
-        now, std::chrono::milliseconds(write.timeout_ms != 0 ? write.timeout_ms : client_timeout_ms));
+    added.deadline = net::later(now, std::chrono::milliseconds(timeout_ms_of(write)));
     if (link.stream) {
         link.stream->request(added.changes);
     }
 }
 
-codec::client_result client_server::apply(const codec::client_write& write) {
+codec::client_result client_server::admit_write(const client_link& link,
+                                                const codec::client_write& write) const {
     using enum codec::client_outcome;
     if (!host_.can_serve_clients()) {
         return {write.number, unavailable,
                 "this member is loading, or is no longer a member: try again, or use another one"};
     }
-    const object_type* const type = objects_.types().find(write.type);
-    if (type == nullptr) {
+    if (objects_.types().find(write.type) == nullptr) {
         return {write.number, invalid,
                 "expected a type and version that this member knows, found " + type_to_string(write.type) +
                     ": use the members' name for the type, and upgrade members before their clients"};
     }
+    if (uses_space(link.subscribed)) {
+        if (!link.stream || objects_.is_frozen()) {
+            return {write.number, unavailable, "this member is loading the client's objects, or is stopping"};
+        }
+        if (forwarded_bytes_ >= bytes_max_ / 2) {
+            return {
+                write.number, unavailable,
+                "too many writes wait for replicas: try again, or raise session_options::client_bytes_max"};
+        }
+    }
+    return {write.number};
+}
+
+codec::client_result client_server::apply(const codec::client_write& write) {
+    using enum codec::client_outcome;
+    const object_type* const type = objects_.types().find(write.type);
     const auto handler = handlers_.find(type->id());
     if (handler == handlers_.end() || !handler->second) {
         return {write.number, invalid,
@@ -146,6 +228,61 @@ codec::client_result client_server::apply(const codec::client_write& write) {
         return {write.number, is_temporary_refusal(e.code()) ? unavailable : invalid, e.what()};
     }
     return {write.number};
+}
+
+net::task<> client_server::forward(std::unique_ptr<forwarded_write> write) {
+    const scope_exit at_end([&] {
+        forwarded_bytes_ -= forwarding_cost(write->message);
+        write->end->set();
+    });
+    net::loop& loop = co_await net::this_loop();
+    if (write->previous_end != nullptr) {
+        co_await write->previous_end->wait();
+    }
+    const auto link = links_.find(write->link);
+    if (link == links_.end()) {
+        co_return;
+    }
+    const codec::client_write& message = write->message;
+    const space_selection& selection = *link->second.selection;
+    client_space& space = selection.copy().space();
+    const bool is_followed =
+        selection.topics().covers(objects_.types().find(message.type)->id(), message.key);
+    const consistency_level wanted = requested_level(message);
+    const net::nanoseconds timeout = write->answer->deadline - loop.now();
+    result<> status =
+        result<>::rejected(errc::unavailable, "earlier writes of the key have used up the time");
+    try {
+        if (timeout.count() > 0) {
+            status = co_await space.write(message, wanted, timeout, is_followed);
+        }
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+        status = result<>::rejected(e.code(), e.what());
+    } catch (const std::exception& e) {
+        status = result<>::unknown(errc::interrupted, e.what());
+    }
+    finish(*write, status);
+}
+
+void client_server::finish(const forwarded_write& write, const result<>& status) {
+    if (status.outcome != outcome::unknown) {
+        ++(status.outcome == outcome::rejected ? rejected_ : applied_);
+    }
+    const auto found = links_.find(write.link);
+    if (found == links_.end()) {
+        return;
+    }
+    client_link& link = found->second;
+    if (link.last_ends.at(write.message.key) == write.end) {
+        link.last_ends.erase(write.message.key);
+    }
+    write.answer->is_forwarded = false;
+    write.answer->result = {write.message.number, outcome_for_client(status), status.reason};
+    write.answer->changes = objects_of(link).changes();
+    link.stream.value().request(write.answer->changes);
+    schedule(write.link, link);
+    request_tick();
 }
 
 void client_server::send_results(net::monotonic_time now, link_id id, client_link& link,
@@ -168,7 +305,7 @@ void client_server::send_results(net::monotonic_time now, link_id id, client_lin
         if (is_throttled) {
             timeout_due_ = std::min(timeout_due_, each->deadline);
         }
-        if (each->check || !is_visible || is_throttled) {
+        if (each->is_forwarded || each->check || !is_visible || is_throttled) {
             ++each;
             continue;
         }
@@ -184,6 +321,62 @@ void client_server::send_results(net::monotonic_time now, link_id id, client_lin
 
 // --- Output.
 
+void client_server::begin_stream(net::monotonic_time now, client_link& link) {
+    const codec::client_subscribe& wanted = link.subscribed.value();
+    link.acknowledged = now;
+    if (wanted.space.empty()) {
+        std::shared_ptr<copy_source> source = source_.lock();
+        if (source == nullptr) {
+            source_ = source = std::make_shared<copy_source>(objects_, bytes_max_ / 2);
+        }
+        link.stream.emplace(std::move(source), link.capabilities, wanted.whole_states);
+        return;
+    }
+    if (link.selection == nullptr) {
+        const auto offered = spaces_.find(wanted.space);
+        if (offered == spaces_.end()) {
+            throw_error(errc::invalid_request,
+                        "this member has no space " + quote_key(wanted.space) +
+                            ": open the keyspace there, or call accept_client_reads() for a field");
+        }
+        std::shared_ptr<space_copy> copy = offered->second.copy.lock();
+        if (copy == nullptr) {
+            offered->second.copy = copy =
+                std::make_shared<space_copy>(*offered->second.space, bytes_max_, [this] {
+                    ++space_changes_;
+                    request_tick();
+                });
+        }
+        link.selection = std::make_unique<space_selection>(std::move(copy), wanted, link.capabilities);
+    }
+    if (link.selection->has_loaded()) {
+        link.stream.emplace(link.selection->copy().source(), link.capabilities, wanted.whole_states,
+                            link.selection->topics());
+    }
+}
+
+void client_server::limit_spaces(net::monotonic_time now, protocol_output& out) {
+    for (const auto& offered : spaces_) {
+        const std::shared_ptr<space_copy> copy = offered.second.copy.lock();
+        const stored_object* const grown = copy != nullptr ? copy->take_excess() : nullptr;
+        if (grown == nullptr) {
+            continue;
+        }
+        std::vector<link_id> followers;
+        for (const auto& [id, link] : links_) {
+            if (link.selection != nullptr && &link.selection->copy() == copy.get() &&
+                link.selection->topics().covers(grown->type().id(), grown->key())) {
+                followers.push_back(id);
+            }
+        }
+        for (const link_id id : followers) {
+            out.fail(id, "the objects that this member's clients follow exceed "
+                         "session_options::client_bytes_max: follow fewer, or raise the limit");
+            link_down(now, id);
+        }
+    }
+}
+
 bool client_server::send_objects(net::monotonic_time now, link_id id, client_link& link,
                                  protocol_output& out) {
     if (link.stream && !could_serve_) {
@@ -193,12 +386,10 @@ bool client_server::send_objects(net::monotonic_time now, link_id id, client_lin
         return false;
     }
     if (!link.stream) {
-        std::shared_ptr<copy_source> source = source_.lock();
-        if (source == nullptr) {
-            source_ = source = std::make_shared<copy_source>(objects_, bytes_max_ / 2);
-        }
-        link.stream.emplace(std::move(source), link.capabilities, link.subscribed->whole_states);
-        link.acknowledged = now;
+        begin_stream(now, link);
+    }
+    if (!link.stream) {
+        return false;
     }
     if (link.stream->is_within_object() || states_.is_queued(id)) {
         states_.check_progress(now - link.acknowledged);
@@ -229,14 +420,14 @@ void client_server::schedule(link_id id, client_link& link) {
 void client_server::schedule_due(net::monotonic_time now) {
     const bool is_heartbeat = heartbeat_due_ <= now;
     if (is_heartbeat || could_serve_ != host_.can_serve_clients() ||
-        (changes_seen_ != objects_.changes() && changes_due_ <= now)) {
+        (changes_seen_ != changes() && changes_due_ <= now)) {
         could_serve_ = host_.can_serve_clients();
-        changes_seen_ = objects_.changes();
+        changes_seen_ = changes();
         changes_due_ = net::later(now, pause_for_clients(links_.size()));
         heartbeat_due_ = is_heartbeat ? net::later(now, client_heartbeat) : heartbeat_due_;
         for (auto& [id, link] : links_) {
             if (link.stream) {
-                link.stream->request(changes_seen_);
+                link.stream->request(objects_of(link).changes());
             }
             if (link.stream && is_heartbeat) {
                 link.stream->request_frame();
@@ -257,6 +448,7 @@ void client_server::tick(net::monotonic_time now, protocol_output& out) {
     if (links_.empty()) {
         return;
     }
+    limit_spaces(now, out);
     schedule_due(now);
     // A link that has more to send has used up the work for a whole frame. Most others need very little.
     constexpr std::size_t full_frame = 8;
@@ -299,8 +491,8 @@ net::monotonic_time client_server::next_tick() const noexcept {
     if (!ready_.empty()) {
         return {};
     }
-    return std::min({heartbeat_due_, timeout_due_,
-                     changes_seen_ != objects_.changes() ? changes_due_ : net::no_deadline});
+    return std::min(
+        {heartbeat_due_, timeout_due_, changes_seen_ != changes() ? changes_due_ : net::no_deadline});
 }
 
 } // namespace phoenix::replication

@@ -9,7 +9,9 @@
 #pragma once
 
 #include <phoenix/codec/client_messages.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/replication/client/copy_stream.hpp>
+#include <phoenix/replication/client/space_copy.hpp>
 #include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/core/state_budget.hpp>
@@ -24,6 +26,7 @@
 #include <optional>
 #include <set>
 #include <span>
+#include <string>
 
 namespace phoenix::replication {
 
@@ -46,6 +49,9 @@ public:
 
     /// Returns a number that changes whenever the result of a level_check may have changed.
     [[nodiscard]] virtual std::uint64_t level_progress() const noexcept = 0;
+
+    /// Starts a task that ends before the node does. Precondition: the node is running.
+    virtual void spawn(net::task<> work) = 0;
 };
 
 class client_server final : public protocol {
@@ -59,6 +65,12 @@ public:
         : objects_(objects), host_(host), frames_(frames), bytes_max_(bytes_max), states_(bytes_max / 2) {}
 
     void set_handler(const object_type& type, write_handler handler);
+
+    /// Offers a space to clients. Throws errc::invalid_options if the name is in use.
+    void add_space(const std::string& name, std::unique_ptr<client_space> space);
+
+    /// Returns null if no space has this name.
+    [[nodiscard]] client_space* find_space(const std::string& name) const;
 
     [[nodiscard]] std::size_t clients() const noexcept { return links_.size(); }
 
@@ -88,11 +100,33 @@ private:
         /// Empty once the outcome is known.
         client_host::level_check check = {};
         net::monotonic_time deadline = net::no_deadline;
+        /// True until a client_space has told the outcome.
+        bool is_forwarded = false;
+    };
+
+    struct offered_space {
+        std::unique_ptr<client_space> space;
+        /// Owned by the selections.
+        std::weak_ptr<space_copy> copy = {};
+    };
+
+    /// A write to a client_space. It begins when the client's previous write of the same key has ended.
+    struct forwarded_write {
+        link_id link;
+        /// Valid while the link is up.
+        unsent_result* answer;
+        codec::client_write message;
+        std::shared_ptr<net::event> previous_end;
+        std::shared_ptr<net::event> end;
     };
 
     struct client_link {
         codec::member capabilities;
         std::optional<codec::client_subscribe> subscribed = {};
+        /// Null unless the client has subscribed to a space, and the node can serve it.
+        std::unique_ptr<space_selection> selection = {};
+        /// The end of the last write of each key that has forwarded writes.
+        std::map<std::string, std::shared_ptr<net::event>> last_ends = {};
         /// Begins once the client has subscribed and the node can serve it.
         std::optional<copy_stream> stream = {};
         std::list<unsent_result> results = {};
@@ -103,8 +137,23 @@ private:
         bool is_ready = false;
     };
 
-    void receive_write(net::monotonic_time now, client_link& link, const codec::client_write& write);
+    void receive_write(net::monotonic_time now, link_id id, client_link& link,
+                       const codec::client_write& write);
+    /// Returns the outcome `applied` unless the write must be rejected, whatever its object.
+    [[nodiscard]] codec::client_result admit_write(const client_link& link,
+                                                   const codec::client_write& write) const;
     [[nodiscard]] codec::client_result apply(const codec::client_write& write);
+    [[nodiscard]] net::task<> forward(std::unique_ptr<forwarded_write> write);
+    void finish(const forwarded_write& write, const result<>& status);
+    /// Begins the link's stream, unless its objects have yet to arrive.
+    void begin_stream(net::monotonic_time now, client_link& link);
+    /// For each space_copy that exceeds its limit, closes the links that have made it grow.
+    void limit_spaces(net::monotonic_time now, protocol_output& out);
+
+    /// A number that grows with each change that may concern a client.
+    [[nodiscard]] std::uint64_t changes() const noexcept { return objects_.changes() + space_changes_; }
+
+    [[nodiscard]] const object_store& objects_of(const client_link& link) const;
     void schedule(link_id id, client_link& link);
     /// Schedules the links that are affected by changes, acknowledgements or the time.
     void schedule_due(net::monotonic_time now);
@@ -124,6 +173,10 @@ private:
     std::map<std::uint64_t, write_handler> handlers_;
     /// Owned by the streams.
     std::weak_ptr<copy_source> source_;
+    std::map<std::string, offered_space> spaces_;
+    std::uint64_t space_changes_ = 0;
+    /// The memory of the writes that forward() has not finished.
+    std::size_t forwarded_bytes_ = 0;
     std::map<link_id, client_link> links_;
     /// The links with work, which take turns. Some may be down.
     std::deque<link_id> ready_;

@@ -29,9 +29,9 @@ constexpr std::size_t copy_frame_bytes = 64UL * 1024;
 } // namespace
 
 copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::member& capabilities,
-                         bool whole_states)
+                         bool whole_states, std::optional<topic_set> selected)
     : source_(std::move(source)), types_(capabilities.types), bounds_(limits_of_client(capabilities)),
-      whole_states_(whole_states), next_erasure_(source_->erasures_end()) {}
+      whole_states_(whole_states), next_erasure_(source_->erasures_end()), selected_(std::move(selected)) {}
 
 copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds)
     : source_(std::move(source)), bounds_(bounds), whole_states_(false), is_complete_(true),

@@ -33,8 +33,9 @@ public:
     /// Returns true if the stream may keep a state until it is sent.
     using admission = std::function<bool(const copy_source::encoding&)>;
 
-    /// `capabilities` has the client's types and limits.
-    copy_stream(std::shared_ptr<copy_source> source, const codec::member& capabilities, bool whole_states);
+    /// `capabilities` has the client's types and limits. With `selected`, all other objects are left out.
+    copy_stream(std::shared_ptr<copy_source> source, const codec::member& capabilities, bool whole_states,
+                std::optional<topic_set> selected = {});
 
     /// A stream of only those objects that select() names.
     copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds);
@@ -57,7 +58,7 @@ public:
 
     /// True if the frames so far contain all changes up to this number.
     [[nodiscard]] bool covers(std::uint64_t changes) const noexcept {
-        return is_complete_ && covered_ >= changes;
+        return is_complete_ && unsent_topics_.empty() && covered_ >= changes;
     }
 
     /// True if there is work, and fewer than `window` bytes are unacknowledged.

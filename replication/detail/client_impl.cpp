@@ -52,6 +52,8 @@ void set_client_level(codec::client_write& message, consistency_level wanted, ne
         return result<>::rejected(errc::invalid_request, answer.reason);
     case codec::client_outcome::unavailable:
         return result<>::rejected(errc::unavailable, answer.reason);
+    case codec::client_outcome::unknown:
+        return result<>::unknown(errc::interrupted, answer.reason);
     case codec::client_outcome::applied:
         break;
     }
@@ -185,20 +187,26 @@ net::task<> client_impl::run_link(net::endpoint address) {
     frames_ = lowered(options_.frames, link.peer().capabilities);
     received_frames_ = 0;
     link.widen(0, codec::client_write::in_flight_max * frames_.frame_bytes_max);
-    link.send(codec::encode(codec::client_subscribe{options_.whole_states}));
+    const codec::client_subscribe wanted{options_.whole_states, options_.space, options_.keys,
+                                         options_.prefixes};
+    link.send(codec::encode(wanted, frames_));
     co_await net::with_scope(&client_impl::serve, this);
 }
 
 net::task<> client_impl::serve(net::scope& children, client_impl* self) {
     children.spawn(self->expect_objects());
-    children.spawn(self->repair_at_intervals());
+    if (self->options_.space.empty()) {
+        children.spawn(self->repair_at_intervals());
+    }
     co_await self->link_->run(*self);
 }
 
 net::task<> client_impl::expect_objects() {
     co_await net::sleep_for(options_.session.handshake_deadline);
     if (received_frames_ == 0) {
-        link_->end(session_closed(close_reason::too_slow, "the member sends no objects: it may be loading"));
+        link_->end(
+            session_closed(close_reason::too_slow,
+                           "the member sends no objects: it may be loading, or cut off from replicas"));
     }
 }
 

@@ -51,7 +51,8 @@ namespace {
     return options;
 }
 
-[[nodiscard]] shard_options shard_options_of(const node_options& options) {
+[[nodiscard]] shard_options shard_options_of(const node_options& options,
+                                             std::shared_ptr<trace_hub> tracing) {
     return {options.cluster,
             repair_key_of(options.cluster, options.secret),
             options.memory_max,
@@ -63,7 +64,7 @@ namespace {
             options.repair,
             options.gc,
             options.life,
-            options.tracing};
+            std::move(tracing)};
 }
 
 [[nodiscard]] codec::recording_start recording_start_of(std::uint64_t id, const type_registry& types) {
@@ -91,7 +92,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                : std::make_unique<shard_log>(owner, list_.formats(), clocks_, options.cluster,
                                              options.directory, options.durability)),
       shard_({owner, types_, members_, clocks_, work_, *this, log_.get()}, first_identity(owner, options),
-             shard_options_of(options)),
+             shard_options_of(options, std::make_shared<trace_hub>(trace_hub{options.tracing}))),
       domains_(domain_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), options.session, *this),
       detector_(options.detector, options.session.ping_interval),
@@ -794,16 +795,14 @@ digest256 repair_key_of(const std::string& cluster, const std::string& secret) {
 placement::domain_settings node_impl::domain_settings_of(const node_options& options) {
     return {.loop = &loop_,
             .types = types_,
-            .shard = shard_options_of(options),
+            .shard = shard_options_of(options, shard_.tracing().hub()),
             .members = &list_,
             .clocks = &clocks_,
             .census = &shard_.census(),
             .log = log_.get(),
             .is_fenced = std::bind_front(&node_impl::is_fenced, this),
             .has_unsent_frames = std::bind_front(&node_impl::has_unsent_frames, this),
-            .spawn = [this](net::task<> work) {
-                tasks_->spawn(std::move(work));
-            }};
+            .spawn = std::bind_front(&node_impl::spawn, this)};
 }
 
 cluster_lag node_impl::lag() {

@@ -229,6 +229,8 @@ private:
         return shard_.writes().progress();
     }
 
+    void spawn(net::task<> work) override { tasks_->spawn(std::move(work)); }
+
     // --- shard_host
     [[nodiscard]] named_peers expected_peers() const override;
     [[nodiscard]] bool expects_peers() const override;

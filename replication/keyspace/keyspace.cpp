@@ -71,11 +71,10 @@ result<acknowledgements> result_in(const codec::placement_reply& reply, std::uin
     return true;
 }
 
-/// Completes a request, which must outlive the task, and has it carried out.
+/// Completes a request, and has it carried out.
 [[nodiscard]] net::task<result<operation_reply>>
-submit_request(detail::space_machine& space, detail::request_client& client,
-               codec::placement_request& request, consistency_level wanted, net::nanoseconds timeout,
-               request_options extras) {
+run_request(detail::space_machine& space, detail::request_client& client, codec::placement_request request,
+            consistency_level wanted, net::nanoseconds timeout, request_options extras, shared_trace trace) {
     if (request.is_read() && wanted.is_durable()) {
         throw_error(errc::invalid_options,
                     "reading: expected a level without durable(), which is for writes");
@@ -99,7 +98,7 @@ submit_request(detail::space_machine& space, detail::request_client& client,
                                          "the token exceeds causal_token::text_bytes_max");
         }
     }
-    codec::placement_reply reply = co_await client.call(space, request, timeout, extras.preferred);
+    codec::placement_reply reply = co_await client.call(space, request, timeout, extras.preferred, trace);
     result<acknowledgements> met = result_in(reply, request.copies, space.shared().self.node);
     operation_reply answer{std::move(met.value), std::move(reply.state)};
     if (extras.token != nullptr && has_key && !extend_token(*extras.token, request, reply) && met) {
@@ -121,6 +120,27 @@ submit_request(detail::space_machine& space, detail::request_client& client,
     co_return result<operation_reply>(std::move(met), std::move(answer));
 }
 
+/// Like run_request(), but takes the trace context at the time of the call.
+[[nodiscard]] net::task<result<operation_reply>>
+submit_request(detail::space_machine& space, detail::request_client& client, codec::placement_request request,
+               consistency_level wanted, net::nanoseconds timeout, request_options extras) {
+    const trace_hub* const hub = space.shared().node.shard.tracing.get();
+    shared_trace trace;
+    if (hub != nullptr && hub->options.writes_max > 0 && !request.is_read()) {
+        if (extras.trace == nullptr) {
+            trace = hub->current;
+        } else if (extras.trace->is_sampled()) {
+            trace = std::make_shared<const trace_context>(*extras.trace);
+        }
+    }
+    return run_request(space, client, std::move(request), wanted, timeout, extras, std::move(trace));
+}
+
+[[nodiscard]] net::task<result<bool>> existence_after(net::task<result<operation_reply>> write) {
+    const result<operation_reply> written = co_await std::move(write);
+    co_return result<bool>(written, written.value.value == crdt::encode(true));
+}
+
 } // namespace
 
 // --- Writes.
@@ -133,7 +153,7 @@ net::task<result<operation_reply>> keyspace::call_raw(std::uint64_t id, operatio
                                                                             : codec::placement_action::query;
     codec::placement_request request{
         .action = action, .target = id, .key = std::move(key), .argument = std::move(argument)};
-    co_return co_await submit_request(space_, client_, request, wanted, timeout, extras);
+    return submit_request(space_, client_, std::move(request), wanted, timeout, extras);
 }
 
 net::task<result<acknowledgements>> keyspace::acknowledgements_of(net::task<result<operation_reply>> write) {
@@ -147,7 +167,7 @@ net::task<result<acknowledgements>> keyspace::remove_raw(const object_type& type
     codec::placement_request request{.action = codec::placement_action::remove,
                                      .target = shared_.common_version(type),
                                      .key = std::move(key)};
-    co_return co_await acknowledgements_of(submit_request(space_, client_, request, wanted, timeout, extras));
+    return acknowledgements_of(submit_request(space_, client_, std::move(request), wanted, timeout, extras));
 }
 
 net::task<result<bool>> keyspace::change_deadline(const object_type& type, std::string key,
@@ -157,8 +177,7 @@ net::task<result<bool>> keyspace::change_deadline(const object_type& type, std::
                                      .target = shared_.common_version(type),
                                      .key = std::move(key),
                                      .argument = crdt::encode(cluster_time)};
-    const auto written = co_await submit_request(space_, client_, request, wanted, timeout, extras);
-    co_return result<bool>(written, written.value.value == crdt::encode(true));
+    return existence_after(submit_request(space_, client_, std::move(request), wanted, timeout, extras));
 }
 
 // --- Reads.

@@ -23,6 +23,7 @@
 #include <phoenix/replication/keyspace/placement_status.hpp>
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/result.hpp>
+#include <phoenix/replication/telemetry/trace_context.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -53,6 +54,8 @@ struct request_options {
     node_id preferred = 0;
     /// Makes call_raw() use this shard instead of that of the key. It must be below space_options::shards.
     std::optional<std::uint32_t> shard = {};
+    /// The context under which a write is traced. By default, that of the node::traced() in which its task is created.
+    const trace_context* trace = nullptr;
 };
 
 /// The input of an operation on the replica that carries it out.
@@ -89,6 +92,7 @@ enum class operation_kind : std::uint8_t {
 
 namespace detail {
 
+class keyspace_clients;
 class request_client;
 class space_machine;
 class watch_client;
@@ -329,6 +333,8 @@ public:
     [[nodiscard]] std::uint64_t token_part(std::uint32_t shard) const noexcept;
 
 private:
+    friend class detail::keyspace_clients;
+
     /// The default types (types.hpp) need no registration. The program names all others itself.
     template <class T>
     static void declare_if_default() noexcept {

@@ -1,5 +1,8 @@
 // Defined here, so that only programs with keyspaces link this folder.
+#include <phoenix/replication/client_writes.hpp>
+#include <phoenix/replication/detail/node_impl.hpp>
 #include <phoenix/replication/detail/service_host.hpp>
+#include <phoenix/replication/keyspace/detail/keyspace_clients.hpp>
 #include <phoenix/replication/keyspace/placement_service.hpp>
 #include <phoenix/replication/node.hpp>
 
@@ -13,7 +16,23 @@ placement::keyspace& node::open_keyspace(const placement::space_options& layout)
         add(added);
         services_->keyspaces = added.get();
     }
-    return services_->keyspaces->add_space(layout);
+    placement::keyspace& opened = services_->keyspaces->add_space(layout);
+    // Clients reach the cells of fields only through the fields.
+    if (!layout.name.starts_with(codec::client_subscribe::agent_fields)) {
+        impl_->clients().add_space(layout.name,
+                                   std::make_unique<placement::detail::keyspace_clients>(opened));
+    }
+    return opened;
+}
+
+void detail::client_access::accept(node& member, const placement::keyspace& space, const object_type& type,
+                                   placed_writer body, client_check check) {
+    auto* const clients = dynamic_cast<placement::detail::keyspace_clients*>(
+        member.impl_->clients().find_space(space.options().name));
+    if (clients == nullptr) {
+        throw_error(errc::invalid_options, "accepting writes of clients: expected a keyspace of this node");
+    }
+    clients->accept(type, body, std::move(check));
 }
 
 } // namespace phoenix::replication

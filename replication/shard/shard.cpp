@@ -26,7 +26,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
            [this] {
                return loop_.backend().now();
            }}),
-      tracing_(loop_, objects_, delta_, options.tracing),
+      tracing_(loop_, objects_, delta_, options.tracing, options.name.empty()),
       subscribers_(loop_, objects_, [this] { return host_.has_unsent_frames(); }),
       updates_(options.updates_kept) {
     objects_.set_wall_clock([this] { return clocks_.at(loop_.now()); });

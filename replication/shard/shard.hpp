@@ -50,7 +50,8 @@ struct shard_options {
     repair_options repair;
     gc_options gc;
     life_cycle_options life;
-    trace_options tracing;
+    /// Shared by all shards of the node.
+    std::shared_ptr<trace_hub> tracing;
     /// The name of a placed shard in the log; empty for the ordinary objects.
     std::string name = {};
     shard_id id = {};

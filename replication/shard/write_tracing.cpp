@@ -46,6 +46,23 @@ void write_tracing::trace(const trace_context& context, const std::function<void
     if (!context.is_sampled()) {
         return change();
     }
+    shared_trace outer = std::exchange(hub_->current, hub_->options.writes_max > 0
+                                                          ? std::make_shared<const trace_context>(context)
+                                                          : nullptr);
+    std::exception_ptr failure;
+    try {
+        record(context, change);
+    } catch (...) {
+        failure = std::current_exception();
+    }
+    hub_->current = std::move(outer);
+    notify();
+    if (failure) {
+        std::rethrow_exception(failure);
+    }
+}
+
+void write_tracing::record(const trace_context& context, const std::function<void()>& change) {
     const net::monotonic_time began = now();
     std::exception_ptr failure;
     std::set<std::size_t> indices;
@@ -67,7 +84,6 @@ void write_tracing::trace(const trace_context& context, const std::function<void
             // change() has closed the batch by calling node::mark(). This call only tells the tracer the batch number.
             delta_.close_batch(loop_.now());
         }
-        notify();
     }
     if (failure) {
         std::rethrow_exception(failure);
@@ -84,7 +100,7 @@ void write_tracing::deliver() {
         loop_.log(net::log_level::error, node_component, "trace_hook_failed", "a trace hook failed: " + error,
                   {{"node", objects_.self().node}, {"reason", error}});
     };
-    tracer_.deliver([&](const trace_event& event) { hooks_.call(event, log_failure); });
+    hub_->deliver([&](const trace_event& event) { hooks_.call(event, log_failure); });
 }
 
 void write_tracing::stop() noexcept {

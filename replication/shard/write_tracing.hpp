@@ -1,4 +1,6 @@
-// Connects the tracing of writes (telemetry/write_tracer.hpp) to a node's store, its replicator and its hooks.
+// Connects the tracing of writes (telemetry/write_tracer.hpp) to a shard's store and replicator.
+//
+// The instance of the ordinary objects also has the node's hooks, and passes them the events of all shards.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
@@ -9,6 +11,7 @@
 #include <phoenix/replication/telemetry/write_tracer.hpp>
 
 #include <functional>
+#include <memory>
 #include <utility>
 
 namespace phoenix::replication::detail {
@@ -16,8 +19,10 @@ namespace phoenix::replication::detail {
 class write_tracing final : private batch_progress {
 public:
     /// `owner`, `objects` and `delta` must outlive this object.
-    write_tracing(net::loop& owner, object_store& objects, replicator& delta, const trace_options& options)
-        : loop_(owner), objects_(objects), delta_(delta), tracer_(*this, options, delta.options().frames) {}
+    write_tracing(net::loop& owner, object_store& objects, replicator& delta, std::shared_ptr<trace_hub> hub,
+                  bool has_hooks)
+        : loop_(owner), objects_(objects), delta_(delta), hub_(std::move(hub)),
+          tracer_(*this, *hub_, delta.options().frames), has_hooks_(has_hooks) {}
 
     /// The protocol, which must be added to the node before the replicator.
     [[nodiscard]] protocol& tracer() noexcept { return tracer_; }
@@ -29,9 +34,14 @@ public:
     /// Implements node::traced().
     void trace(const trace_context& context, const std::function<void()>& change);
 
+    /// Calls change(), and traces its changes of this shard as one write. The hooks are called after the next tick.
+    void record(const trace_context& context, const std::function<void()>& change);
+
+    [[nodiscard]] const std::shared_ptr<trace_hub>& hub() const noexcept { return hub_; }
+
     /// Calls the hooks for all queued events. Must be called after each tick of the protocols.
     void notify() {
-        if (tracer_.has_events()) [[unlikely]] {
+        if (has_hooks_ && !hub_->events.empty()) [[unlikely]] {
             deliver();
         }
     }
@@ -66,7 +76,9 @@ private:
     net::loop& loop_;
     object_store& objects_;
     replicator& delta_;
+    const std::shared_ptr<trace_hub> hub_;
     write_tracer tracer_;
+    const bool has_hooks_;
     callback_list<trace_event> hooks_;
     /// True while a hook runs, or while the function of a traced write runs. Events then stay in the queue.
     bool is_in_callback_ = false;

@@ -12,6 +12,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -63,5 +64,8 @@ private:
     std::uint8_t flags_;
     std::string state_;
 };
+
+/// The context of a write that is made later; null if the write is not traced.
+using shared_trace = std::shared_ptr<const trace_context>;
 
 } // namespace phoenix::replication

@@ -4,8 +4,8 @@
 //       std::cout << event.context.traceparent() << ' ' << to_string(event.step) << ' ' << event.peer << '\n';
 //   });
 //
-// The events of one write on one node form a span. A span begins with `changed` or `joined`, and has exactly one
-// `ended`. Before that, it has one `acknowledged` or `abandoned` for each peer that it waited for. See
+// The events of one write on one node form a span. A span begins with `changed`, `joined` or `forwarded`, and has
+// exactly one `ended`. Before that, it has one `acknowledged` or `abandoned` for each peer whose ack it waited for. See
 // docs/guides/tracing.md.
 #pragma once
 
@@ -26,11 +26,12 @@ enum class trace_step : std::uint8_t {
     acknowledged, ///< `peer` has the batch; if another node delivered the batch, there is no `sent`
     abandoned,    ///< the span no longer waits for `peer`, for the reason in `outcome`
     ended,        ///< the last event of the span
+    forwarded,    ///< this node has asked `peer`, a replica of a keyspace or a field, to make the write
 };
 
 /// The outcome of a trace, not of its write: replication continues in any case, unless the write is too large.
 enum class trace_outcome : std::uint8_t {
-    ok,        ///< all peers that were linked have acknowledged the write
+    ok,        ///< all peers that were linked have acknowledged the write, or a forwarded write was made
     no_peer,   ///< no peer was linked when the batch was made
     link_lost, ///< a link went down before the acknowledgement arrived
     transfer,  ///< a peer gets a state transfer instead of the batch
@@ -38,6 +39,8 @@ enum class trace_outcome : std::uint8_t {
     limit,     ///< trace_options::writes_max writes are being traced already
     timeout,   ///< trace_options::timeout has passed
     stopped,   ///< the node has stopped
+    refused,   ///< the replica has not made a forwarded write
+    unknown,   ///< the replica may have made a forwarded write, but has not confirmed it
 };
 
 /// Returns the enumerator's name.
@@ -55,7 +58,7 @@ struct trace_event {
     /// The process that made the write, and the number of its batch; both are zero before `batched`.
     crdt::replica_id origin{};
     std::uint64_t batch = 0;
-    /// The id of the other node for `joined`, `sent`, `acknowledged` and `abandoned`; otherwise 0.
+    /// The id of the other node for `joined`, `forwarded`, `sent`, `acknowledged` and `abandoned`; otherwise 0.
     node_id peer = 0;
     /// Set for `abandoned` and `ended`. A span that has abandoned several peers ends with the first reason.
     trace_outcome outcome = trace_outcome::ok;

@@ -30,14 +30,14 @@ void erase_first_writes(Map& writes, Predicate is_done) {
 
 } // namespace
 
-write_tracer::write_tracer(batch_progress& progress, const trace_options& options,
-                           const codec::limits& frames)
-    : progress_(progress), options_(options), frames_(frames) {
-    options_.validate();
+write_tracer::write_tracer(batch_progress& progress, trace_hub& hub, const codec::limits& frames)
+    : progress_(progress), hub_(hub), frames_(frames) {
+    hub_.tracers.push_back(this);
 }
 
 write_tracer::~write_tracer() {
     set_active(false);
+    std::erase(hub_.tracers, this);
 }
 
 // --- Local writes.
@@ -46,13 +46,13 @@ void write_tracer::add_write(const trace_context& context, net::monotonic_time b
                              std::set<std::size_t> indices) {
     const bool has_room = !is_stopped_ && make_room();
     // Writes beyond the limit still queue events. The queue fills up only if a hook makes traced writes of its own.
-    if (!has_room && (is_stopped_ || events_.size() >= 2 * options_.writes_max)) {
+    if (!has_room && (is_stopped_ || hub_.events.size() >= 2 * hub_.options.writes_max)) {
         return;
     }
-    const write_key key{.span = ++spans_};
+    const write_key key{.span = ++hub_.last_span};
     traced_write write{std::make_shared<const trace_context>(context), began,
                        progress_.wall_now() - (progress_.now() - began)};
-    events_.push_back({write.context, {*write.context, key.span, trace_step::changed, write.wall_began}});
+    hub_.events.push_back({write.context, {*write.context, key.span, trace_step::changed, write.wall_began}});
     if (has_room) {
         unbatched_.push_back({key, std::move(write), std::move(indices)});
         set_active(true);
@@ -124,7 +124,7 @@ void write_tracer::receive(net::monotonic_time now, link_id link, const codec::r
     if (make_room()) {
         auto context = std::make_shared<const trace_context>(message.trace_id, message.parent_id,
                                                              message.flags, message.state);
-        links_.at(link).announced.emplace(write_key{origin, message.number, ++spans_},
+        links_.at(link).announced.emplace(write_key{origin, message.number, ++hub_.last_span},
                                           traced_write{std::move(context), now});
     } else {
         ++refused_;
@@ -258,10 +258,19 @@ void write_tracer::stop() {
 // --- Bookkeeping.
 
 bool write_tracer::make_room() noexcept {
-    if (held() == options_.writes_max && !ended_.empty()) {
-        ended_.erase(ended_.begin());
+    std::size_t total = 0;
+    write_map* spare = nullptr;
+    for (write_tracer* const each : hub_.tracers) {
+        if (each->is_active_) {
+            total += each->held();
+            spare = each->ended_.empty() ? spare : &each->ended_;
+        }
     }
-    return held() < options_.writes_max;
+    if (total == hub_.options.writes_max && spare != nullptr) {
+        spare->erase(spare->begin());
+        --total;
+    }
+    return total < hub_.options.writes_max;
 }
 
 std::size_t write_tracer::held() const noexcept {
@@ -273,20 +282,14 @@ std::size_t write_tracer::held() const noexcept {
 }
 
 net::monotonic_time write_tracer::deadline_of(const traced_write& write) const noexcept {
-    return net::later(write.began, options_.timeout);
+    return net::later(write.began, hub_.options.timeout);
 }
 
 void write_tracer::report(const write_key& key, const traced_write& write, trace_step step, node_id peer,
                           trace_outcome outcome) {
     const net::wall_time time = write.wall_began + (progress_.now() - write.began);
-    events_.push_back(
+    hub_.events.push_back(
         {write.context, {*write.context, key.span, step, time, key.origin, key.batch, peer, outcome}});
-}
-
-void write_tracer::deliver(const std::function<void(const trace_event&)>& hook) {
-    for (const queued_event& each : std::exchange(events_, {})) {
-        hook(each.event);
-    }
 }
 
 void write_tracer::set_active(bool is_active) noexcept {
@@ -295,8 +298,8 @@ void write_tracer::set_active(bool is_active) noexcept {
 }
 
 void write_tracer::check() const noexcept {
-    PHOENIX_ASSERT(held() <= options_.writes_max, "the number of traced writes is bounded", held(),
-                   options_.writes_max);
+    PHOENIX_ASSERT(held() <= hub_.options.writes_max, "the number of traced writes is bounded", held(),
+                   hub_.options.writes_max);
     PHOENIX_ASSERT(is_active_ || held() == 0, "the tracer listens while it holds a write", held());
 }
 
@@ -309,16 +312,16 @@ void trace_options::validate() const {
 
 std::string_view to_string(trace_step step) noexcept {
     static constexpr std::array names{"changed",      "batched",   "joined", "sent",
-                                      "acknowledged", "abandoned", "ended"};
-    static_assert(names.size() == static_cast<std::size_t>(trace_step::ended) + 1);
+                                      "acknowledged", "abandoned", "ended",  "forwarded"};
+    static_assert(names.size() == static_cast<std::size_t>(trace_step::forwarded) + 1);
     const auto index = static_cast<std::size_t>(step);
     return index < names.size() ? names[index] : "";
 }
 
 std::string_view to_string(trace_outcome outcome) noexcept {
-    static constexpr std::array names{"ok",        "no_peer", "link_lost", "transfer",
-                                      "too_large", "limit",   "timeout",   "stopped"};
-    static_assert(names.size() == static_cast<std::size_t>(trace_outcome::stopped) + 1);
+    static constexpr std::array names{"ok",    "no_peer", "link_lost", "transfer", "too_large",
+                                      "limit", "timeout", "stopped",   "refused",  "unknown"};
+    static_assert(names.size() == static_cast<std::size_t>(trace_outcome::unknown) + 1);
     const auto index = static_cast<std::size_t>(outcome);
     return index < names.size() ? names[index] : "";
 }

@@ -1,15 +1,14 @@
-// The protocol that follows traced writes through one node, and passes their contexts on to its peers.
+// The protocol that follows traced writes through one shard, and passes their contexts on to its peers.
 //
-//   write_tracer tracer(progress, options, frame_limits);
+//   write_tracer tracer(progress, hub, frame_limits);
 //   tracer.add_write(context, began, indices);       // after a local write
 //   tracer.tick(now, output);                       // before each tick of delta synchronization
-//   tracer.deliver(hook);                           // after that tick
+//   hub.deliver(hook);                              // after that tick
 //
 // A context travels in a `batch_trace` frame just before its batch. So a relay knows the context by the time it
 // forwards the batch, and no context is sent on a link that does not carry its batch. Acknowledgements need no frames
 // of their own: the tracer reads them from the acks of peers.
 //
-// Events are queued, because they arise in the middle of delta synchronization, where a hook must not change objects.
 // The tracer listens to batches only while it stores at least one write. Not thread-safe.
 #pragma once
 
@@ -19,12 +18,11 @@
 #include <phoenix/replication/telemetry/batch_progress.hpp>
 #include <phoenix/replication/telemetry/trace_context.hpp>
 #include <phoenix/replication/telemetry/trace_event.hpp>
-#include <phoenix/replication/telemetry/trace_options.hpp>
+#include <phoenix/replication/telemetry/trace_hub.hpp>
 
 #include <compare>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -35,8 +33,8 @@ namespace phoenix::replication {
 
 class write_tracer final : public protocol, private batch_listener {
 public:
-    /// `progress` must outlive the tracer. `frames` are the limits for decoding. Throws errc::invalid_options.
-    write_tracer(batch_progress& progress, const trace_options& options, const codec::limits& frames);
+    /// `progress` and `hub` must outlive the tracer. `frames` are the limits for decoding.
+    write_tracer(batch_progress& progress, trace_hub& hub, const codec::limits& frames);
 
     ~write_tracer() override;
 
@@ -46,12 +44,6 @@ public:
 
     /// Ends all spans, and ignores all later writes.
     void stop();
-
-    [[nodiscard]] bool has_events() const noexcept { return !events_.empty(); }
-
-    /// Passes the queued events to `hook`, which must not throw. Events caused by the hook stay queued until the next
-    /// call.
-    void deliver(const std::function<void(const trace_event&)>& hook);
 
     // --- protocol
 
@@ -109,11 +101,6 @@ private:
         std::map<write_key, bool> awaited = {};
     };
 
-    struct queued_event {
-        std::shared_ptr<const trace_context> owner;
-        trace_event event;
-    };
-
     // --- batch_listener
     void batch_closed(const crdt::replica_id& self, std::uint64_t last,
                       const std::set<std::size_t>& too_large) override;
@@ -131,7 +118,7 @@ private:
     void stop_awaiting(const write_key& key, node_id peer, trace_outcome outcome);
     /// Drops the ended writes that no member needs any more, and sets the time of the next tick.
     void expire(net::monotonic_time now);
-    /// Returns true if another write can be held. Drops an ended write if that is necessary.
+    /// Returns true if another write can be held. Drops an ended write of any shard if that is necessary.
     [[nodiscard]] bool make_room() noexcept;
     [[nodiscard]] std::size_t held() const noexcept;
     [[nodiscard]] net::monotonic_time deadline_of(const traced_write& write) const noexcept;
@@ -141,7 +128,7 @@ private:
     void check() const noexcept;
 
     batch_progress& progress_;
-    const trace_options options_;
+    trace_hub& hub_;
     const codec::limits frames_;
     /// Each write is in one of these three places, or in link_state::announced. Together, they hold at most
     /// trace_options::writes_max writes.
@@ -150,8 +137,6 @@ private:
     /// Writes whose spans have ended. Their contexts are kept for members that still lack their batches.
     write_map ended_;
     std::map<link_id, link_state> links_;
-    std::vector<queued_event> events_;
-    std::uint64_t spans_ = 0;
     /// Number of contexts from peers that were dropped at the limit since the last tick.
     std::uint64_t refused_ = 0;
     net::monotonic_time next_tick_ = net::no_deadline;

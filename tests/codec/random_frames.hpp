@@ -358,7 +358,9 @@ inline placement_request some(random_frames& from) {
             from.text(from.below(20)),
             from.below(2) == 0 ? std::optional<std::uint64_t>(from.below(3)) : std::nullopt,
             from.number(),
-            from.number()};
+            from.number(),
+            from.text(from.below(20)),
+            from.text(from.below(20))};
 }
 
 template <>
@@ -401,7 +403,12 @@ inline cache_promise some(random_frames& from) {
 
 template <>
 inline client_subscribe some(random_frames& from) {
-    return {from.coin()};
+    client_subscribe made{from.coin(), from.text(from.below(4))};
+    for (std::size_t left = made.space.size(); left > 0; --left) {
+        std::vector<std::string>& selection = from.coin() ? made.keys : made.prefixes;
+        selection.push_back(from.text(from.below(20)));
+    }
+    return made;
 }
 
 template <>
@@ -436,7 +443,7 @@ inline client_write some(random_frames& from) {
 
 template <>
 inline client_result some(random_frames& from) {
-    return {from.number(), static_cast<client_outcome>(from.below(4)), from.text(from.below(40))};
+    return {from.number(), static_cast<client_outcome>(from.below(5)), from.text(from.below(40))};
 }
 
 template <>

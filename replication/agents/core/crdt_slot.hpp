@@ -103,7 +103,10 @@ public:
 
 private:
     void change(T& state, T& delta, const crdt::replica_id& writer) override {
-        if constexpr (has_editor<T>) {
+        if constexpr (requires { function_.apply_with_clock(state, writer, this->slot_); }) {
+            // The operation of a client (client_writes.hpp).
+            delta.join(function_.apply_with_clock(state, writer, this->slot_));
+        } else if constexpr (has_editor<T>) {
             replication::detail::edit_with_clock(
                 this->slot_, state, writer, delta, [&]<class Editor>(Editor editor) {
                     if constexpr (std::invocable<Function&, Editor&, crdt::timestamp>) {

@@ -299,7 +299,17 @@ bool field_cell::apply(field_operation& change, bool is_awaited) {
     const cell_change step{
         in, before, now, deadline_after_update(now), {slot_.node(), context_.next_write_time()}};
     in.table().locate(*field_.stored, key(), index_);
-    refuse_if_unsupported([&] { change.apply_to_cell(step); });
+    const auto write = [&] {
+        refuse_if_unsupported([&] { change.apply_to_cell(step); });
+    };
+    if (change.trace == nullptr) [[likely]] {
+        write();
+    } else if (draft_ != nullptr) {
+        remote_->trace_commit(change.trace);
+        write();
+    } else {
+        home_.trace(*change.trace, write);
+    }
     if (before != nullptr) {
         note(&in, *before);
     } else {

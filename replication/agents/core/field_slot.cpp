@@ -3,6 +3,7 @@
 #include <phoenix/replication/agents/core/cell_operations.hpp>
 #include <phoenix/replication/agents/core/field_tiers.hpp>
 #include <phoenix/replication/agents/core/watch_list.hpp>
+#include <phoenix/replication/shard/write_tracing.hpp>
 
 #include <fmt/format.h>
 
@@ -43,6 +44,10 @@ crdt::byte_writer& field_slot::buffer() noexcept {
 
 crdt::timestamp field_slot::stamp() {
     return where() == tier::consensus ? tiers_->consensus.stamp() : tiers_->cell.stamp();
+}
+
+const shared_trace& field_slot::current_trace() const noexcept {
+    return context_.host.tracing().hub()->current;
 }
 
 bool field_slot::is_pending() const noexcept {
@@ -298,7 +303,7 @@ void field_slot::check_removal() {
 }
 
 net::task<result<>> field_slot::remove(removal_scope scope, consistency_level wanted,
-                                       net::nanoseconds timeout) {
+                                       net::nanoseconds timeout, shared_trace trace) {
     const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
     result<> status;
     try {
@@ -327,6 +332,7 @@ net::task<result<>> field_slot::remove(removal_scope scope, consistency_level wa
     // A write would make the group and the store remember a field that they do not have.
     if (where() != tier::consensus || has_value() || (!wanted.is_local() && tiers_->consensus.is_known())) {
         std::unique_ptr<field_operation> removal = std::make_unique<field_removal>(*this, scope);
+        removal->trace = std::move(trace);
         status = co_await update(std::move(removal), wanted, context_.time_left(deadline));
     }
     const bool keeps_tier = scope == removal_scope::field && where() != field_.declared.consistency();
@@ -346,7 +352,8 @@ net::task<result<>> field_slot::remove(removal_scope scope, consistency_level wa
 }
 
 net::task<result<bool>> field_slot::expire_after(std::optional<std::chrono::microseconds> time,
-                                                 consistency_level wanted, net::nanoseconds timeout) {
+                                                 consistency_level wanted, net::nanoseconds timeout,
+                                                 shared_trace trace) {
     const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
     if (time) {
         time = std::clamp<std::chrono::microseconds>(*time, {}, std::chrono::years(100));
@@ -361,7 +368,10 @@ net::task<result<bool>> field_slot::expire_after(std::optional<std::chrono::micr
         if (!time && field_.declared.ttl()) {
             throw refusal(errc::invalid_request, "the field's policy has a TTL: use expire_after() instead");
         }
-        const result<bool> found = co_await tiers_->current().expire_after(time, wanted, deadline);
+        const result<bool> found = co_await tiers_->current().expire_after(time, wanted, deadline, trace);
+        if (is_watched_) {
+            context_.watches.schedule(key_);
+        }
         co_return result<bool>(named(found), found.value);
     } catch (const refusal& why) {
         co_return named(result<>::rejected(why.error, why.what()));

@@ -15,6 +15,7 @@
 #include <phoenix/replication/agents/policy.hpp>
 #include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/result.hpp>
+#include <phoenix/replication/telemetry/trace_context.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -130,6 +131,8 @@ public:
 
     /// True if the operation is a part of the removal of the whole agent.
     [[nodiscard]] virtual bool removes_agent() const noexcept { return false; }
+
+    shared_trace trace;
 };
 
 template <class Operation>
@@ -198,14 +201,18 @@ public:
     /// See field_base::remove() and agent::remove(). Only the latter undoes a move, and ignores `wanted` in the tiers
     /// that have no levels.
     [[nodiscard]] net::task<result<>> remove(removal_scope scope, consistency_level wanted,
-                                             net::nanoseconds timeout);
+                                             net::nanoseconds timeout, shared_trace trace);
 
     /// Throws `refusal` if the field has a value that its type cannot remove.
     void check_removal();
 
     /// See field_base::expire_after(). Without `time`, removes the deadline.
     [[nodiscard]] net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
-                                                       consistency_level wanted, net::nanoseconds timeout);
+                                                       consistency_level wanted, net::nanoseconds timeout,
+                                                       shared_trace trace);
+
+    /// Returns the context of the enclosing node::traced(), if there is one.
+    [[nodiscard]] const shared_trace& current_trace() const noexcept;
 
     /// Puts the key in front of the reason of a failure.
     result<> named(result<> status) const;

@@ -42,7 +42,8 @@ void local_backend::remove(field_operation& removal) {
 
 net::task<result<bool>> local_backend::expire_after(std::optional<std::chrono::microseconds> time,
                                                     consistency_level /*wanted*/,
-                                                    net::monotonic_time /*deadline*/) {
+                                                    net::monotonic_time /*deadline*/,
+                                                    shared_trace /*trace*/) {
     if (!has_value()) {
         co_return result<bool>::ok(false);
     }

@@ -456,7 +456,8 @@ net::task<result<>> raft_backend::release(net::monotonic_time deadline) {
 }
 
 net::task<result<bool>> raft_backend::expire_after(std::optional<std::chrono::microseconds> time,
-                                                   consistency_level wanted, net::monotonic_time deadline) {
+                                                   consistency_level wanted, net::monotonic_time deadline,
+                                                   shared_trace /*trace*/) {
     co_await until_enough_voters(deadline);
     expire_command expiry{
         cell_.key(), time ? std::max<std::uint64_t>(static_cast<std::uint64_t>(time->count()), 1) : 0, {}};

@@ -12,7 +12,8 @@ public:
     pending_update update(field_operation& change, consistency_level wanted,
                           net::monotonic_time deadline) override;
     net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
-                                         consistency_level wanted, net::monotonic_time deadline) override;
+                                         consistency_level wanted, net::monotonic_time deadline,
+                                         shared_trace trace) override;
     field_source held() override;
     net::task<field_source> read(consistency_level wanted, net::monotonic_time deadline) override;
     std::vector<node_id> replicas() const override;

@@ -23,7 +23,8 @@ public:
     /// See field_slot::expire_after().
     [[nodiscard]] virtual net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
                                                                consistency_level wanted,
-                                                               net::monotonic_time deadline) = 0;
+                                                               net::monotonic_time deadline,
+                                                               shared_trace trace) = 0;
 
     /// Returns the value that this node holds, without asking other nodes.
     [[nodiscard]] virtual field_source held() = 0;

@@ -21,7 +21,8 @@ public:
     /// not. Sets the space of `request`, which must outlive the task.
     [[nodiscard]] net::task<codec::placement_reply> call(space_machine& space,
                                                          codec::placement_request& request,
-                                                         net::nanoseconds timeout, node_id preferred);
+                                                         net::nanoseconds timeout, node_id preferred,
+                                                         shared_trace trace);
 
     /// Returns the link for a request's next attempt; nothing if no node can take it now.
     [[nodiscard]] std::optional<link_id> choose(const space_machine& space, std::uint32_t shard,

@@ -23,6 +23,21 @@ constexpr std::size_t listed_per_turn = 4096;
     return {.status = reply_status::elsewhere, .error = "the shard is moving"};
 }
 
+[[nodiscard]] operation_effect carry_out_write(const service_state& shared, replication::detail::shard& data,
+                                               const codec::placement_request& request) {
+    operation_effect effect;
+    const auto write = [&] {
+        effect = carry_out(shared, data.objects(), data.subscribers().changes(), request);
+    };
+    if (const auto trace = trace_context::parse(request.traceparent, request.tracestate);
+        trace && trace->is_sampled()) {
+        data.tracing().record(*trace, write);
+    } else {
+        write();
+    }
+    return effect;
+}
+
 } // namespace
 
 void request_server::accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request) {
@@ -98,7 +113,7 @@ std::optional<codec::placement_reply> request_server::begin(net::monotonic_time 
             open.scan.emplace(request.target != 0 ? &requested_type(shared_, request.target) : nullptr,
                               request.key, crdt::decode<key_scan::query>(request.argument));
         } else if (!request.is_read()) {
-            operation_effect effect = carry_out(shared_, objects, data.subscribers().changes(), request);
+            operation_effect effect = carry_out_write(shared_, data, request);
             open.has_own_delta = effect.has_own_delta;
             open.value = std::move(effect.value);
             open.awaits_disk = data.has_disk() &&

@@ -66,9 +66,18 @@ void shard_watch::sweep(const copy_topic& topic, std::uint64_t number) {
 net::monotonic_time shard_watch::advance(net::monotonic_time now) {
     bool has_ended = false;
     for (; !has_ended && !polls_.empty() && polls_.front().reply; polls_.pop_front()) {
+        const bool has_passed =
+            polls_.front().number >= barrier_poll_ && !polls_.front().reply->value.nodes.empty();
         has_ended = !receive(polls_.front().number, *std::move(polls_.front().reply));
+        if (has_passed && !has_ended) {
+            pass_barriers();
+        }
     }
-    const bool wants_poll = polls_.empty() || (polls_.size() == 1 && !unsent_.empty());
+    for (auto* const barriers : {&unsent_barriers_, &sent_barriers_}) {
+        barriers->remove_if([](const auto& each) { return each.expired(); });
+    }
+    const bool wants_poll =
+        polls_.empty() || (polls_.size() == 1 && (!unsent_.empty() || can_send_barriers()));
     if (link_ && (has_ended || ((wants_poll || due_ <= now) && should_leave(now, *link_)))) {
         close();
         constexpr std::size_t doublings_max = 11;
@@ -114,6 +123,7 @@ void shard_watch::close() noexcept {
     stream_ = 0;
     unsent_.clear();
     loading_.clear();
+    unsent_barriers_.splice(unsent_barriers_.end(), sent_barriers_);
     reader_.reset();
 }
 
@@ -149,6 +159,15 @@ void shard_watch::poll(net::monotonic_time now, link_id link) {
             loading_.emplace_back(number, topic);
         }
     }
+    if (can_send_barriers()) {
+        sent_barriers_.swap(unsent_barriers_);
+        barrier_poll_ = number;
+        causal_token all;
+        for (const auto& each : sent_barriers_) {
+            all.merge(each.lock()->token);
+        }
+        request.key = all.to_string();
+    }
     request.target = stream_;
     request.argument = crdt::encode(changes);
     open_poll& sent = polls_.emplace_back(open_poll{number, net::later(now, shared_.options.watch_lease)});
@@ -160,6 +179,19 @@ void shard_watch::poll(net::monotonic_time now, link_id link) {
                                                      });
     if (!unsent_.empty() && polls_.size() == 1) {
         context_.work.set();
+    }
+}
+
+bool shard_watch::can_send_barriers() const noexcept {
+    return !unsent_barriers_.empty() && sent_barriers_.empty() && unsent_.empty();
+}
+
+void shard_watch::pass_barriers() {
+    for (const auto& each : std::exchange(sent_barriers_, {})) {
+        if (const std::shared_ptr<watch_barrier> barrier = each.lock()) {
+            barrier->is_passed = true;
+            barrier->ended.set();
+        }
     }
 }
 

@@ -13,7 +13,9 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <list>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -22,6 +24,13 @@
 #include <vector>
 
 namespace phoenix::replication::placement::detail {
+
+/// A wait until the watched objects of a shard contain the writes that a token names.
+struct watch_barrier {
+    causal_token token;
+    bool is_passed = false;
+    net::event ended;
+};
 
 class shard_watch {
 public:
@@ -43,6 +52,9 @@ public:
     /// Adds a subscriber of a topic. Calls `on_loaded` once the store has the topic's objects, perhaps at once, unless
     /// the result has ended. That function must not use the watch.
     [[nodiscard]] subscription add(const copy_topic& topic, const std::function<void()>& on_loaded);
+
+    /// Ends the barrier once it is passed, unless its owner has dropped it by then.
+    void add_barrier(std::weak_ptr<watch_barrier> barrier) { unsent_barriers_.push_back(std::move(barrier)); }
 
     /// Undoes one call of add().
     void remove(const copy_topic& topic);
@@ -71,6 +83,9 @@ private:
     [[nodiscard]] bool should_leave(net::monotonic_time now, link_id link) const;
     void close() noexcept;
     void poll(net::monotonic_time now, link_id link);
+    /// True if the next poll is to carry `unsent_barriers_`.
+    [[nodiscard]] bool can_send_barriers() const noexcept;
+    void pass_barriers();
     /// Returns false if the stream has ended.
     [[nodiscard]] bool receive(std::uint64_t number, result<codec::placement_reply> reply);
     void apply(std::uint64_t number, const codec::copy_entry& entry);
@@ -95,6 +110,8 @@ private:
     /// The time of the next attempt to open a stream, or of the next check of its replica.
     net::monotonic_time due_ = {};
 
+    std::list<std::weak_ptr<watch_barrier>> unsent_barriers_;
+
     // --- The stream.
 
     std::optional<link_id> link_;
@@ -106,6 +123,9 @@ private:
     std::set<copy_topic> unsent_;
     /// The topics that were asked for and are not complete, in the order of their polls.
     std::deque<std::pair<std::uint64_t, copy_topic>> loading_;
+    /// The barriers that the replica is working on, and the poll that has carried them.
+    std::list<std::weak_ptr<watch_barrier>> sent_barriers_;
+    std::uint64_t barrier_poll_ = 0;
     copy_reader reader_;
 };
 

@@ -183,9 +183,10 @@ void space_machine::receive(net::monotonic_time now, link_id link,
 void space_machine::accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request) {
     const std::uint32_t shard = request.shard;
     // An operation without a key may name any shard: see request_options::shard.
-    const bool is_prefix = request.key.empty() || request.action == codec::placement_action::list ||
-                           request.action == codec::placement_action::watch;
-    if (const shard_range range = shards_of(options(), request.key, is_prefix);
+    const std::string_view key =
+        request.action != codec::placement_action::watch ? request.key : std::string_view();
+    const bool is_prefix = key.empty() || request.action == codec::placement_action::list;
+    if (const shard_range range = shards_of(options(), key, is_prefix);
         shard < range.first || shard >= range.end) {
         return send_reply(
             shared(), call.id,

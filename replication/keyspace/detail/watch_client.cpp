@@ -64,7 +64,7 @@ struct watch_client::subscriber {
     const std::shared_ptr<agenda> list;
     const replication::detail::follow_request request;
     const std::list<agenda::entry>::iterator position;
-    /// Exactly one of these two is set.
+    /// At most one of these two is set.
     replication::detail::patch_callback on_patch;
     change_callback on_change;
     /// The number of shards that have not loaded the topic. For a prefix, the feed's search counts as one more.
@@ -76,17 +76,29 @@ struct watch_client::subscriber {
 class watch_client::mirror {
 public:
     explicit mirror(watch_client& owner)
-        : owner_(owner), loop_(*owner.space_.shared().node.loop),
-          objects_(owner.space_.shared().node.types, {node_id(codec::client_node), 1}),
+        : owner_(owner), loop_(*owner.space_.shared().node.loop), objects_(owner.objects()),
           subscribers_(loop_, objects_, [] { return false; }) {
-        objects_.set_wall_clock([this] { return owner_.space_.shared().node.clocks->at(loop_.now()); });
+        owner_.mirror_ = this;
         owner_.agenda_->work = &work_;
     }
 
     mirror(const mirror&) = delete;
     mirror& operator=(const mirror&) = delete;
 
-    ~mirror() { owner_.agenda_->work = nullptr; }
+    ~mirror() {
+        owner_.agenda_->work = nullptr;
+        owner_.mirror_ = nullptr;
+    }
+
+    /// Returns false if the shard is not watched.
+    [[nodiscard]] bool add_barrier(std::uint32_t shard, const std::shared_ptr<watch_barrier>& barrier) {
+        const auto found = shards_.find(shard);
+        if (found != shards_.end()) {
+            found->second.add_barrier(barrier);
+            work_.set();
+        }
+        return found != shards_.end();
+    }
 
     [[nodiscard]] net::task<> deliver() { return subscribers_.run(); }
 
@@ -151,7 +163,7 @@ private:
             }
         };
         added->awaited = entry.shards.end - entry.shards.first;
-        if (entry.topic.is_prefix) {
+        if (entry.topic.is_prefix && added->on_patch) {
             // An unreachable shard does not hold up the events of the others.
             ++added->awaited;
             replication::detail::follow_request request = added->request;
@@ -195,7 +207,7 @@ private:
                                                       [notify](const change& seen) { (*notify)(seen); }));
             (*notify)(
                 {object, false, true, !object.is_removed() && object.deadline() <= objects_.wall_time()});
-        } else {
+        } else if (added.on_patch) {
             using replication::detail::object_patch;
             const auto notify =
                 std::make_shared<replication::detail::patch_callback>(std::move(added.on_patch));
@@ -209,7 +221,7 @@ private:
     watch_client& owner_;
     net::loop& loop_;
     net::event work_;
-    object_store objects_;
+    object_store& objects_;
     replication::detail::notifier subscribers_;
     /// None of them is empty.
     std::map<std::uint32_t, shard_watch> shards_;
@@ -230,6 +242,31 @@ subscription watch_client::watch(const object_type& type, std::string key, chang
     const std::shared_ptr<subscriber> added = add({.type = &type, .key = std::move(key)});
     added->on_change = std::move(callback);
     return subscription(added);
+}
+
+subscription watch_client::keep(replication::detail::follow_request request) {
+    return subscription(add(std::move(request)));
+}
+
+object_store& watch_client::objects() {
+    if (objects_ == nullptr) {
+        const domain_settings& node = space_.shared().node;
+        objects_ =
+            std::make_unique<object_store>(node.types, crdt::replica_id{node_id(codec::client_node), 1});
+        objects_->set_wall_clock([&node] { return node.clocks->at(node.loop->now()); });
+    }
+    return *objects_;
+}
+
+net::task<bool> watch_client::reach(std::uint32_t shard, causal_token token, net::monotonic_time deadline) {
+    const auto barrier = std::make_shared<watch_barrier>();
+    barrier->token = std::move(token);
+    if (mirror_ != nullptr && mirror_->add_barrier(shard, barrier)) {
+        net::event_timer timer(*space_.shared().node.loop, barrier->ended);
+        timer.set(deadline);
+        co_await barrier->ended.wait();
+    }
+    co_return barrier->is_passed;
 }
 
 std::shared_ptr<watch_client::subscriber> watch_client::add(replication::detail::follow_request request) {

@@ -25,7 +25,18 @@ public:
                                       replication::detail::patch_callback callback);
     [[nodiscard]] subscription watch(const object_type& type, std::string key, change_callback callback);
 
-    /// Owns the copies, and calls the subscribers. Runs until it is cancelled.
+    /// Keeps the objects of a request in objects(), without reporting their changes.
+    [[nodiscard]] subscription keep(replication::detail::follow_request request);
+
+    /// Returns the store with the copies.
+    [[nodiscard]] object_store& objects();
+
+    /// Waits until the copies of a shard's watched objects contain the writes that a token of that shard names. Returns
+    /// false at the deadline, or if the shard is not watched.
+    [[nodiscard]] net::task<bool> reach(std::uint32_t shard, causal_token token,
+                                        net::monotonic_time deadline);
+
+    /// Updates the copies, and calls the subscribers. Runs until it is cancelled.
     [[nodiscard]] net::task<> run();
 
 private:
@@ -38,6 +49,10 @@ private:
     const space_machine& space_;
     request_client& client_;
     const std::shared_ptr<agenda> agenda_;
+    /// Null until it is needed, since the node may not be known at first.
+    std::unique_ptr<object_store> objects_;
+    /// Null unless run() is active.
+    mirror* mirror_ = nullptr;
 };
 
 } // namespace phoenix::replication::placement::detail

@@ -45,6 +45,10 @@ void watch_server::accept(net::monotonic_time now, const rpc_call& call,
              .error =
                  "expected no more keys and prefixes than the replica's placement_options::watches_max"});
     }
+    if (!request.key.empty()) {
+        caller.barrier = causal_token::parse(request.key);
+        caller.barrier_changes.reset();
+    }
     caller.poll = call.id;
     caller.due = net::later(now, std::min(call.timeout, shared_.options.watch_lease) / 2);
     shared_.calls->on_cancel(call.id, [flag = caller.is_cancelled] { *flag = true; });
@@ -95,12 +99,24 @@ net::monotonic_time watch_server::advance(net::monotonic_time now, watcher& each
         each.awaited.reset();
     }
     each.stream.request(data_.objects().changes());
-    if (const auto frame = each.awaited ? std::nullopt : each.stream.next(no_window)) {
+    if (each.barrier && data_.tokens().has_reached(*each.barrier)) {
+        each.barrier.reset();
+        each.barrier_changes = data_.objects().changes();
+    }
+    const auto frame = each.awaited ? std::nullopt : each.stream.next(no_window);
+    codec::placement_reply reply;
+    if (each.barrier_changes && each.stream.covers(*each.barrier_changes)) {
+        each.barrier_changes.reset();
+        reply.nodes.push_back(shared_.self.node);
+    }
+    if (frame) {
         each.stream.acknowledge(++each.frames);
         const std::span<const std::byte> payload = frame->payload();
-        answer(now, each, {.state = {payload.begin(), payload.end()}, .token = token_for(each.poll->link)});
-    } else if (each.due <= now) {
-        answer(now, each, {});
+        reply.state.assign(payload.begin(), payload.end());
+        reply.token = token_for(each.poll->link);
+    }
+    if (frame || !reply.nodes.empty() || each.due <= now) {
+        answer(now, each, std::move(reply));
     } else if (each.awaited) {
         return std::min(each.due, each.begins_by);
     } else if (each.stream.can_send(no_window)) {

@@ -52,6 +52,9 @@ private:
         std::optional<causal_token> awaited;
         net::monotonic_time begins_by;
         std::uint64_t frames = 0;
+        /// The writes whose arrival the node waits for, and the copy's last change at the time when it had them.
+        std::optional<causal_token> barrier = {};
+        std::optional<std::uint64_t> barrier_changes = {};
         std::optional<call_id> poll = {};
         /// The time for an empty answer to `poll`; without a poll, the end of the lease.
         net::monotonic_time due = {};

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/sim/world.hpp>
+#include <phoenix/replication/client_writes.hpp>
 #include <phoenix/replication/keyspace/keyspace.hpp>
 #include <phoenix/replication/node.hpp>
 
@@ -40,6 +41,11 @@ public:
     virtual subscription on_change(std::string key, event_handler handler) = 0;
     virtual subscription on_prefix(std::string prefix, event_handler handler,
                                    std::function<void()> on_loaded) = 0;
+
+    virtual net::task<result<>> add_traced(std::string key, trace_context context) = 0;
+    virtual void accept_clients(client_check check) = 0;
+    /// Returns client_options::space, and the text that clients put before a key.
+    [[nodiscard]] virtual std::pair<std::string, std::string> client_names() const = 0;
 
     [[nodiscard]] virtual bool has_prefix_events() const { return true; }
 
@@ -103,6 +109,21 @@ public:
         return node_.on_change<words>(prefix, std::move(handler), std::move(on_loaded));
     }
 
+    net::task<result<>> add_traced(std::string key, trace_context context) override {
+        node_.traced(context, [&] { node_.open<words>(key).update([](auto text) { text.add("tea"); }); });
+        co_return result<>();
+    }
+
+    void accept_clients(client_check check) override {
+        node_.set_client_handler(node_.objects().types().at<stored_type<words>>(),
+                                 [this, check](const codec::client_write& write) {
+                                     check(write);
+                                     apply_client_write<words>(node_, write);
+                                 });
+    }
+
+    [[nodiscard]] std::pair<std::string, std::string> client_names() const override { return {}; }
+
     [[nodiscard]] bool is_settled() const override { return !node_.is_loading(); }
 
     [[nodiscard]] bool is_replica_of(const std::string& /*key*/) const override { return true; }
@@ -125,7 +146,8 @@ private:
 
 class placed_adapter final : public state_adapter {
 public:
-    placed_adapter(node& self, const placement::space_options& layout) : space(self.open_keyspace(layout)) {}
+    placed_adapter(node& self, const placement::space_options& layout)
+        : owner(self), space(self.open_keyspace(layout)) {}
 
     net::task<result<>> add(std::string key, std::string word, consistency_level level,
                             causal_token* token) override {
@@ -165,6 +187,22 @@ public:
         return space.on_change_prefix<words>(prefix, std::move(handler), std::move(on_loaded));
     }
 
+    net::task<result<>> add_traced(std::string key, trace_context context) override {
+        const auto write = [&] {
+            return space.update(add_word, key, "tea", consistency_level::local, patience);
+        };
+        const result<> written = co_await owner.traced(context, write);
+        co_return written;
+    }
+
+    void accept_clients(client_check check) override {
+        accept_client_writes<words>(owner, space, std::move(check));
+    }
+
+    [[nodiscard]] std::pair<std::string, std::string> client_names() const override {
+        return {space.options().name, ""};
+    }
+
     [[nodiscard]] bool is_settled() const override { return space.status().is_settled(); }
 
     [[nodiscard]] bool is_replica_of(const std::string& key) const override {
@@ -173,6 +211,7 @@ public:
 
     [[nodiscard]] std::size_t objects() const override { return space.status().objects; }
 
+    node& owner;
     placement::keyspace& space;
     const placement::operation<words, std::string> add_word = space.define<words, std::string>(
         "add", [](auto editor, const std::string& word) { editor.add(word); });

@@ -1,4 +1,5 @@
 // One suite of behaviour for all kinds of replicated objects.
+#include "../node/sim_client.hpp"
 #include "behaviour_lab.hpp"
 #include "field_adapter.hpp"
 
@@ -18,6 +19,70 @@ void for_each_kind(const std::function<void(behaviour_lab&)>& test, const node_o
         }
     }
 }
+
+const trace_context& lab_trace() {
+    static const trace_context context({std::byte{1}}, {std::byte{2}}, trace_context::sampled, "tea=green");
+    return context;
+}
+
+/// Collects the first step and the outcome of each span, as in " changed:ok".
+class span_log {
+public:
+    explicit span_log(behaviour_lab& lab) {
+        for (const node_id id : lab.ids()) {
+            hooks_.push_back(lab.node_at(id).on_trace([this, id](const trace_event& event) {
+                BOOST_TEST((event.context == lab_trace()));
+                std::string& text = spans_.try_emplace({id, event.span}, to_string(event.step)).first->second;
+                if (event.step == trace_step::ended) {
+                    text.append(":").append(to_string(event.outcome));
+                }
+            }));
+        }
+    }
+
+    [[nodiscard]] std::string take() {
+        std::multiset<std::string> sorted;
+        for (const auto& each : std::exchange(spans_, {})) {
+            sorted.insert(each.second);
+        }
+        std::string text;
+        for (const std::string& each : sorted) {
+            text.append(" ").append(each);
+        }
+        return text;
+    }
+
+private:
+    std::map<std::pair<node_id, std::uint64_t>, std::string> spans_;
+    std::vector<subscription> hooks_;
+};
+
+type_registry guest_types() {
+    type_registry types;
+    types.add<words>();
+    types.add<value<std::string>>();
+    return types;
+}
+
+/// Lets clients write to all keys but "secret". Returns the options of a client of `user` that follows `key`.
+client_options admit_guests(behaviour_lab& lab) {
+    for (const node_id id : lab.ids()) {
+        lab.at(id).accept_clients([](const codec::client_write& write) {
+            if (write.key.ends_with("secret")) {
+                throw_error(errc::invalid_request, "not yours");
+            }
+        });
+    }
+    client_options options = sim_client::lab_options({"10.0.0." + std::to_string(lab.user) + ":7000"});
+    const auto names = lab.at(lab.user).client_names();
+    if (!names.first.empty()) {
+        options.space = names.first;
+        options.keys.push_back(names.second + lab.key);
+    }
+    return options;
+}
+
+using add_operation = words::operations::add;
 
 } // namespace
 
@@ -233,6 +298,188 @@ BOOST_AUTO_TEST_CASE(writes_removals_deadlines_and_tokens_survive_a_loss_of_powe
         BOOST_TEST(lab.read(lab.user, "{t}removed") == "");
     };
     for_each_kind(test, options);
+}
+
+// --- Traces.
+
+BOOST_AUTO_TEST_CASE(a_trace_follows_a_write_from_the_asking_node_to_all_replicas) {
+    for_each_kind([](behaviour_lab& lab) {
+        span_log spans(lab);
+        lab.world.run_for(5s);
+        BOOST_TEST(lab.finish(lab.user, lab.at(lab.user).add_traced(lab.key, lab_trace())).is_ok());
+        lab.put(lab.key, "not traced");
+        lab.pause();
+        std::string expected =
+            lab.at(lab.user).is_replica_of(lab.key) ? " changed:ok joined:ok" : " changed:ok forwarded:ok";
+        for (std::size_t others = 1; others < lab.replicas.size(); ++others) {
+            expected += " joined:ok";
+        }
+        BOOST_TEST(spans.take() == expected);
+    });
+}
+
+BOOST_AUTO_TEST_CASE(the_deadline_and_the_removal_of_a_field_are_traced) {
+    behaviour_lab lab(field_kind(false));
+    span_log spans(lab);
+    lab.put(lab.key, "tea");
+    node& user = lab.node_at(lab.user);
+    auto one = user.open_agent<note>(lab.key);
+    BOOST_TEST(
+        lab.finish(lab.user, user.traced(lab_trace(), [&] { return one.text.expire_after(1h); })).is_ok());
+    lab.pause();
+    BOOST_TEST(spans.take() == " changed:ok forwarded:ok joined:ok joined:ok");
+    BOOST_TEST(lab.finish(lab.user, user.traced(lab_trace(), [&] { return one.remove(); })).is_ok());
+    lab.pause();
+    BOOST_TEST(spans.take() == " changed:ok forwarded:ok joined:ok joined:ok");
+}
+
+BOOST_AUTO_TEST_CASE(all_shards_share_the_limit_of_traced_writes) {
+    behaviour_lab lab(placed_kind(true), {.tracing = {.writes_max = 1}});
+    span_log spans(lab);
+    ordinary_adapter ordinary(lab.node_at(lab.user));
+    const auto write = [&](state_adapter& state) {
+        lab.finish(lab.user, state.add_traced(lab.key, lab_trace())).throw_if_failed();
+    };
+    write(ordinary);
+    write(lab.at(lab.user));
+    lab.pause();
+    BOOST_TEST(spans.take() == " changed:limit changed:ok joined:ok joined:ok joined:ok");
+    // A context that one shard keeps for absent members gives way to a write in another shard.
+    lab.set_cut_off(lab.user, true);
+    lab.pause();
+    write(ordinary);
+    lab.pause();
+    write(lab.at(lab.user));
+    lab.pause();
+    BOOST_TEST(spans.take() == " changed:no_peer changed:no_peer");
+}
+
+// --- Clients.
+
+BOOST_AUTO_TEST_CASE(a_client_follows_an_object_and_sees_its_own_writes) {
+    for_each_kind([](behaviour_lab& lab) {
+        lab.put(lab.key, "tea");
+        sim_client guest(lab.world, guest_types(), admit_guests(lab));
+        guest.catch_up();
+        const std::string start = lab.at(lab.user).client_names().second;
+        const auto text = guest->open<words>(start + lab.key);
+        BOOST_TEST(spell(*text) == " tea");
+        BOOST_TEST(lab.add(lab.replicas[0], lab.key, "rum").is_ok());
+        lab.pause();
+        BOOST_TEST(spell(*text) == " rum tea");
+        for (const char* const word : {"a", "b", "c"}) {
+            guest.begin(text.update(add_operation{word}));
+            guest.begin(text.update(words::operations::remove{word}));
+        }
+        BOOST_TEST(guest.succeeds(text.update(add_operation{"gin"})));
+        BOOST_TEST(spell(*text) == " gin rum tea");
+        BOOST_TEST(
+            guest.succeeds(text.update(words::operations::remove{"absent"}, {consistency_level::all})));
+        BOOST_TEST(lab.read(lab.replicas[1], lab.key) == " gin rum tea");
+
+        BOOST_TEST(guest.succeeds(guest->open<words>(start + "other").update(add_operation{"x"})));
+        BOOST_TEST(lab.read(lab.user, "other") == " x");
+        const result<> refused =
+            guest.finish(guest->open<words>(start + "secret").update(add_operation{"x"}));
+        BOOST_TEST((refused.error == errc::invalid_request && refused.reason.starts_with("not yours")));
+        BOOST_TEST(lab.read(lab.user, "secret") == "");
+        BOOST_TEST((guest.finish(guest->open<value<std::string>>(start + lab.key).remove()).error ==
+                    errc::invalid_request));
+
+        BOOST_TEST((guest.succeeds(text.expire_after(1s)) && guest.succeeds(text.persist())));
+        lab.world.run_for(2s);
+        BOOST_TEST((guest.succeeds(text.expire_after(1s)) && !text->empty()));
+        lab.world.run_for(1100ms);
+        BOOST_TEST(text->empty());
+        BOOST_TEST((guest.succeeds(text.update(add_operation{"new"})) && spell(*text) == " new"));
+        BOOST_TEST((guest.succeeds(text.remove()) && text->empty()));
+        BOOST_TEST(guest->status().copies == 1U);
+    });
+}
+
+BOOST_AUTO_TEST_CASE(a_client_outlasts_the_loss_of_each_replica_and_of_its_member) {
+    for_each_kind([](behaviour_lab& lab) {
+        sim_client guest(lab.world, guest_types(), admit_guests(lab));
+        const auto text = guest->open<words>(lab.at(lab.user).client_names().second + lab.key);
+        for (const node_id away : lab.replicas) {
+            lab.set_cut_off(away, true);
+            lab.pause();
+            const std::string word = std::to_string(away);
+            BOOST_TEST((guest.succeeds(text.update(add_operation{word})) && text->contains(word)));
+            const result<> partial =
+                guest.finish(text.update(add_operation{"all"}, {consistency_level::all, 1s}));
+            BOOST_TEST((partial.outcome == outcome::unconfirmed && text->contains("all")));
+            lab.set_cut_off(away, false);
+            lab.until_all(
+                [&](node_id id) { return lab.read(id, lab.key, consistency_level::all) == spell(*text); });
+        }
+        lab.set_cut_off(lab.replicas[0], true);
+        lab.pause();
+        guest.begin(text.update(add_operation{"waits"}, {consistency_level::all}));
+        const auto last = guest.begin(text.update(add_operation{"queued"}, {consistency_level::all}));
+        lab.pause();
+        lab.world.kill(lab.machine(lab.user));
+        BOOST_TEST((guest.finish(last).outcome == outcome::unknown));
+    });
+}
+
+BOOST_AUTO_TEST_CASE(a_member_bounds_the_placed_objects_and_writes_of_its_clients) {
+    node_options limits;
+    limits.session.client_bytes_max = 128UL * 1024;
+    behaviour_lab lab(placed_kind(false), limits);
+    client_options options = admit_guests(lab);
+    sim_client modest(lab.world, guest_types(), options);
+    options.space = "lab";
+    options.prefixes = {"cart:"};
+    sim_client greedy(lab.world, guest_types(), options);
+    const std::string large(40'000, 'x');
+    lab.put("cart:0", large);
+    lab.pause();
+    BOOST_TEST(greedy->open<words>("cart:0")->contains(large));
+    BOOST_TEST(modest->status().objects == 0U);
+    for (const char* const key : {"cart:1", "cart:2", "cart:3"}) {
+        lab.put(key, large);
+    }
+    lab.world.run_for(1s);
+    BOOST_TEST((!greedy->status().is_current && greedy.said.find("client_bytes_max") != std::string::npos));
+    BOOST_TEST((modest->status().is_current && modest->status().copies == 1U));
+
+    lab.set_cut_off(lab.user, true);
+    lab.pause();
+    const auto text = modest->open<words>(lab.key);
+    modest.begin(text.update(add_operation{large}));
+    const auto second = modest.begin(text.update(add_operation{large}));
+    BOOST_TEST(modest.finish(text.remove()).reason.starts_with("too many writes"));
+    BOOST_TEST((modest.finish(second).error == errc::unavailable));
+    lab.set_cut_off(lab.user, false);
+    BOOST_TEST(modest.succeeds(text.remove()));
+}
+
+BOOST_AUTO_TEST_CASE(a_client_uses_a_plain_field_as_a_value_once_the_member_allows_it) {
+    behaviour_lab lab(field_kind(false));
+    node& member = lab.node_at(lab.user);
+    client_options options = admit_guests(lab);
+    options.space = client_options::agent_fields;
+    options.keys = {"note.title/7", "note.text/7"};
+    sim_client guest(lab.world, guest_types(), options);
+    lab.pause();
+    BOOST_TEST(guest.said.find("accept_client_reads") != std::string::npos);
+    accept_client_reads(member, &note::title);
+    guest.catch_up();
+    using text = value<std::string>;
+    const auto title = guest->open<text>("note.title/7");
+    BOOST_TEST((guest.finish(title.remove()).error == errc::invalid_request));
+    accept_client_writes(member, &note::title);
+    std::string seen;
+    const subscription watching =
+        title.on_change([&](const text& now, const change_event<text>&) { seen += now.get_or("-"); });
+    auto one = lab.node_at(lab.replicas[0]).open_agent<note>("7");
+    BOOST_TEST(guest.succeeds(title.update(text::operations::set{"a", {}}, {consistency_level::all})));
+    BOOST_TEST(lab.finish(lab.replicas[0], one.title.read()).value == "a");
+    BOOST_TEST(lab.finish(lab.replicas[0], one.title.set("b")).is_ok());
+    lab.pause();
+    BOOST_TEST(guest.succeeds(title.update(text::operations::clear{})));
+    BOOST_TEST(seen == "ab-");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -12,6 +12,7 @@ namespace phoenix::replication::testing::behaviour {
 
 struct note {
     agents::field<words> text;
+    agents::field<std::string> title;
 };
 
 class field_adapter final : public state_adapter {
@@ -76,6 +77,22 @@ public:
             event.key = key;
             handler(all, event);
         });
+    }
+
+    net::task<result<>> add_traced(std::string key, trace_context context) override {
+        agents::agent<note> one = open(key);
+        const auto write = [&] {
+            return one.text.update([](auto text) { text.add("tea"); });
+        };
+        co_return co_await node_.traced(context, write);
+    }
+
+    void accept_clients(client_check check) override {
+        accept_client_writes(node_, &note::text, std::move(check));
+    }
+
+    std::pair<std::string, std::string> client_names() const override {
+        return {codec::client_subscribe::agent_fields, "note.text/"};
     }
 
     bool has_prefix_events() const override { return false; }

@@ -62,7 +62,7 @@ struct lone_tracer final : batch_progress {
     std::vector<trace_context> tick() {
         tracer.tick(time, out);
         std::vector<trace_context> found;
-        tracer.deliver([&](const trace_event& event) {
+        hub.deliver([&](const trace_event& event) {
             if (event.step == trace_step::joined) {
                 found.push_back(event.context);
             }
@@ -75,7 +75,8 @@ struct lone_tracer final : batch_progress {
     std::uint64_t all_have = 0;
     batch_listener* listener = nullptr;
     protocol_output out;
-    write_tracer tracer{*this, {.writes_max = 4}, {}};
+    trace_hub hub{{.writes_max = 4}};
+    write_tracer tracer{*this, hub, {}};
 };
 
 } // namespace
