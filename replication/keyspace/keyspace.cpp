@@ -293,6 +293,13 @@ std::uint64_t keyspace::token_part(std::uint32_t shard) const noexcept {
     return token_part_of({.space = space_.id(), .shard = shard});
 }
 
+causal_token keyspace::watched_token(std::string_view key) const {
+    const std::uint32_t shard = shard_of(key);
+    causal_token seen;
+    seen.set_part(token_part(shard), watches_.token(shard));
+    return seen;
+}
+
 const space_options& keyspace::options() const noexcept {
     return space_.options();
 }

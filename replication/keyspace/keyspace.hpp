@@ -332,6 +332,9 @@ public:
     /// Returns the argument of causal_token::part() for a shard.
     [[nodiscard]] std::uint64_t token_part(std::uint32_t shard) const noexcept;
 
+    /// Returns a token for the writes that this node's subscribers may have seen in the key's shard.
+    [[nodiscard]] causal_token watched_token(std::string_view key) const;
+
 private:
     friend class detail::keyspace_clients;
 

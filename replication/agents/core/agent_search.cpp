@@ -69,7 +69,6 @@ net::task<> agent_search::prepare() {
         throw_error(errc::not_ready, "this node is still loading");
     }
     if (!query_.wanted.is_local()) {
-
         // A cluster without consensus fields need not have the group.
         const auto is_agreed = [](const field_definition* each) {
             return each->declared.consistency() == tier::consensus;

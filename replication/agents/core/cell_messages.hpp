@@ -31,9 +31,11 @@ struct cell_version {
     std::uint64_t change = 0;
     /// The number of the copy's last change.
     std::uint64_t as_of = 0;
+    /// Grows when the copy collects tombstones, which does not count as a change; 0 if it has no such cell.
+    std::uint64_t collections = 0;
 
     [[nodiscard]] bool has_state_of(const cell_version& other) const noexcept {
-        return copy == other.copy && change == other.change;
+        return copy == other.copy && change == other.change && collections == other.collections;
     }
 
     [[nodiscard]] bool is_later_than(const cell_version& other) const noexcept {
@@ -75,9 +77,10 @@ struct cell_commit {
     static constexpr bool is_memberwise = true;
 
     node_id borrower = 0;
-    /// These two repeat the report on which the delta builds.
+    /// These three repeat the report on which the delta builds.
     cell_version base = {};
     std::string start = {};
+    std::uint64_t cluster_time = 0;
     std::uint64_t type = 0;
     /// Empty if the borrower only ends its turn.
     std::string delta = {};

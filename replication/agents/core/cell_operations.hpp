@@ -46,7 +46,11 @@ public:
     void apply_locally(const crdt::replica_id& /*writer*/) override {}
 
     void apply_to_cell(const cell_change& context) override {
-        if (context.before != nullptr) {
+        // A new deadline must not revive an expired value, or pass to the next one.
+        was_applied_ = context.before != nullptr &&
+                       !(added_.deadline &&
+                         (context.before->shows_nothing() || context.before->is_expired(context.now)));
+        if (was_applied_) {
             slot_.definition().cells->amend(context.store, slot_.key(), added_);
         }
     }
@@ -58,9 +62,12 @@ public:
 
     [[nodiscard]] bool may_add_data() const noexcept override { return false; }
 
+    [[nodiscard]] bool was_applied() const noexcept { return was_applied_; }
+
 private:
     const field_slot& slot_;
     cell_amendment added_;
+    bool was_applied_ = false;
 };
 
 } // namespace phoenix::replication::agents::detail

@@ -20,7 +20,8 @@ constexpr std::size_t scan_steps_max = 4096;
 constexpr std::size_t steps_per_decoding = 4;
 
 [[nodiscard]] cell_version version_in(const object_store& store, const stored_object* found) noexcept {
-    return {store.self(), found != nullptr ? found->changed() : 0, store.changes()};
+    return {store.self(), found != nullptr ? found->changed() : 0, store.changes(),
+            found != nullptr ? store.table().rebuilds() : 0};
 }
 
 [[nodiscard]] std::string start_of(const stored_object& unpacked) {
@@ -125,6 +126,7 @@ cell_report cell_server::fetch(object_store& store, std::string_view key, const 
             return report;
         }
         granted->lent = report.version;
+        granted->barriers_answered = store.barriers_answered();
         report.start =
             found != nullptr ? start_of(store.lend(found->index())) : start_of_new_cell(store, type);
     }
@@ -152,11 +154,15 @@ cell_version cell_server::commit(object_store& store, std::string_view key, cons
 
     const bool is_unchanged = change.base.has_state_of(version_in(store, found)) &&
                               (found != nullptr || change.start == start_of_new_cell(store, type));
-    // The changes of other replicas are merely concurrent with the delta.
+    // The changes of other replicas are merely concurrent with the delta. After a barrier, however, they may
+    // forget removals that the delta has not seen.
     const bool is_still_lent = own != nullptr && own->lent.has_state_of(change.base) &&
                                change.base.change != 0 && change.base.copy == store.self() &&
-                               found != nullptr && found->is_lent();
-    if (!change.delta.empty() && !is_unchanged && !is_still_lent) {
+                               found != nullptr && found->is_lent() &&
+                               own->barriers_answered == store.barriers_answered();
+    const bool has_expired =
+        found != nullptr && found->is_expired(store.wall_time()) && !found->is_expired(change.cluster_time);
+    if (!change.delta.empty() && (has_expired || (!is_unchanged && !is_still_lent))) {
         if (own != nullptr) {
             own->was_overtaken = true;
         }

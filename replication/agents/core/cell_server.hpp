@@ -1,8 +1,9 @@
 // Serves the cells of this node's shards to the nodes that are no replicas. remote_cell.hpp is the other side.
 //
 // A borrower computes a delta under the identity of this node's copy. The copy accepts it only if it has made no change
-// of its own to the cell since, so no dot or share is used twice. Safety rests on that check alone. Turns are only for
-// progress: borrowers wait for each other, and this node's updates wait for a borrower that they have overtaken.
+// of its own to the cell since, so no dot or share is used twice. It also refuses a delta that could bring back expired
+// or collected data. Safety rests on these checks alone. Turns are only for progress: borrowers wait for each other, and
+// this node's updates wait for a borrower that they have overtaken.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
@@ -53,6 +54,8 @@ private:
         net::monotonic_time end = {};
         /// The state that the borrower has got, once it is the first in line.
         cell_version lent = {};
+        /// The value of object_store::barriers_answered() at that time.
+        std::uint64_t barriers_answered = 0;
         bool was_overtaken = false;
     };
 

@@ -2,7 +2,6 @@
 
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
@@ -146,8 +145,7 @@ net::task<> field_cell::until_loaded(net::monotonic_time deadline, consistency_l
         const bool was_here = is_here();
         result<> fresh;
         if (!was_here) {
-            fresh = co_await remote().fetch(wanted, anything, deadline);
-            is_fetched_ = is_fetched_ || fresh.is_ok();
+            fresh = co_await fetch(wanted, anything, deadline);
         } else if (!wanted.is_local()) {
             fresh = co_await home_.read_barrier(wanted, deadline);
         }
@@ -157,6 +155,13 @@ net::task<> field_cell::until_loaded(net::monotonic_time deadline, consistency_l
         refresh();
         is_met = is_here() == was_here && is_known();
     }
+}
+
+net::task<result<>> field_cell::fetch(consistency_level wanted, causal_token awaited,
+                                      net::monotonic_time deadline) {
+    result<> fresh = co_await remote().fetch(wanted, std::move(awaited), deadline);
+    is_fetched_ = (is_fetched_ || fresh.is_ok()) && !is_here();
+    co_return fresh;
 }
 
 net::task<result<>> field_cell::reach(causal_token awaited, net::monotonic_time deadline) {
@@ -179,7 +184,18 @@ net::task<result<>> field_cell::reach(causal_token awaited, net::monotonic_time 
 }
 
 causal_token field_cell::token() const {
-    return is_here() || remote_ == nullptr ? home_.token() : remote_->token();
+    causal_token issued = is_here() || remote_ == nullptr ? home_.token() : remote_->token();
+    // An old write may have been lost with its replica, and would then make the token unreachable.
+    if (last_write_.token && is_here() != (last_write_.replica == slot_.node()) &&
+        context_.loop.now() - last_write_at_ < default_timeout) {
+        issued.merge(*last_write_.token);
+    }
+    return issued;
+}
+
+void field_cell::note_write(write_receipt written) noexcept {
+    last_write_ = std::move(written);
+    last_write_at_ = context_.loop.now();
 }
 
 net::task<> field_cell::until_node_loaded(net::monotonic_time deadline) {
@@ -228,21 +244,20 @@ field_source field_cell::raft_value() const {
 
 net::task<result<write_receipt>> field_cell::change(std::function<void()> step,
                                                     net::monotonic_time deadline) {
-    // At the deadline, it is better to overtake the borrower again than to fail.
-    while (is_here() && !can_change_now() && context_.loop.now() < deadline) {
-        co_await net::sleep_for(std::chrono::milliseconds(1));
+    if (!can_change_now()) {
+        if (context_.store.is_frozen()) {
+            std::ignore = checked_store();
+        }
+        result<write_receipt> applied = co_await remote().change(step, deadline);
+        // At the deadline, it is better to overtake a borrower than to fail.
+        if (applied.outcome != outcome::rejected || !is_here()) {
+            refresh();
+            co_return applied;
+        }
     }
-    if (is_here()) {
-        refresh();
-        step();
-        co_return result<write_receipt>::ok(home_.receipt());
-    }
-    if (context_.store.is_frozen()) {
-        std::ignore = checked_store();
-    }
-    result<write_receipt> applied = co_await remote().change(std::move(step), deadline);
     refresh();
-    co_return applied;
+    step();
+    co_return result<write_receipt>::ok(home_.receipt());
 }
 
 void field_cell::change_soon(std::function<void()> step) {

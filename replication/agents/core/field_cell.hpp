@@ -85,10 +85,12 @@ public:
     // --- Changes.
 
     /// True if change() would not wait, so that the caller may take its step directly.
-    [[nodiscard]] bool can_change_now() const { return is_here() && !context_.server.is_reserved(key()); }
+    [[nodiscard]] bool can_change_now() const {
+        return is_here() && !context_.server.is_reserved(key()) && (remote_ == nullptr || remote_->is_idle());
+    }
 
     /// Calls `step` while the cell is here, and waits until a replica has applied its effect. If a replica refuses
-    /// that, `step` is called again. Its exceptions propagate.
+    /// that, `step` is called again. Its exceptions propagate. Steps take effect in the order of the calls.
     [[nodiscard]] net::task<result<write_receipt>> change(std::function<void()> step,
                                                           net::monotonic_time deadline);
 
@@ -115,9 +117,16 @@ public:
     [[nodiscard]] net::task<> until_loaded(net::monotonic_time deadline,
                                            consistency_level wanted = consistency_level::local);
 
+    /// Fetches a cell that is elsewhere, from a replica that has reached `awaited`.
+    [[nodiscard]] net::task<result<>> fetch(consistency_level wanted, causal_token awaited,
+                                            net::monotonic_time deadline);
+
     /// See agent::reach() and agent::token().
     [[nodiscard]] net::task<result<>> reach(causal_token awaited, net::monotonic_time deadline);
     [[nodiscard]] causal_token token() const;
+
+    /// Makes token() name an update that has just ended, even if the shard has come or gone during the update.
+    void note_write(write_receipt written) noexcept;
 
     /// False from a change of the epoch until the slot has followed it.
     bool is_adopted = true;
@@ -147,6 +156,8 @@ private:
     std::unique_ptr<remote_cell> remote_;
     bool is_fetched_ = false;
     object_store* draft_ = nullptr;
+    write_receipt last_write_;
+    net::monotonic_time last_write_at_ = {};
 
     /// The latest epoch that the cell or the group has shown. Until `is_recorded_`, it has the declared tier.
     tier_epoch epoch_;

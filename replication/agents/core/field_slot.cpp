@@ -79,13 +79,15 @@ net::task<> field_slot::until_ready(net::monotonic_time deadline) {
             co_await tiers_->consensus.until_replayed(deadline);
         } else {
             const tier_epoch began = tiers_->cell.epoch();
+            const bool was_here = tiers_->cell.is_here();
             if (must_join()) {
                 const std::function<void()> step = [this] {
                     join_into_cell();
                 };
                 co_await change_in_epoch(step, deadline);
             }
-            if (tiers_->cell.epoch() == began && !tiers_->cell.is_adopted) {
+            if (tiers_->cell.epoch() == began && tiers_->cell.is_here() == was_here &&
+                !tiers_->cell.is_adopted) {
                 adopt_epoch();
             }
         }

@@ -162,7 +162,17 @@ void field_watch::start_fetch() {
 net::task<> field_watch::fetch(std::shared_ptr<field_watch> self) {
     net::loop& loop = self->tiers_.context.loop;
     const net::monotonic_time deadline = net::later(loop.now(), default_timeout);
-    const std::string failure = co_await failure_of(or_throw(self->slot_->until_held(deadline)));
+    field_cell& cell = self->tiers_.cell;
+    std::string failure;
+    if (!cell.is_adopted || !cell.is_tier_of_cell() || self->tiers_.context.host.is_loading()) {
+        failure = co_await failure_of(or_throw(self->slot_->until_held(deadline)));
+    }
+    if (failure.empty() && cell.is_tier_of_cell()) {
+        // The replica that answers may lag behind the one that has reported the change.
+        const causal_token reported = cell.home().space()->watched_token(cell.key());
+        const consistency_level any = consistency_level::local;
+        failure = co_await failure_of(or_throw(cell.fetch(any, reported, deadline)));
+    }
     if (!failure.empty()) {
         self->is_outdated_ = true;
         self->next_fetch_ = net::later(loop.now(), std::chrono::milliseconds(250));

@@ -33,7 +33,6 @@ void local_backend::note_change() {
 }
 
 void local_backend::remove(field_operation& removal) {
-
     removal.apply_locally(writer_);
     has_changes_ = false;
     deadline_ = net::no_deadline;

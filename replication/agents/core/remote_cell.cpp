@@ -51,6 +51,10 @@ net::task<result<cell_report>> remote_cell::ask(cell_request request, consistenc
         }
         if (!version_.has_state_of(report.version)) {
             if (report.state.empty() && report.version.change != 0) {
+                if (!request.known.has_state_of(report.version)) {
+                    co_return result<>::rejected(errc::protocol_violation,
+                                                 "expected the field's state in the replica's answer");
+                }
                 continue; // a concurrent answer has replaced the state that this request has named
             }
             try {
@@ -149,11 +153,27 @@ net::task<> remote_cell::run([[maybe_unused]] std::shared_ptr<field_slot> slot, 
         if (self->waiting_.empty()) {
             break;
         }
+        if (self->cell_.is_here()) {
+            failure = co_await failure_of(self->change_here());
+            continue;
+        }
         // The limit frees the slot even if callers without a timeout are cancelled.
         const net::monotonic_time deadline =
             std::ranges::max(self->waiting_, {}, &waiting_change::deadline)->deadline;
         failure = co_await failure_of(
             self->borrow_and_commit(std::min(deadline, net::later(now, std::chrono::minutes(1)))));
+    }
+}
+
+net::task<> remote_cell::change_here() {
+    if (context_.server.is_reserved(cell_.key())) {
+        co_await net::sleep_for(loan_poll);
+        co_return;
+    }
+    const change_list changes = run_steps();
+    const auto applied = result<write_receipt>::ok(cell_.home().receipt());
+    for (const auto& each : changes) {
+        each->end(applied);
     }
 }
 
@@ -177,7 +197,8 @@ net::task<> remote_cell::borrow_and_commit(net::monotonic_time deadline) {
 
     const write_receipt seen{version_.copy.node, token_};
     prepare_draft(loan.value);
-    const change_list changes = run_steps();
+    change_list changes;
+    cell_.with_draft(*draft_, [&] { changes = run_steps(); });
     const shared_trace trace = std::exchange(trace_, nullptr);
     const cell_commit commit = take_delta(loan.value);
     if (commit.delta.empty()) {
@@ -236,23 +257,21 @@ void remote_cell::prepare_draft(const cell_report& loan) {
 
 remote_cell::change_list remote_cell::run_steps() {
     change_list changes;
-    cell_.with_draft(*draft_, [&] {
-        for (auto next = waiting_.begin();
-             next != waiting_.end() && changes.size() < changes_per_loan && trace_ == nullptr; ++next) {
-            waiting_change& change = **next;
-            if (!change.step || change.deadline <= context_.loop.now()) {
-                continue;
-            }
-            changes.push_back(*next);
-            change.is_sent = true;
-            try {
-                cell_.refresh();
-                change.step();
-            } catch (...) {
-                change.failure = std::current_exception();
-            }
+    for (auto next = waiting_.begin();
+         next != waiting_.end() && changes.size() < changes_per_loan && trace_ == nullptr; ++next) {
+        waiting_change& change = **next;
+        if (!change.step || change.deadline <= context_.loop.now()) {
+            continue;
         }
-    });
+        changes.push_back(*next);
+        change.is_sent = true;
+        try {
+            cell_.refresh();
+            change.step();
+        } catch (...) {
+            change.failure = std::current_exception();
+        }
+    }
     return changes;
 }
 
@@ -260,6 +279,7 @@ cell_commit remote_cell::take_delta(const cell_report& loan) {
     cell_commit commit{.borrower = context_.store.self().node,
                        .base = loan.version,
                        .start = loan.start,
+                       .cluster_time = loan.cluster_time,
                        .type = draft_->version_of(*field_.stored),
                        .stamp = draft_->stamp()};
     for (stored_object* const changed : draft_->sorted_pending()) {

@@ -3,6 +3,8 @@
 // The function of an update cannot be sent to another node. So this node borrows the cell: it gets the state with the
 // identity of the replica's copy, runs all waiting changes on a draft with that identity, and sends back the delta. The
 // replica applies the delta as its own write (cell_server.hpp). If it refuses, the changes run again on a new draft.
+//
+// A replica's own changes wait here, too, behind earlier ones or while the cell is reserved for another node.
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -40,6 +42,9 @@ public:
     /// Until `end`, uses only replicas that have everything that token() names now.
     void insist_on_token(net::monotonic_time end);
 
+    /// True if no change waits.
+    [[nodiscard]] bool is_idle() const noexcept { return !is_running_; }
+
     /// See field_cell::change() and field_cell::change_soon().
     [[nodiscard]] net::task<result<write_receipt>> change(std::function<void()> step,
                                                           net::monotonic_time deadline);
@@ -69,14 +74,15 @@ private:
                                                           net::monotonic_time deadline);
     /// Works until no change waits. `slot` owns `self`.
     [[nodiscard]] static net::task<> run(std::shared_ptr<field_slot> slot, remote_cell* self);
-    /// Makes one attempt to carry out the first waiting changes.
+    /// These two make one attempt to carry out the first waiting changes.
+    [[nodiscard]] net::task<> change_here();
     [[nodiscard]] net::task<> borrow_and_commit(net::monotonic_time deadline);
 
     /// Asks a replica, and takes over its state unless object() is a later one.
     [[nodiscard]] net::task<result<cell_report>> ask(cell_request request, consistency_level wanted,
                                                      causal_token awaited, net::monotonic_time deadline);
     void prepare_draft(const cell_report& loan);
-    /// Runs the first waiting changes on the draft, and returns them.
+    /// Runs the first waiting changes on the cell's present store, and returns them.
     [[nodiscard]] change_list run_steps();
     [[nodiscard]] cell_commit take_delta(const cell_report& loan);
     void note_commit(const cell_commit& sent, const cell_version& after);

@@ -1,6 +1,7 @@
 #include <phoenix/replication/agents/core/store_backend.hpp>
 
 #include <phoenix/replication/agents/core/cell_operations.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 
 #include <fmt/format.h>
 
@@ -68,6 +69,7 @@ net::task<result<>> store_backend::apply_when_possible(field_operation* change, 
 net::task<result<>> store_backend::confirm(write_receipt written, bool has_own_delta,
                                            consistency_level promised, consistency_level wanted,
                                            net::monotonic_time deadline) {
+    const scope_exit at_end([this, &written] { cell_.note_write(std::move(written)); });
     result<> found;
     const std::size_t disks = std::max<std::size_t>(promised.node_count(), 1);
     if (!promised.is_local()) {
@@ -111,7 +113,7 @@ net::task<result<bool>> store_backend::expire_after(std::optional<std::chrono::m
     if (pending_update pending = update(change, wanted, deadline)) {
         status = co_await std::move(*pending);
     }
-    co_return result<bool>(std::move(status), true);
+    co_return result<bool>(std::move(status), change.was_applied());
 }
 
 field_source store_backend::held() {

@@ -61,6 +61,8 @@ public:
 
     [[nodiscard]] bool empty() const noexcept { return topics_.empty(); }
 
+    [[nodiscard]] const causal_token& token() const noexcept { return seen_; }
+
     /// Applies the replies, and polls again. Returns the latest time for the next call.
     [[nodiscard]] net::monotonic_time advance(net::monotonic_time now);
 

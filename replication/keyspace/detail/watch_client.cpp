@@ -100,6 +100,11 @@ public:
         return found != shards_.end();
     }
 
+    [[nodiscard]] causal_token token(std::uint32_t shard) const {
+        const auto found = shards_.find(shard);
+        return found != shards_.end() ? found->second.token() : causal_token();
+    }
+
     [[nodiscard]] net::task<> deliver() { return subscribers_.run(); }
 
     [[nodiscard]] net::task<> update() {
@@ -287,6 +292,10 @@ std::shared_ptr<watch_client::subscriber> watch_client::add(replication::detail:
     added->position->owner = added;
     agenda_->wake();
     return added;
+}
+
+causal_token watch_client::token(std::uint32_t shard) const {
+    return mirror_ != nullptr ? mirror_->token(shard) : causal_token();
 }
 
 net::task<> watch_client::run() {

@@ -7,6 +7,7 @@
 
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/client/topic_set.hpp>
 #include <phoenix/replication/keyspace/detail/request_client.hpp>
 
@@ -24,6 +25,9 @@ public:
     [[nodiscard]] subscription follow(replication::detail::follow_request request,
                                       replication::detail::patch_callback callback);
     [[nodiscard]] subscription watch(const object_type& type, std::string key, change_callback callback);
+
+    /// See keyspace::watched_token().
+    [[nodiscard]] causal_token token(std::uint32_t shard) const;
 
     /// Keeps the objects of a request in objects(), without reporting their changes.
     [[nodiscard]] subscription keep(replication::detail::follow_request request);

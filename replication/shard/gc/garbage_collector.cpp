@@ -74,6 +74,7 @@ void garbage_collector::answer(net::monotonic_time now, protocol_output& out) {
             return;
         }
         draft_ = context_.barrier.seal();
+        context_.objects.note_barrier();
         next_seal_ = net::later(now, context_.delta.acks().pace().round());
         if (disk_ != nullptr) {
             unsaved_ = disk_->save();

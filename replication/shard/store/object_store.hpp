@@ -327,6 +327,11 @@ public:
     /// Unpacks an object. Its is_lent() is then true until its next local change, or until it is packed or relocated.
     const stored_object& lend(std::size_t index);
 
+    /// Counts this node's answers to barriers. Each promises that later writes have seen the removals in the store.
+    void note_barrier() noexcept { ++barriers_; }
+
+    [[nodiscard]] std::uint64_t barriers_answered() const noexcept { return barriers_; }
+
     /// The numbers above which the dots and shares of a new object start.
     [[nodiscard]] const crdt::used_numbers& erased_numbers() const noexcept { return used_; }
 
@@ -552,6 +557,7 @@ private:
     std::uint64_t last_removal_ = 0;
     /// The highest dot and counter total that this replica used in erased objects. New objects start above them.
     crdt::used_numbers used_;
+    std::uint64_t barriers_ = 0;
     std::vector<change_observer*> observers_;
     delta_observer* delta_observer_ = nullptr;
     store_watcher* watcher_ = nullptr;

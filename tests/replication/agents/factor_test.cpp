@@ -1,4 +1,6 @@
 // Fields on as many nodes as their replication factor: calls from the other nodes, and shards that move.
+#include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/net/sleep.hpp>
 
 #include "../event_log.hpp"
@@ -6,7 +8,9 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <array>
+#include <deque>
 #include <set>
 #include <stdexcept>
 #include <string>
@@ -27,6 +31,8 @@ struct worker {
     field<counter> own_hits{policy::local.with_factor(2)};
     field<counter> paid{on_two.with_durability(durability_level::replicated)};
     field<set<std::string>> tags{on_two};
+    field<crdt::resettable_counter> visits{on_two};
+    field<crdt::lww_map<std::string, int>> scores{on_two};
     field<int> number{on_two};
     field<int> brief{on_two.with_ttl(2s)};
     field<int> owner{on_two.with_conflicts(conflict_strategy::manual)};
@@ -100,6 +106,35 @@ struct factor_lab : testing::state_lab<worker> {
         run_until([&] { return clients.running == 0; });
     }
 
+    /// Starts a call, and returns the place of its result.
+    std::optional<result<>>& begin(node_id id, net::task<result<>> call) {
+        machine(id).here().spawn(keep(std::move(call), &results.emplace_back(), &thrown));
+        return results.back();
+    }
+
+    /// Updates a field on the node `user`, and calls `meanwhile` while the first delta is on its way to replicas[0].
+    /// Returns the number of calls of `change`.
+    template <class Field, class Change>
+    int update_slowly(Field& target, Change change, const std::function<void()>& meanwhile) {
+        node(user).cut(replicas[1]);
+        world.run_for(10ms);
+        int calls = 0;
+        const auto& status = begin(user, target.update([&](auto& value) {
+            change(value);
+            if (++calls == 1) {
+                world.clog(machine(user), machine(replicas[0]));
+            }
+        }));
+        run_until([&] { return calls == 1; });
+        meanwhile();
+        world.unclog(machine(user), machine(replicas[0]));
+        run_until([&] { return status.has_value(); });
+        BOOST_TEST(to_string(*status) == "ok");
+        return calls;
+    }
+
+    std::deque<std::optional<result<>>> results;
+    std::exception_ptr thrown;
     ids replicas;
     ids others;
     node_id user = 0;
@@ -159,24 +194,110 @@ BOOST_FIXTURE_TEST_CASE(all_increments_of_a_hot_counter_succeed_on_all_nodes, fa
 
 BOOST_FIXTURE_TEST_CASE(a_borrower_that_stalls_holds_up_nobody_and_uses_no_dot_twice, factor_lab) {
     apply(user, on(user).tags.update(add("ann")));
-    int calls = 0;
-    const auto add_slowly = [&](auto names) {
-        names.add("bob");
-        for (const node_id id : ++calls == 1 ? replicas : ids()) {
-            world.clog(machine(user), machine(id));
-        }
+    node(others[1]).cut(replicas[1]);
+    const auto overtake = [&] {
+        apply(others[1], on(others[1]).tags.update(add("cem"), 500ms));
     };
-    std::optional<result<>> slow;
-    std::exception_ptr thrown;
-    machine(user).here().spawn(keep(on(user).tags.update(add_slowly), &slow, &thrown));
-    run_until([&] { return calls == 1; });
-    apply(others[1], on(others[1]).tags.update(add("cem"), 500ms));
-    for (const node_id id : replicas) {
-        world.unclog(machine(user), machine(id));
+    BOOST_TEST(update_slowly(on(user).tags, add("bob"), overtake) == 2);
+    const auto write_elsewhere = [&] {
+        apply(replicas[1], on(replicas[1]).tags.update(add("eva"), all));
+    };
+    BOOST_TEST(update_slowly(on(user).tags, add("dan"), write_elsewhere) == 1);
+    BOOST_TEST(value_of(user, on(user).tags.read(all)).size() == 5U);
+}
+
+/// replicas[1] collects its tombstones long before replicas[0] does.
+struct collecting_lab : factor_lab {
+    collecting_lab() {
+        // Only the replica with the lowest id drops the resets of counters.
+        std::ranges::sort(replicas, std::greater<>());
+        at(replicas[1]).options.gc = {.interval = 10ms, .search_interval = 10ms};
+        restart(replicas[1]);
+        settle();
     }
-    run_until([&] { return slow.has_value(); });
-    BOOST_TEST((slow->is_ok() && calls == 2));
-    BOOST_TEST(value_of(user, on(user).tags.read(all)).size() == 3U);
+};
+
+BOOST_FIXTURE_TEST_CASE(a_late_delta_does_not_bring_back_collected_increments, collecting_lab) {
+    apply(replicas[0], on(replicas[0]).visits.update([](auto count) { count.increment(100); }, all));
+    update_slowly(on(user).visits, increment, [&] {
+        apply(replicas[1], on(replicas[1]).visits.remove());
+        apply(replicas[1], on(replicas[1]).visits.update(increment));
+        world.run_for(190ms);
+        BOOST_TEST(value_of(replicas[0], on(replicas[0]).visits.read()).value() == 1);
+    });
+    for (const node_id id : replicas) {
+        BOOST_TEST(value_of(id, on(id).visits.read(all)).value() == 2);
+    }
+}
+
+BOOST_FIXTURE_TEST_CASE(an_open_field_drops_the_tombstones_that_its_replica_has_collected, collecting_lab) {
+    node(user).cut(replicas[0]);
+    apply(user, on(user).scores.update([](auto scores, crdt::timestamp now) {
+        scores.put("ann", 1, now);
+        scores.remove("bob", now);
+    }));
+    BOOST_TEST(value_of(user, on(user).scores.read()).has_garbage());
+    world.run_for(1s);
+    BOOST_TEST(!value_of(user, on(user).scores.read()).has_garbage());
+}
+
+BOOST_FIXTURE_TEST_CASE(a_late_delta_does_not_bring_back_an_expired_value, factor_lab) {
+    apply(user, on(user).brief.set(100));
+    world.run_for(1950ms);
+    update_slowly(on(user).brief, add_one, [&] {
+        // The stall keeps the expired value from being removed.
+        world.pause(machine(replicas[1]), 200ms);
+        world.run_for(100ms);
+        BOOST_TEST(value_of(replicas[0], on(replicas[0]).brief.read()) == 0);
+    });
+    BOOST_TEST(value_of(user, on(user).brief.read()) == 1);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_field_that_is_removed_during_the_call_gets_no_deadline, factor_lab) {
+    apply(user, on(user).number.set(1));
+    begin(user, on(user).number.remove());
+    BOOST_TEST(!value_of(user, on(user).number.expire_after(1s)));
+    apply(user, on(user).number.set(2));
+    world.run_for(1100ms);
+    BOOST_TEST(value_of(user, on(user).number.read()) == 2);
+}
+
+BOOST_FIXTURE_TEST_CASE(updates_that_wait_for_a_borrower_keep_their_order, factor_lab) {
+    node(user).cut(replicas[1]);
+    load borrower;
+    machine(user).here().spawn(borrower.run(&on(user).hits, 100us));
+    field<counter>& hits = on(replicas[0]).hits;
+    std::vector<int> order;
+    for (int number = 0; number < 100; ++number) {
+        begin(replicas[0], hits.update([&order, number](auto count) {
+            count.increment();
+            order.push_back(number);
+        }));
+        world.run_for(100us);
+    }
+    stop(borrower);
+    world.run_for(100ms);
+    BOOST_TEST((order.size() == 100U && std::ranges::is_sorted(order)));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_subscriber_misses_no_change_if_its_reads_use_a_lagging_replica, factor_lab) {
+    for (const int index : {0, 1}) {
+        const node_id writer = replicas[index];
+        const node_id lagging = replicas[1 - index];
+        node(user).cut(writer);
+        apply(user, on(user).number.set(-1));
+        node(user).heal(writer);
+        settle();
+        int seen = 0;
+        const subscription watching = on(user).number.on_change([&seen](int now) { seen = now; });
+        world.run_for(100ms);
+        world.clog(machine(writer), machine(lagging));
+        apply(writer, on(writer).number.set(1));
+        world.run_for(50ms);
+        world.unclog(machine(writer), machine(lagging));
+        world.run_for(500ms);
+        BOOST_TEST(seen == 1);
+    }
 }
 
 BOOST_FIXTURE_TEST_CASE(a_collected_field_continues_above_its_former_dots, factor_lab) {
@@ -250,6 +371,14 @@ BOOST_FIXTURE_TEST_CASE(a_value_survives_every_move_between_tiers_and_a_deletion
     world.run_for(12s);
     BOOST_TEST(copies() == 0U);
     BOOST_TEST(value_of(user, node(user).agents().list<worker>()).ids.empty());
+
+    // The open handles still remember cells that the replicas have freed.
+    apply(replicas[0], on(replicas[0]).agreed.set(2));
+    BOOST_TEST(value_of(user, on(user).agreed.read()) == 2);
+    apply(user, on(user).own_hits.update(increment));
+    apply(replicas[0], on(replicas[0]).own_hits.promote(tier::crdt));
+    world.run_for(1s);
+    BOOST_TEST(value_of(others[1], on(others[1]).own_hits.read(total)) == 1);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_local_value_survives_if_its_agent_is_closed_right_after_a_promotion, factor_lab) {
@@ -306,6 +435,69 @@ BOOST_AUTO_TEST_CASE(open_fields_follow_their_shard_to_other_nodes) {
         BOOST_TEST(seen.at(id) == quick.done);
         BOOST_TEST(lab.value_of(id, lab.on(id).paid.read(total, all)) == durable.done);
     }
+}
+
+BOOST_AUTO_TEST_CASE(listings_deletions_deadlines_and_tokens_hold_while_shards_move) {
+    factor_lab lab(false);
+    const node_id user = lab.user;
+    const node_id leaver = lab.replicas[0];
+    std::vector<std::string> present{"/", "7", "7/", "a/b", "a/c", "b", "c", "{7}", "{}"};
+    for (const std::string& id : present) {
+        lab.apply(user, lab.open<worker>(user, id).number.set(1, all));
+    }
+    BOOST_TEST(lab.value_of(user, lab.on(user).number.expire_after(4s)));
+    const net::nanoseconds deadline = lab.world.elapsed() + 4s;
+    lab.apply(leaver, lab.on(leaver).number.set(2, all));
+    const causal_token written = lab.on(leaver).token();
+
+    std::optional<result<std::uint64_t>> left;
+    lab.machine(leaver).here().spawn(
+        factor_lab::keep(lab.node(leaver).members()->leave(), &left, &lab.thrown));
+    const auto is_moving = [&] {
+        return std::ranges::count(lab.on(user).number.replicas(), leaver) == 0;
+    };
+    lab.run_until(is_moving);
+    while (present.back() != "7") {
+        lab.apply(user, lab.open<worker>(user, present.back()).remove(all));
+        present.pop_back();
+        BOOST_TEST(lab.value_of(user, lab.node(user).agents().list<worker>()).ids == present);
+    }
+    lab.run_until([&] { return left.has_value(); });
+    causal_token later = lab.on(leaver).token();
+    const std::string text = later.to_string();
+    later.merge(written);
+    BOOST_TEST(later.to_string() == text);
+    lab.world.kill(lab.machine(leaver));
+
+    lab.world.run_for(deadline - lab.world.elapsed() - 100ms);
+    BOOST_TEST(lab.value_of(user, lab.on(user).number.read()) == 2);
+    lab.world.run_for(200ms);
+    BOOST_TEST(lab.value_of(user, lab.on(user).number.read()) == 0);
+    lab.world.run_for(8s);
+    std::size_t cells = lab.cells_on(lab.replicas[1]);
+    for (const node_id id : lab.others) {
+        cells += lab.cells_on(id);
+    }
+    BOOST_TEST(cells == 2U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_rolling_restart_of_the_replicas_fails_no_update, factor_lab) {
+    int done = 0;
+    for (const node_id id : replicas) {
+        load clients;
+        for (const node_id other : others) {
+            machine(other).here().spawn(clients.run(&on(other).hits, 100us));
+        }
+        world.run_for(10ms);
+        world.stop(machine(id));
+        world.run_for(20ms);
+        stop(clients);
+        done += clients.done;
+        settle();
+        world.start(machine(id));
+        settle();
+    }
+    BOOST_TEST(value_of(user, on(user).hits.read(total, all)) == done);
 }
 
 // --- Declarations.
