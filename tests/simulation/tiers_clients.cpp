@@ -140,7 +140,8 @@ tiers::schema tiers_clients::schema() {
 
 net::task<> tiers_clients::run(net::sim::node* machine, replication::node* self) {
     process own{*machine, *self, witness_.start_process(), self->open_agent<tiers::agent_state>("1")};
-    const replication::scope_exit at_end([this, number = own.number] { witness_.end_process(number); });
+    const replication::scope_exit at_end(
+        [this, &own] { witness_.end_process(own.self.self().node, own.number); });
     co_await net::with_scope(&tiers_clients::serve, this, &own);
 }
 
@@ -197,7 +198,12 @@ net::task<> tiers_clients::repeat(process* own, net::nanoseconds pause, bool is_
 
 field_call tiers_clients::begin_call(const process& own, const tiers::field_base& target) const {
     const bool is_here = tiers::cell_of(target).is_here();
-    return {own.self.self().node, own.number, witness_.now(), field_call::never, !is_here};
+    return {own.self.self().node,
+            own.number,
+            witness_.now(),
+            field_call::never,
+            !is_here,
+            is_here ? std::vector<node_id>() : tiers::cell_of(target).home().replicas()};
 }
 
 void tiers_clients::count(success kind) noexcept {

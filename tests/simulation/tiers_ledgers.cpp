@@ -48,12 +48,17 @@ void tiers_witness::distrust_disk(node_id node) {
 }
 
 bool tiers_witness::survives(const field_call& update, std::size_t disks) const {
-    // A single disk is that of the writer. Any process may have applied a forwarded update.
-    const auto lost = std::ranges::count_if(lost_disks_, [&](const auto& each) {
-        return each.first >= update.begin && (disks > 1 || update.is_forwarded || each.second == update.node);
+    // A single disk is that of the node that has applied the update.
+    const auto may_have_applied = [&](std::uint64_t node) {
+        return node == update.node || std::ranges::count(update.replicas, node_id(node)) > 0;
+    };
+    const bool has_lost_replica = std::ranges::any_of(update.replicas, [&](node_id node) {
+        return last_ends_.contains(node) && last_ends_.at(node) >= update.begin;
     });
-    return (update.is_forwarded ? last_end_ < update.begin : is_running_[update.process]) ||
-           std::cmp_less(lost, disks);
+    const auto lost = std::ranges::count_if(lost_disks_, [&](const auto& each) {
+        return each.first >= update.begin && (disks > 1 || may_have_applied(each.second));
+    });
+    return (is_running_[update.process] && !has_lost_replica) || std::cmp_less(lost, disks);
 }
 
 void tiers_witness::blame(const std::string& what) {

@@ -26,6 +26,8 @@ struct field_call {
     net::nanoseconds end = never;
     /// True if the call may have used another node's copy, because its own node did not serve the field's shard.
     bool is_forwarded = false;
+    /// The replicas of that shard, if the call is forwarded.
+    std::vector<node_id> replicas = {};
 };
 
 /// The facts that all ledgers share: the processes and disks that were lost, and the first violation.
@@ -38,9 +40,9 @@ public:
     /// Returns the number of the new process.
     [[nodiscard]] std::size_t start_process();
 
-    void end_process(std::size_t process) noexcept {
+    void end_process(node_id node, std::size_t process) {
         is_running_[process] = false;
-        last_end_ = now();
+        last_ends_[node] = now();
     }
 
     void lose_disk(node_id node);
@@ -58,8 +60,8 @@ public:
 private:
     net::sim::world& world_;
     std::vector<bool> is_running_;
-    /// The time at which a process has ended last.
-    net::nanoseconds last_end_{-1};
+    /// The time at which each node's last process has ended.
+    std::map<node_id, net::nanoseconds> last_ends_;
     /// The time and the node of each loss.
     std::vector<std::pair<net::nanoseconds, std::uint64_t>> lost_disks_;
     std::string violation_;
