@@ -329,9 +329,8 @@ std::optional<acl_denial> acl_user::check(const command& what,
     const bool has_positions = what.first_key != 0;
     const auto first = static_cast<std::size_t>(has_positions ? what.first_key : 2);
     const auto step = static_cast<std::size_t>(has_positions ? what.key_step : 1);
-    const std::size_t last =
-        what.last_key < 0 ? request.size() : std::max(first, static_cast<std::size_t>(what.last_key));
-    for (std::size_t at = first; at <= last && at < request.size(); at += step) {
+    const std::size_t end = has_positions ? what.end_of_keys(request) : first + 1;
+    for (std::size_t at = first; at < end && at < request.size(); at += step) {
         if (!may_access(request[at], need)) {
             return acl_denial{need == acl_need::channel ? acl_denial::reason::channel
                                                         : acl_denial::reason::key,

@@ -273,7 +273,10 @@ namespace {
     }
     const auto first = static_cast<std::size_t>(what.first_key);
     const auto step = static_cast<std::size_t>(what.key_step);
-    const std::size_t end = what.last_key < 0 ? request.size() : static_cast<std::size_t>(what.last_key) + 1;
+    const std::size_t end = what.end_of_keys(request);
+    if (end == first) [[unlikely]] {
+        return key_kind::ordinary;
+    }
     const bool is_consensus = request[first].starts_with(raft_prefix);
     for (std::size_t at = first + step; at < end; at += step) {
         if (request[at].starts_with(raft_prefix) != is_consensus) {

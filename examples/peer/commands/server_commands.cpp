@@ -52,16 +52,21 @@ void describe(call& c, const command& of, std::span<const acl_command> family) {
     c.reply.array(10);
     c.reply.bulk(of.name);
     c.reply.integer(of.arity);
-    c.reply.set(static_cast<std::size_t>(
-        std::ranges::count_if(flag_names, [&](const auto& each) { return of.has(each.first); })));
+    const bool counts_keys = of.last_key == counted_keys;
+    const auto flags =
+        std::ranges::count_if(flag_names, [&](const auto& each) { return of.has(each.first); });
+    c.reply.set(static_cast<std::size_t>(flags + (counts_keys ? 1 : 0)));
     for (const auto& [flag, name] : flag_names) {
         if (of.has(flag)) {
             c.reply.simple(name);
         }
     }
-    c.reply.integer(of.first_key);
-    c.reply.integer(of.last_key);
-    c.reply.integer(of.key_step);
+    if (counts_keys) {
+        c.reply.simple("movablekeys");
+    }
+    for (const int position : {of.first_key, of.last_key, of.key_step}) {
+        c.reply.integer(counts_keys ? 0 : position);
+    }
     write_categories(c.reply, family.empty() ? 0 : family.front().categories);
     c.reply.array(0); // hints
     c.reply.array(0); // key specifications

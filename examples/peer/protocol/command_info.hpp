@@ -1,6 +1,8 @@
 // An entry of the table of commands.
 #pragma once
 
+#include <peer/protocol/protocol.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -31,6 +33,9 @@ enum class command_flag : std::uint8_t {
     return a | static_cast<unsigned>(b);
 }
 
+/// A value of command::last_key: the argument before the first key is the number of keys, as in EVAL.
+inline constexpr int counted_keys = -2;
+
 struct command {
     /// In lower case.
     std::string_view name;
@@ -55,6 +60,17 @@ struct command {
     /// `count` includes the name.
     [[nodiscard]] bool accepts(std::size_t count) const noexcept {
         return arity >= 0 ? static_cast<int>(count) == arity : static_cast<int>(count) >= -arity;
+    }
+
+    /// Returns the position behind the last key of an accepted request; `first_key` if it counts no keys, or if its
+    /// count is invalid. Precondition: `first_key` is not 0.
+    [[nodiscard]] std::size_t end_of_keys(std::span<const std::string_view> request) const noexcept {
+        if (last_key != counted_keys) [[likely]] {
+            return last_key < 0 ? request.size() : static_cast<std::size_t>(last_key) + 1;
+        }
+        const auto first = static_cast<std::size_t>(first_key);
+        const auto count = static_cast<std::size_t>(parse_integer(request[first - 1]).value_or(0));
+        return count <= request.size() - first ? first + count : first;
     }
 };
 
