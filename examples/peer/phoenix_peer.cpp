@@ -238,7 +238,10 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     node_cluster around(here, node, consensus);
     const node_clock clock(here, node);
     keyspace keys(node.objects(), clock);
-    executor run(keys, around, {.strict_nx = options.strict_nx, .memory_max = options.memory_max});
+    executor run(keys, around,
+                 {.strict_nx = options.strict_nx,
+                  .memory_max = options.memory_max,
+                  .consensus_prefixes = options.consensus_prefixes});
     run.access().configure(options.access);
     node.set_client_handler(node.objects().types().at<redis_value>(),
                             [&run](const auto& write) { run_client_write(run, write); });

@@ -59,8 +59,7 @@ BOOST_AUTO_TEST_CASE(an_operation_is_refused_like_its_command) {
     operate(peer, "set", operations::add_member{"a"});
     const std::uint64_t changes = peer.objects.changes();
     BOOST_TEST(operate(peer, "set", operations::increment{}).starts_with("WRONGTYPE"));
-    BOOST_TEST(
-        operate(peer, "raft:a", operations::increment{}).starts_with("ERR keys that begin with raft:"));
+    BOOST_TEST(operate(peer, "raft:a", operations::increment{}).starts_with("ERR consensus keys"));
     peer.around.memory = 101;
     BOOST_TEST(operate(peer, "set", operations::add_member{"b"}).starts_with("later: OOM"));
     BOOST_TEST(peer.objects.changes() == changes);

@@ -1,4 +1,4 @@
-// Tests `raft_keys`, the Raft state machine that stores the keys beginning with "raft:".
+// Tests `raft_keys`, the Raft state machine that stores the consensus keys.
 #include <peer/consensus/raft_keys.hpp>
 
 #include <boost/test/unit_test.hpp>
@@ -86,8 +86,7 @@ BOOST_AUTO_TEST_CASE(numbers_and_hashes_behave_as_in_redis) {
     BOOST_TEST(here.run({"HDEL", "h", "a", "b"}) == ":2\r\n");
     BOOST_TEST(here.run({"EXISTS", "h", "n"}) == ":1\r\n");
     BOOST_TEST(here.run({"HGET", "n", "a"}).starts_with("-WRONGTYPE "));
-    BOOST_TEST(here.run({"SADD", "s", "a"}) ==
-               "-ERR this request is not supported for keys that begin with raft:\r\n");
+    BOOST_TEST(here.run({"SADD", "s", "a"}) == "-ERR this request is not supported for consensus keys\r\n");
 }
 
 BOOST_AUTO_TEST_CASE(a_block_runs_only_if_the_watched_keys_are_unchanged) {

@@ -70,8 +70,7 @@ BOOST_AUTO_TEST_CASE(discard_and_reset_drop_the_block) {
 
 BOOST_AUTO_TEST_CASE(watch_multi_and_quit_are_not_queued_in_a_block) {
     bench run;
-    BOOST_TEST(
-        run({"WATCH", "a"}).starts_with("-ERR WATCH is supported only for keys that begin with raft:"));
+    BOOST_TEST(run({"WATCH", "a"}).starts_with("-ERR WATCH is supported only for consensus keys"));
     BOOST_TEST(run({"UNWATCH"}) == ok);
     BOOST_TEST(run({"MULTI"}) == ok);
     BOOST_TEST(run({"MULTI"}) == "-ERR MULTI calls can not be nested\r\n");

@@ -65,7 +65,7 @@ struct basic_call {
     }
 };
 
-/// A request on ordinary keys, or on no keys. Its counterpart for keys that begin with "raft:" is `raft_call`.
+/// A request on ordinary keys, or on no keys. Its counterpart for consensus keys is `raft_call`.
 struct call : basic_call {
     static constexpr bool is_ordinary = true;
 

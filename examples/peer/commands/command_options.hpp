@@ -1,4 +1,4 @@
-// Parsers for options and arguments. They are used both for ordinary keys and for keys that begin with "raft:".
+// Parsers for options and arguments. They are used both for ordinary keys and for consensus keys.
 //
 // `request` is a command's name, followed by its arguments. Invalid arguments throw command_error with Redis's message.
 #pragma once

@@ -1,4 +1,4 @@
-// The commands that work both on ordinary keys and on keys that begin with "raft:". `c` is a `call` or a `raft_call`.
+// The commands that work both on ordinary keys and on consensus keys. `c` is a `call` or a `raft_call`.
 //
 // Checking arguments and writing values into the reply can throw, so a command does both before it changes a key.
 #pragma once

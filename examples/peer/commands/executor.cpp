@@ -122,7 +122,7 @@ constexpr std::array commands{
     command{"phoenix.presence", -3, none, 0, 0, 0, run_phoenix_presence, "cluster",
             "Manages entries that disappear with their connection or peer: JOIN|LEAVE|LIST|COUNT room."},
     command{"phoenix.raft", -2, administrative, 0, 0, 0, run_phoenix_raft, "cluster",
-            "Manages the Raft group of the keys that begin with raft:"},
+            "Manages the Raft group of the consensus keys."},
     command{"phoenix.reach", 3, none, 0, 0, 0, run_phoenix_reach, "cluster",
             "Waits until this peer has all writes that a token names: token milliseconds."},
     command{"phoenix.repair", -1, administrative, 0, 0, 0, run_phoenix_repair, "cluster",
@@ -145,7 +145,7 @@ constexpr std::array commands{
     command{"quit", -1, before_login | flag::immediate, 0, 0, 0, run_quit, "connection",
             "Closes the connection."},
     command{"readonly", 1, of_connections, 0, 0, 0, run_readonly, "connection",
-            "Allows stale reads of keys that begin with raft:"},
+            "Allows stale reads of consensus keys."},
     command{"readwrite", 1, of_connections, 0, 0, 0, run_readwrite, "connection", "Ends READONLY."},
     command{"reset", 1, before_login | flag::immediate, 0, 0, 0, run_reset, "connection",
             "Resets the connection."},
@@ -177,8 +177,7 @@ constexpr std::array commands{
     command{"waitaof", 4, none, 0, 0, 0, run_waitaof, "generic",
             "Waits until this connection's last write is on the disks of this and other nodes."},
     command{"watch", -2, of_blocks, 1, -1, 1, run_watch, "transactions",
-            "Lets EXEC run a block only if these keys have not changed. Supported for keys that begin with "
-            "raft:"},
+            "Lets EXEC run a block only if these keys have not changed. Supported for consensus keys."},
 };
 
 static_assert(std::ranges::is_sorted(commands, {}, &command::name));
@@ -262,11 +261,16 @@ std::int64_t integer_argument(std::string_view text) {
 
 namespace {
 
-/// Returns the kind of keys that a request uses. Refuses the request if it mixes consensus keys (those that begin with
-/// "raft:") and ordinary keys, or if its command is not supported for consensus keys.
-[[nodiscard]] key_kind kind_of_keys(const command& what, std::span<const std::string_view> request) {
+/// Returns the kind of keys that a request uses. Refuses the request if it mixes consensus keys and ordinary keys, or
+/// if its command is not supported for consensus keys.
+[[nodiscard]] key_kind kind_of_keys(const key_prefixes& consensus, const command& what,
+                                    std::span<const std::string_view> request) {
     if (what.first_key == 0) {
         if (is_revision_request(request)) {
+            if (!consensus.matches(request[2])) {
+                refuse(fmt::format("ERR expected a key that begins with one of {}, found {}",
+                                   consensus.to_string(), request[2]));
+            }
             return key_kind::consensus;
         }
         return what.raft_handler != nullptr ? key_kind::none : key_kind::ordinary;
@@ -277,14 +281,14 @@ namespace {
     if (end == first) [[unlikely]] {
         return key_kind::ordinary;
     }
-    const bool is_consensus = request[first].starts_with(raft_prefix);
+    const bool is_consensus = consensus.matches(request[first]);
     for (std::size_t at = first + step; at < end; at += step) {
-        if (request[at].starts_with(raft_prefix) != is_consensus) {
-            refuse("ERR a command can use either keys that begin with raft: or other keys");
+        if (consensus.matches(request[at]) != is_consensus) {
+            refuse("ERR a command can use either consensus keys or ordinary keys");
         }
     }
     if (is_consensus && what.name != "watch" && what.raft_handler == nullptr) {
-        refuse(fmt::format("ERR '{}' is not supported for keys that begin with raft:", what.name));
+        refuse(fmt::format("ERR '{}' is not supported for consensus keys", what.name));
     }
     return is_consensus ? key_kind::consensus : key_kind::ordinary;
 }
@@ -455,7 +459,7 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
             authorize(client, *found, request);
         }
         check_database(client, *found, request);
-        keys = kind_of_keys(*found, request);
+        keys = kind_of_keys(options_.consensus_prefixes, *found, request);
         // Consensus keys are served even during loading, since the Raft group brings this peer up to date first.
         if (keys != key_kind::consensus) {
             refuse_if_loading(*found);
@@ -468,7 +472,7 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         if (!client.block->join(keys)) {
             return refuse_request(
                 client, request,
-                "ERR a block with keys that begin with raft: cannot use other keys. The only keyless "
+                "ERR a block with consensus keys cannot use ordinary keys. The only keyless "
                 "commands that it can contain are PING, ECHO, SELECT and UNWATCH",
                 reply);
         }
@@ -586,8 +590,8 @@ void executor::run_trusted(std::span<const std::string_view> request, reply_writ
     client_state caller;
     try {
         const command& what = find(caller, request);
-        if (kind_of_keys(what, request) == key_kind::consensus) {
-            refuse("ERR keys that begin with raft: can be used only by Redis clients");
+        if (kind_of_keys(options_.consensus_prefixes, what, request) == key_kind::consensus) {
+            refuse("ERR consensus keys can be used only by Redis clients");
         }
         refuse_if_full(what);
         for (outcome step = run(caller, what, request, reply); step.what == outcome::kind::pause;) {

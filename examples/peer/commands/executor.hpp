@@ -20,6 +20,7 @@
 #include <peer/commands/access_control.hpp>
 #include <peer/commands/steps.hpp>
 #include <peer/commands/transaction.hpp>
+#include <peer/keyspace/key_prefixes.hpp>
 #include <peer/keyspace/keyspace.hpp>
 #include <peer/protocol/command_error.hpp>
 #include <peer/protocol/protocol.hpp>
@@ -126,13 +127,13 @@ struct client_state {
     /// The requests queued since MULTI; null outside a block.
     std::unique_ptr<transaction> block;
     bool runs_block = false;
-    /// The keys passed to WATCH since the last EXEC. Only keys that begin with "raft:" can be watched.
+    /// The keys passed to WATCH since the last EXEC. Only consensus keys can be watched.
     watched_keys watched;
-    /// True after READONLY: reads of keys that begin with "raft:" may be stale.
+    /// True after READONLY: reads of consensus keys may be stale.
     bool allows_stale_reads = false;
     /// True from a refused SELECT until SELECT 0 or RESET. The client may believe that it uses another database.
     bool has_wrong_database = false;
-    /// A block of requests on "raft:" keys. It is kept here from EXEC until raft_connection takes it.
+    /// A block of requests on consensus keys. It is kept here from EXEC until raft_connection takes it.
     std::unique_ptr<transaction> raft_block;
     /// A command that has paused, and the offset of its reply in the reply buffer.
     steps under_way;
@@ -182,6 +183,8 @@ struct executor_options {
     bool strict_nx = false;
     /// Refuses commands that add data while cluster::used_memory() exceeds this number of bytes; 0 for no limit.
     std::size_t memory_max = 0;
+    /// The keys that the Raft group stores. All other keys are ordinary keys.
+    key_prefixes consensus_prefixes{std::vector<std::string>{"raft:"}};
 };
 
 class executor {
@@ -221,6 +224,10 @@ public:
     [[nodiscard]] access_control& access() noexcept { return access_; }
 
     [[nodiscard]] bool is_loading() const noexcept { return peers_.is_loading(); }
+
+    [[nodiscard]] bool is_consensus_key(std::string_view key) const noexcept {
+        return options_.consensus_prefixes.matches(key);
+    }
 
     void prefetch(std::span<const std::span<const std::string_view>> group) { keys_.prefetch(group); }
 

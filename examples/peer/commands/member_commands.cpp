@@ -59,7 +59,7 @@ change_members(replication::member_service& members, std::span<const std::string
     refuse("ERR expected PHOENIX.MEMBERS LIST, FOUND, LEAVE, REMOVE id [FOREVER] or RECOVER");
 }
 
-/// A peer is stopped after it has left, so the group of the "raft:" keys must not need its vote.
+/// A peer is stopped after it has left, so the group of the consensus keys must not need its vote.
 [[nodiscard]] net::task<> refuse_if_voter(replication::raft::group keys) {
     if (!keys.status().is_running && keys.status().failure.empty()) {
         co_await keys.allow_stale_read();
@@ -69,7 +69,7 @@ change_members(replication::member_service& members, std::span<const std::string
     const replication::raft::member* const learner = find_node(now.members.learners, now.self.node);
     if (now.members.is_voter(now.self) || (learner != nullptr && learner->is_joining)) {
         refuse(fmt::format(
-            "ERR this peer is a voter for the keys that begin with raft:. Run PHOENIX.RAFT REMOVE {} first{}",
+            "ERR this peer is a voter for the consensus keys. Run PHOENIX.RAFT REMOVE {} first{}",
             now.self.node, now.members.voters.size() == 1 ? ", after PHOENIX.RAFT ADD of another peer" : ""));
     }
 }

@@ -1,4 +1,4 @@
-// A request on keys that begin with "raft:". Every peer of the group runs it, so its reply and its effects must depend
+// A request on consensus keys. Every peer of the group runs it, so its reply and its effects must depend
 // only on the keys and the request. The members are documented at their counterparts in `call`.
 #pragma once
 

@@ -91,7 +91,7 @@ void run_exec(call& c) {
     }
     if (has_watched) {
         refuse("EXECABORT Transaction discarded because WATCH works only if all keys of the transaction "
-               "begin with raft:");
+               "are consensus keys");
     }
     if (block->keys() == key_kind::ordinary && c.owner.is_loading()) {
         refuse("EXECABORT Transaction discarded because of: Redis is loading the dataset in memory");
@@ -113,8 +113,8 @@ void run_watch(call& c) {
     if (c.client.block != nullptr) {
         refuse("ERR WATCH inside MULTI is not allowed");
     }
-    refuse("ERR WATCH is supported only for keys that begin with raft: (any peer can write other keys, so "
-           "EXEC cannot tell whether those keys have changed)");
+    refuse("ERR WATCH is supported only for consensus keys (any peer can write ordinary keys, so "
+           "EXEC cannot tell whether those keys have changed): see --consensus-prefix");
 }
 
 void run_unwatch(call& c) {

@@ -19,7 +19,7 @@ namespace resp {
 enum class key_kind : std::uint8_t {
     none,      ///< a command such as PING, which is allowed in any block
     ordinary,  ///< a command on ordinary keys, or a keyless command that is not `none` or `consensus`
-    consensus, ///< a command on keys that begin with "raft:", or PHOENIX.RAFT REVISION
+    consensus, ///< a command on consensus keys, or PHOENIX.RAFT REVISION
 };
 
 class transaction {
@@ -31,7 +31,7 @@ public:
     void add(std::span<const std::string_view> request);
 
     /// Records the kind of keys that a request uses; call this before add(). Returns false if the block would then mix
-    /// ordinary and "raft:" keys.
+    /// ordinary and consensus keys.
     [[nodiscard]] bool join(key_kind added) noexcept {
         keys_ = keys_ == key_kind::none ? added : keys_;
         return added == key_kind::none || added == keys_;

@@ -188,7 +188,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     options.raft_members = raft_members;
     options.bootstrap_expect = bootstrap_expect;
     options.raft = groups;
-    options.raft.failure_stops_node = false; // only the raft: keys and changes of the members need the groups
+    options.raft.failure_stops_node = false; // only consensus keys and changes of members need the groups
     options.listen = listen;
     options.peers = peers;
     options.members = {members.begin(), members.end()};
@@ -279,18 +279,19 @@ parsed_options parse_options(int argc, char** argv) {
     app.add_flag("--agreed-members", is_raft_managed,
                  "Take part in a member list on which the peers agree. PHOENIX.MEMBERS FOUND creates "
                  "the list; later peers need only one --peer");
-    bind_number(app, "--bootstrap-expect", made.bootstrap_expect,
-                "The peers with the ids 1 to this number create the member list and the group of the raft: "
-                "keys, once, when they are all linked. They need --data. Give all peers the same value. "
-                "Implies --agreed-members",
-                whole_number{1, 32});
+    bind_number(
+        app, "--bootstrap-expect", made.bootstrap_expect,
+        "The peers with the ids 1 to this number create the member list and the group of the consensus "
+        "keys, once, when they are all linked. They need --data. Give all peers the same value. "
+        "Implies --agreed-members",
+        whole_number{1, 32});
     const CLI::Option* const advertise = app.add_option(
         "--advertise", listed.address,
         "HOST:PORT at which the other members dial this peer; by default, the first --listen address");
     const CLI::Option* const voters =
         bind_number(app, "--voters", made.groups.voters_max,
                     "Maximum number of peers with --data that vote on the member list, 3 to 7; with "
-                    "--bootstrap-expect, also on the raft: keys",
+                    "--bootstrap-expect, also on the consensus keys",
                     whole_number{3, 7})
             ->capture_default_str();
     add_driver_flag(app, made.driver);
@@ -390,6 +391,13 @@ parsed_options parse_options(int argc, char** argv) {
                 "on disk within a "
                 "second) or memory (the same, but writes are accepted even if the disk is full)",
                 durabilities);
+    std::vector<std::string> prefixes;
+    app.add_option(
+           "--consensus-prefix", prefixes,
+           "Keys that begin with this text go through Raft, as locks and exact limits require; may be "
+           "repeated, and replaces the default. An empty text stands for all keys. Give all peers the same "
+           "list")
+        ->default_str(made.consensus_prefixes.list().front());
     app.add_flag(
         "--strict-nx", made.strict_nx,
         "Refuse SET with NX and an expiry: clients use it as a lock, but two peers may both grant it");
@@ -425,6 +433,9 @@ parsed_options parse_options(int argc, char** argv) {
             made.ports.plain.push_back(read_address("--resp", each));
         }
         access.apply(app, made);
+        if (!prefixes.empty()) {
+            made.consensus_prefixes = key_prefixes(std::move(prefixes));
+        }
         if (app.count("--metrics") > 0) {
             made.metrics = read_address("--metrics", metrics);
             metrics_server::check(*made.metrics);

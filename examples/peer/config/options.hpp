@@ -58,6 +58,7 @@ struct peer_options {
     phoenix::replication::durability durability = phoenix::replication::durability::interval;
     phoenix::codec::compression snapshot_compression = phoenix::codec::compression::zlib;
     bool strict_nx = false; ///< see executor_options
+    key_prefixes consensus_prefixes = executor_options().consensus_prefixes;
     std::chrono::seconds client_keepalive{300};
     server_options clients;
     port_options ports;

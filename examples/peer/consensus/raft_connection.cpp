@@ -115,7 +115,7 @@ bool raft_connection::can_overlap(arguments request) const {
         return what->name == "exec" ? client_.block->keys() == key_kind::consensus
                                     : !what->has(command_flag::immediate);
     }
-    if (what->first_key != 1 || what->raft_handler == nullptr || !request[1].starts_with(raft_prefix)) {
+    if (what->first_key != 1 || what->raft_handler == nullptr || !run_.is_consensus_key(request[1])) {
         return what->name == "multi";
     }
     if (what->has(command_flag::write)) {
@@ -163,7 +163,7 @@ void raft_connection::propose(const command& what, arguments request) {
     // Check the size here. If the group rejected the command, the reply would be CLUSTERDOWN, and clients would retry.
     if (encoded.size() > raft::command_bytes_max) {
         refuse(fmt::format(
-            "ERR expected at most {} bytes in a command or MULTI block that uses raft:* keys, found {}",
+            "ERR expected at most {} bytes in a command or MULTI block that uses consensus keys, found {}",
             raft::command_bytes_max, encoded.size()));
     }
     command_bytes_ += encoded.size();

@@ -1,4 +1,4 @@
-// The requests of one connection on keys that begin with "raft:".
+// The requests of one connection on consensus keys.
 //
 // Writes enter a raft::pipeline, so those that arrive together share commits. A read behind an unanswered write enters
 // it, too, since it must see that write and no later one. Other reads are local, and share one catch_up().
@@ -31,8 +31,9 @@ public:
     using arguments = std::span<const std::string_view>;
 
     /// All arguments must outlive this object.
-    raft_connection(const replication::node& node, raft::group group, raft_keys& keys, client_state& client)
-        : node_(node), group_(group), keys_(keys), client_(client), pipeline_(group.pipeline()) {}
+    raft_connection(const replication::node& node, raft::group group, raft_keys& keys, executor& run,
+                    client_state& client)
+        : node_(node), group_(group), keys_(keys), run_(run), client_(client), pipeline_(group.pipeline()) {}
 
     /// True while reply_next() has something to write. The caller must then write other replies to deferred().
     [[nodiscard]] bool owes_replies() const noexcept { return !proposed_.empty() || deferred_.size() > 0; }
@@ -70,6 +71,7 @@ private:
     const replication::node& node_;
     raft::group group_;
     raft_keys& keys_;
+    executor& run_;
     client_state& client_;
     raft::pipeline pipeline_;
     /// One element for each command in `pipeline_`.

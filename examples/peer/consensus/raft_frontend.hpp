@@ -1,4 +1,4 @@
-// Gives connections access to the keys that begin with "raft:", and answers PHOENIX.RAFT and PHOENIX.MEMBERS.
+// Gives connections access to the consensus keys, and answers PHOENIX.RAFT and PHOENIX.MEMBERS.
 //
 // Clients may use any peer. Writes are passed to the leader of the peers' Raft group. Before a read, this peer catches
 // up with all committed writes, unless the client has sent READONLY.
@@ -29,9 +29,9 @@ public:
                   replication::member_service* members)
         : node_(node), group_(group), keys_(keys), backups_(std::move(backups)), members_(members) {}
 
-    /// `client` must outlive the result.
-    [[nodiscard]] std::unique_ptr<raft_connection> connect(client_state& client) {
-        return std::make_unique<raft_connection>(node_, group_, keys_, client);
+    /// Both arguments must outlive the result.
+    [[nodiscard]] std::unique_ptr<raft_connection> connect(executor& run, client_state& client) {
+        return std::make_unique<raft_connection>(node_, group_, keys_, run, client);
     }
 
     /// Writes the reply to an administrative command. `request` must stay valid until the task ends.

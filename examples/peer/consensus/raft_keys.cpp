@@ -9,16 +9,13 @@ namespace {
 
 void dispatch(raft_call& c) {
     if (is_revision_request(c.arguments)) {
-        if (!c[2].starts_with(raft_prefix)) {
-            refuse("ERR expected a key that begins with raft:, found " + std::string(c[2]));
-        }
         c.reply.integer(static_cast<std::int64_t>(c.keys().revision(c[2]).value));
         return;
     }
     // Validates the request again, since a bad entry in the Raft log would stop all peers, even after restarts.
     const command* const known = c.count() > 0 ? find_command(c[0]) : nullptr;
     if (known == nullptr || known->raft_handler == nullptr || !known->accepts(c.count())) {
-        refuse("ERR this request is not supported for keys that begin with raft:");
+        refuse("ERR this request is not supported for consensus keys");
     }
     known->raft_handler(c);
 }

@@ -1,4 +1,4 @@
-// The keys that begin with "raft:". All peers of a Raft group apply the same commands to them, in the same order.
+// The consensus keys. All peers of a Raft group apply the same commands to them, in the same order.
 //
 //   raft_keys keys;                                     // the state machine of the group
 //   const auto command = raft_request{...}.encode();

@@ -1,5 +1,4 @@
-// The values and deadlines of the keys that begin with "raft:". Commands read them like a keyspace and its
-// redis_values.
+// The values and deadlines of the consensus keys. Commands read them like a keyspace and its redis_values.
 #pragma once
 
 #include <phoenix/replication/raft/kv_store.hpp>

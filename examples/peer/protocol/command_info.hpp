@@ -50,7 +50,7 @@ struct command {
     /// For COMMAND DOCS.
     std::string_view group;
     std::string_view summary;
-    /// Null unless the command supports keys that begin with "raft:", or may be in a MULTI block with them.
+    /// Null unless the command supports consensus keys, or may be in a MULTI block with them.
     void (*raft_handler)(raft_call&) = nullptr;
 
     [[nodiscard]] bool has(command_flag flag) const noexcept {

@@ -1,4 +1,4 @@
-// A request on keys that begin with "raft:", as it is stored in the Raft log.
+// A request on consensus keys, as it is stored in the Raft log.
 #pragma once
 
 #include <cstddef>
@@ -12,8 +12,6 @@
 #include <vector>
 
 namespace resp {
-
-inline constexpr std::string_view raft_prefix = "raft:";
 
 /// A value that changes whenever a key is written or deleted.
 struct key_version {

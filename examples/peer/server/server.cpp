@@ -85,7 +85,7 @@ constexpr std::size_t surplus_max = admission::lingering_max + 16;
 struct service {
     executor& run;
     replication::node& node;
-    /// Null if this server does not support keys that begin with "raft:".
+    /// Null if this server does not support consensus keys.
     raft_frontend* consensus;
     const server_options& options;
     /// Until this time, a request that arrives during loading waits, instead of being refused.
@@ -293,7 +293,7 @@ private:
     client_state state_;
     request_parser requests_;
     reply_writer reply_;
-    /// Null until the client uses a key that begins with "raft:".
+    /// Null until the client uses a consensus key.
     std::unique_ptr<raft_connection> raft_;
     std::size_t request_bytes_ = 0;
     std::size_t slice_ = 0;
@@ -511,12 +511,12 @@ bool connection::count_request() {
 
 net::task<> connection::agree() {
     if (all_.consensus == nullptr) {
-        reply_.error("ERR this server has no keys that begin with raft:");
+        reply_.error("ERR this server has no consensus keys");
     } else if (state_.last->has(command_flag::admin) && !is_revision_request(requests_.arguments())) {
         co_await watching_presence(all_.consensus->answer(requests_.arguments(), reply_));
     } else {
         if (raft_ == nullptr) {
-            raft_ = all_.consensus->connect(state_);
+            raft_ = all_.consensus->connect(all_.run, state_);
         }
         co_await watching_presence(raft_->execute(requests_.arguments(), next_reply()));
     }

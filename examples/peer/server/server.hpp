@@ -65,7 +65,7 @@ struct tls_doors {
 [[nodiscard]] net::listener_options client_listener_options(std::chrono::seconds keepalive);
 
 /// Serves clients until the task is stopped or all `doors` are closed. All arguments must outlive the task. If
-/// `consensus` is null, requests on keys that begin with "raft:" are refused.
+/// `consensus` is null, requests on consensus keys are refused.
 [[nodiscard]] net::task<> serve_clients(std::span<net::listener> doors, executor& run,
                                         replication::node& node, server_options options,
                                         raft_frontend* consensus = nullptr, tls_doors secure = {});

@@ -274,7 +274,7 @@ exit_code manage_group(const std::string& verb, const raft_arguments& options) {
 } // namespace
 
 action define_raft(CLI::App& command) {
-    command.description("Show, recover, back up or restore the Raft group behind the \"raft:\" keys");
+    command.description("Show, recover, back up or restore the Raft group behind the consensus keys");
     command.footer(
         "An ADDRESS is the HOST:PORT at which a peer serves clients (--resp or --tls-port), or unix:PATH.\n"
         "Exit status: 0 on success; 1 if the request was refused or `status` found a problem; 2 on other "
