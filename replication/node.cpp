@@ -68,6 +68,7 @@ void node_options::validate() const {
     constexpr std::size_t memory_min = 16UL * 1024 * 1024;
     expect(memory_max == 0 || memory_max >= memory_min, "memory_max", "0, or at least 16 MiB");
     expect(zone.size() <= 200, "zone", "at most 200 bytes long");
+    expect(shared_settings.size() <= 4096, "shared_settings", "at most 4,096 bytes long");
     expect(updates_kept <= 100'000, "updates_kept", "at most 100,000");
     expect(bootstrap_expect <= raft::configuration::members_max, "bootstrap_expect", "at most 32");
     expect(members.empty() || bootstrap_expect <= members.size(), "bootstrap_expect",

@@ -159,6 +159,9 @@ struct node_options {
     std::size_t updates_kept = 1000;
     /// Name and version of the program, shown in the status of peers.
     std::string software = "phoenix";
+    /// The settings of your program that must be equal on all nodes, as a readable text of at most 4,096 bytes. Nodes
+    /// with different texts refuse each other, and log both. An empty text is not compared. The text is not stored.
+    std::string shared_settings = {};
     /// Admits newcomers that lack a type that all members have, or that have lower limits. Such a node restricts the
     /// writes of all members until it is upgraded or forgotten (docs/reference/guarantees.md, "Newcomers").
     bool admits_restrictive_nodes = false;

@@ -39,6 +39,11 @@ struct held_versions {
         if (other == nullptr || each.shape.empty() || other->shape.empty() || each.shape == other->shape) {
             continue;
         }
+        if (each.name == settings_format_name) {
+            return fmt::format("{} has {}, but {} has {}. Give all nodes the same settings; to change them, "
+                               "stop all nodes first",
+                               expected.holder, each.shape, found.holder, other->shape);
+        }
         if (each.name.starts_with(placement_format_prefix)) {
             return fmt::format("{} has {}, but {} has {}. The data would not be found: restore the setting, "
                                "or add a field with a new name and copy the values",

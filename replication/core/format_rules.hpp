@@ -14,6 +14,9 @@ namespace phoenix::replication {
 /// Begins the name of a format whose shape says where the data of a field is kept. Such a shape can never change.
 inline constexpr std::string_view placement_format_prefix = "placement of ";
 
+/// The name of the format whose shape is node_options::shared_settings. Only handshakes carry it.
+inline constexpr std::string_view settings_format_name = "settings";
+
 /// A node, a client or a directory.
 struct format_holder {
     /// The name in messages.

@@ -5,9 +5,11 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/format_rules.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/core/options_check.hpp>
@@ -77,7 +79,7 @@ namespace {
 } // namespace
 
 node_impl::node_impl(net::loop& owner, type_registry types, const node_options& options)
-    : loop_(owner), cluster_(validated(options).cluster),
+    : loop_(owner), cluster_(validated(options).cluster), shared_settings_(options.shared_settings),
       zone_(options.zone.empty() ? 0 : crdt::bytes_hash(options.zone) | 1U), types_(std::move(types)),
       list_(options.id, options.members),
       members_(list_, options.delta.frames, options.delta.acks.nodes_max, [this] { members_changed(); }),
@@ -587,6 +589,16 @@ void node_impl::stop_writing(std::uint64_t later) {
             "other one runs, but its peers still get the earlier ones; give each process an id of its own",
             self().node, later),
         {{"node", self().node}, {"incarnation", later}});
+}
+
+std::vector<codec::data_format> node_impl::offered_formats() const {
+    std::vector<codec::data_format> offered = list_.formats().offers();
+    if (!shared_settings_.empty()) {
+        const std::string name(settings_format_name);
+        offered.insert(std::ranges::lower_bound(offered, name, {}, &codec::data_format::name),
+                       codec::data_format{name, 1, shared_settings_, codec::format_stage::assumed});
+    }
+    return offered;
 }
 
 bool node_impl::is_established() const noexcept {

@@ -162,9 +162,7 @@ private:
 
     [[nodiscard]] codec::admission_terms terms_for(node_id node, handshake::side side) const override;
 
-    [[nodiscard]] std::vector<codec::data_format> offered_formats() const override {
-        return list_.formats().offers();
-    }
+    [[nodiscard]] std::vector<codec::data_format> offered_formats() const override;
 
     /// See codec::admission_terms::is_established.
     [[nodiscard]] bool is_established() const noexcept;
@@ -244,6 +242,7 @@ private:
 
     net::loop& loop_;
     const std::string cluster_;
+    const std::string shared_settings_;
     /// See codec::member_zone::id.
     const std::uint64_t zone_;
     const type_registry types_;

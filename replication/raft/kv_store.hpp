@@ -68,6 +68,9 @@ public:
 
     [[nodiscard]] std::size_t size() const noexcept { return records_.size(); }
 
+    /// The number of keys that have a deadline.
+    [[nodiscard]] std::size_t expiring() const noexcept { return deadlines_.size(); }
+
     /// The group's time at the last entry that was applied.
     [[nodiscard]] std::chrono::microseconds time() const noexcept { return time_; }
 

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <chrono>
+#include <cstddef>
 #include <optional>
 #include <set>
 #include <utility>
@@ -39,6 +40,8 @@ public:
     [[nodiscard]] log_deadline next() const noexcept {
         return keys_.empty() ? log_deadline() : keys_.begin()->first;
     }
+
+    [[nodiscard]] std::size_t size() const noexcept { return keys_.size(); }
 
 private:
     std::set<std::pair<std::chrono::microseconds, Key>> keys_;
