@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""A peer replies exactly like redis-server, byte for byte.
+"""A peer replies exactly like redis-server or valkey-server, byte for byte.
 
-  replies.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
+  replies.py PHOENIX_PEER [--rounds N] [--seed N] [--short] [--server PROGRAM]
 
-The test sends the same requests to a peer and to redis-server. First comes a list that covers every command with its
-options and errors, in RESP2 and RESP3. Each round then runs 100 sessions of random commands on a few keys, with MULTI
-blocks and expiring keys. Another 20 sessions per round use WATCH, a second client, and keys that begin with `raft:`.
-The table `DIFFERENT` in this file lists the intended differences. The test is skipped if redis-server is not installed.
+The test sends the same requests to a peer and to that server. First comes a list of commands with their options and
+errors, in RESP2 and RESP3. Each round then sends more than 10,000 random commands on a few ordinary keys, with MULTI
+blocks, scripts and expiring keys. As many use consensus keys, with WATCH and a second client. The table `DIFFERENT` and
+the class `Server` list the intended differences. The test is skipped if the server is not installed.
 """
 
 import shutil
@@ -29,10 +29,11 @@ DIFFERENT = {
     "CONFIG GET PROTO-MAX-BULK-LEN": "the limits differ",
     "CONFIG GET DATABASES": "a peer has one database",
     "INFO": "the servers differ",
+    "SCAN 0 TYPE NOSUCH": "Valkey refuses an unknown type, but Redis 7.0 does not",
     "SELECT 1": "a peer has one database",
 }
 # Commands whose replies list elements in no defined order. The elements are sorted before the comparison.
-UNORDERED = ("KEYS", "SMEMBERS", "HGETALL", "CONFIG GET")
+UNORDERED = ("KEYS", "SMEMBERS", "HGETALL", "CONFIG GET", "HKEYS", "HVALS", "SINTER", "SUNION", "SDIFF", "SPOP")
 
 SCRIPT = """
 PING|PING hello|PING a b|ECHO hi|ECHO|SELECT x|SELECT 0|QUITX|AUTH x|AUTH default x|AUTH nobody x|CLIENT GETNAME
@@ -142,7 +143,7 @@ class Client:
         if kind in b"*~%>" and rest != b"-1":
             count = int(rest) * (2 if kind == b"%" else 1)
             return kind, [self.reply() for _ in range(count)]
-        return kind, rest
+        return kind, None if kind == b"$" else rest
 
     def rest(self):
         """Returns all bytes up to the reply to `LAST_REQUEST`, or until the server closes the connection."""
@@ -153,6 +154,31 @@ class Client:
         except ConnectionError:
             pass
         return data
+
+
+class Server(Client):
+    """A client of the other server. Where Valkey has changed a reply of Redis 7.0, a peer follows Redis."""
+
+    # In Valkey, these errors also abort the block.
+    NESTED = {"MULTI": b"ERR MULTI calls can not be nested", "WATCH": b"ERR WATCH inside MULTI is not allowed"}
+
+    def __init__(self, port):
+        super().__init__(port)
+        self.is_valkey = b"valkey_version" in super().ask(["INFO", "server"])[1]
+        self.in_block = False
+
+    def ask(self, words):
+        if self.is_valkey and self.in_block and words[0] in self.NESTED:
+            return b"-", self.NESTED[words[0]]
+        ends_block = words[0] == "EXEC" or words in (["DISCARD"], ["RESET"])
+        self.in_block = words == ["MULTI"] or (self.in_block and not ends_block)
+        return super().ask(words)
+
+    def excuses(self, words, found, expected):
+        """Valkey checks the time of GETEX before the key."""
+        return (self.is_valkey and words[0] == "GETEX" and expected[0] == b"-"
+                and expected[1].startswith((b"ERR invalid expire time", b"ERR value is not an integer"))
+                and (found in ((b"$", None), (b"_", b"")) or found[1].startswith(b"WRONGTYPE")))
 
 
 def answers_to_raw(redis_port, peer_port, data):
@@ -196,7 +222,7 @@ def compare_list(redis_port, peer_port):
     asked, failures, excused = 0, [], 0
     lines = [command for line in SCRIPT.strip().splitlines() for command in line.split("|")]
     for protocol in "2", "3":
-        ours, theirs = Client(peer_port), Client(redis_port)
+        ours, theirs = Client(peer_port), Server(redis_port)
         for client in ours, theirs:
             client.ask(["FLUSHALL"])
             client.ask(["HELLO", protocol])
@@ -216,7 +242,7 @@ def compare_list(redis_port, peer_port):
                 is_map = "HGETALL" in line or "CONFIG" in line
                 found, expected = ordered(found, is_map), ordered(expected, is_map)
             if found != expected:
-                if difference(words):
+                if difference(words) or theirs.excuses(words, found, expected):
                     excused += 1
                 else:
                     failures.append(f"RESP{protocol} {line}\n  redis: {expected}\n  ours:  {found}")
@@ -237,37 +263,58 @@ class Requests:
     VALUES = ("", "0", "5", "-3", "tea", "007", " 1", "1.5", "-0", "+1", "1e3", "9999999999999999999",
               "9223372036854775807", "9223372036854775806", "-9223372036854775808")
     NO_TIMES = ("0", "-1", "x", "", "1.5", "9223372036854775807", "9223372036854775")
-    # In a form, K is a key, F a field, V a value, N a number. EX, PX, EXAT and PXAT are times. For [...], see OPTIONS.
+    POSITIONS = ("0", "1", "2", "3", "9", "70", "-1", "-2", "-9", "-200")
+    # Sums of these are exact in binary, too. Redis rounds others, such as 1000.1, differently on each architecture.
+    DECIMALS = ("1", "-3", "0.5", "-.25", "+1.125", "1e3", "-125E-3", "007", "-0", "inf", "nan", "", "tea", " 1", "1e")
+    # Valkey accepts a range without an end, and checks the arguments before the key. Redis 7.0 does neither.
+    VALKEY_FORMS = "BITCOUNT K I|BITCOUNT K N N|BITCOUNT K I I F"
+    # In a form, K is a key, F a field, V a value, N a number, D a decimal, and P a position. I is a position or invalid.
+    # EX, PX, EXAT and PXAT are times. For [...], see OPTIONS.
     FORMS = """
 GET K|GET K|GETSET K V|GETDEL K|GETEX K [time]|SET K V [set]|SET K V [set]|SET K V [set]|SETNX K V|SETEX K EX V|PSETEX K PX V|MSET K V K V|MGET K K K
 APPEND K V|STRLEN K|INCR K|DECR K|INCRBY K N|DECRBY K N|DEL K|UNLINK K K|EXISTS K K|TYPE K|DBSIZE|KEYS *|KEYS k[12]|KEYS k[^1]
 SADD K F F|SREM K F F|SMEMBERS K|SCARD K|SISMEMBER K F|SSCAN K 0 [scan]|HSET K F V|HSET K F V F V|HMSET K F V|HGET K F|HMGET K F F|HGETALL K|HDEL K F F
 HLEN K|HINCRBY K F N|HSCAN K 0 [scan]|EXPIRE K EX [expire]|PEXPIRE K PX [expire]|EXPIREAT K EXAT [expire]|PEXPIREAT K PXAT [expire]
 TTL K|TTL K|PERSIST K|PEXPIRE K 1|SET K V px 1|MULTI|MULTI|EXEC|EXEC|DISCARD|UNWATCH|SET K|NOSUCH K|FLUSHDB
+HEXISTS K F|HKEYS K|HVALS K|HSTRLEN K F|HSETNX K F V|HRANDFIELD K|HRANDFIELD K I|HRANDFIELD K I WITHVALUES|HRANDFIELD K I F|MSETNX K V K V|MSETNX K V K
+SADD K F F F|SADD K F|SADD K F F|SMISMEMBER K F F|SINTER K [keys]|SUNION K [keys]|SDIFF K [keys]|SINTERCARD 2 K K [limit]|SINTERCARD I K K|SMOVE K K F
+SINTERSTORE K K [keys]|SUNIONSTORE K K [keys]|SDIFFSTORE K K [keys]|SRANDMEMBER K|SRANDMEMBER K I|COPY K K [copy]|TOUCH K K|TIME|DEL K K
+GETRANGE K I I|SUBSTR K N N|GETBIT K I|GETBIT K N|BITCOUNT K|BITCOUNT K P P|BITCOUNT K P P BIT|BITCOUNT K P P byte|MULTI|EXEC|EXEC
 """
     OPTIONS = {
         "[set]": "NX|XX|GET|KEEPTTL|EX EX|PX PX|EXAT EXAT|PXAT PXAT|nx|EX",
         "[time]": "PERSIST|EX EX|PX PX|EXAT EXAT|PXAT PXAT|px PX",
         "[expire]": "NX|XX|GT|LT|gt|NOSUCH",
         "[scan]": "MATCH *|MATCH [ab]|MATCH ?|COUNT 1000|COUNT 0|COUNT|TYPE set",
+        "[limit]": "LIMIT 0|LIMIT 1|limit 2|LIMIT -1|LIMIT",
+        "[copy]": "REPLACE|replace|DB 0|DB -1|DB",
     }
 
-    def __init__(self, random):
+    def __init__(self, random, is_valkey):
         self.random = random
-        self.forms = [form.split() for line in self.FORMS.strip().splitlines() for form in line.split("|")]
+        lines = self.FORMS.strip().splitlines() + [self.VALKEY_FORMS] * is_valkey
+        self.forms = [form.split() for line in lines for form in line.split("|")]
 
     def draw(self):
         form = self.random.choice(self.forms)
-        return [form[0], *(word for part in form[1:] for word in self.words(part))]
+        words = [form[0], *(word for part in form[1:] for word in self.words(part))]
+        return self.draw() if self.is_refused(words) else words
+
+    def is_refused(self, words):
+        """True if a peer refuses the request on this kind of key, as documented."""
+        return words[0].endswith("STORE") and words[1] in words[2:]
 
     def words(self, part):
+        if part == "[keys]":
+            return self.random.choices(self.KEYS, k=self.random.randrange(3))
         if part in self.OPTIONS:
             options = self.OPTIONS[part].split("|")
             chosen = [self.random.choice(options).split() for _ in range(self.random.choice((0, 0, 1, 1, 2, 3)))]
             return [word for name, *time_of in chosen for word in (name, *map(self.time, time_of))]
         if part in ("EX", "PX", "EXAT", "PXAT"):
             return [self.time(part)]
-        drawn = {"K": self.KEYS, "F": self.FIELDS, "V": self.VALUES, "N": (*self.VALUES, "1", "-1", "100")}.get(part)
+        drawn = {"K": self.KEYS, "F": self.FIELDS, "V": self.VALUES, "N": (*self.VALUES, "1", "-1", "100"),
+                 "D": self.DECIMALS, "P": self.POSITIONS, "I": (*self.POSITIONS, "x")}.get(part)
         return [self.random.choice(drawn) if drawn else part]
 
     def time(self, unit):
@@ -281,32 +328,54 @@ TTL K|TTL K|PERSIST K|PEXPIRE K 1|SET K V px 1|MULTI|MULTI|EXEC|EXEC|DISCARD|UNW
 
 
 class AgreedRequests(Requests):
-    """Random requests on keys that begin with `raft:`. Such keys cannot hold sets, and commands like KEYS skip them."""
+    """Random requests on consensus keys. A block with such keys cannot contain commands like KEYS."""
 
     KEYS = ("raft:1", "raft:2", "raft:3")
-    FORMS = Requests.FORMS + "WATCH K|WATCH K|WATCH K K|MULTI|EXEC|EXEC|EXEC x|PING|PING a b|ECHO V|SELECT 0|RESET|DEL K|DEL K|HSET K F V F"
-    OTHERS = ("SADD", "SREM", "SMEMBERS", "SCARD", "SISMEMBER", "SSCAN", "KEYS", "DBSIZE", "FLUSHDB")
+    # SPOP takes all members or none, so that the servers keep the same data. Only decimals are stored in raft:sum.
+    FORMS = Requests.FORMS + """\
+WATCH K|WATCH K|WATCH K K|MULTI|EXEC|EXEC|EXEC x|PING|PING a b|ECHO V|SELECT 0|RESET|DEL K|DEL K|HSET K F V F
+RENAME K K|RENAMENX K K|SETRANGE K I V|SPOP K 9|SPOP K 0|SPOP K -2|INCRBYFLOAT K x|HINCRBYFLOAT K F inf|RENAME raft:sum K
+INCRBYFLOAT raft:sum D|INCRBYFLOAT raft:sum D|HINCRBYFLOAT raft:sum a D|HINCRBYFLOAT raft:sum F D|SETEX raft:sum EX D|HSET raft:sum a D
+"""
+    OTHERS = ("KEYS", "DBSIZE", "FLUSHDB")
 
-    def __init__(self, random):
-        super().__init__(random)
+    def __init__(self, random, is_valkey):
+        super().__init__(random, is_valkey)
         # Expiry takes an unknown time, since it needs a Raft log entry. So deadlines here are either past or far off.
         self.forms = [form for form in self.forms if form[0] not in self.OTHERS and form[-1] != "1"]
         self.forms += [["EXPIREAT", "K", "33000000000", "[expire]"], ["GETEX", "K", "PXAT", "5"]]
 
+    def is_refused(self, words):
+        return False
+
+
+def shape(reply):
+    """Returns a reply without the contents of its strings."""
+    kind, value = reply
+    if isinstance(value, list):
+        return kind, [shape(each) for each in value]
+    return (kind,) if kind == b"$" and value is not None else reply
+
 
 def without_order(words, reply):
+    name = words[0]
+    is_sample = name in ("SRANDMEMBER", "HRANDFIELD")
+    # A sample is predictable only if it takes all elements.
+    if name == "TIME" or (is_sample and words[2:3] not in (["9"], ["70"])):
+        return shape(reply)
     if not isinstance(reply[1], list):
         return reply
-    name = words[0]
+    if is_sample:
+        return ordered(reply, len(words) == 4 and all(kind == b"$" for kind, _ in reply[1]))
     if name in ("SSCAN", "HSCAN"):
         cursor, found = reply[1]
         return reply[0], [cursor, ordered(found, name == "HSCAN")]
     return ordered(reply, name == "HGETALL") if name in UNORDERED else reply
 
 
-def is_same(words, found, expected, begun):
+def is_same(theirs, words, found, expected, begun):
     """The servers compute a TTL at different times, but both after the session has `begun`."""
-    return (is_near_ttl(words, found, expected, 1 + int(time.monotonic() - begun))
+    return (is_near_ttl(words, found, expected, 1 + int(time.monotonic() - begun)) or theirs.excuses(words, found, expected)
             or without_order(words, found) == without_order(words, expected))
 
 
@@ -318,27 +387,30 @@ def compare_reply(ours, theirs, queued, words, sent, begun):
     elif expected == (b"+", b"QUEUED"):
         queued.append(words)
     if words == ["EXEC"] and isinstance(expected[1], list) and isinstance(found[1], list):
-        same = len(found[1]) == len(queued) and all(is_same(*each, begun) for each in zip(queued, found[1], expected[1]))
+        same = len(found[1]) == len(queued) and all(is_same(theirs, *each, begun) for each in zip(queued, found[1], expected[1]))
     else:
-        same = is_same(words, found, expected, begun)
+        same = is_same(theirs, words, found, expected, begun)
     expect(same, f"expected {expected}\n   found {found}\n   after {' | '.join(sent)}")
+
+
+def expires_at_once(words):
+    return words[0] in ("SET", "PEXPIRE") and words[-1] == "1"
 
 
 def compare_session(redis_port, peer_port, requests, protocol):
     """Sends 150 random requests to both servers. Returns how many replies were compared."""
-    ours, theirs, witness = Client(peer_port), Client(redis_port), Client(redis_port)
+    ours, theirs, witness = Client(peer_port), Server(redis_port), Client(redis_port)
     for client in ours, theirs:
         client.ask(["FLUSHALL"])
         client.ask(["HELLO", protocol])
-    sent, queued, in_block, begun = [], [], False, time.monotonic()
+    sent, queued, begun = [], [], time.monotonic()
     for _ in range(150):
         words = requests.draw()
-        if in_block and words[0] == "PEXPIRE" and words[-1] == "1":
+        if theirs.in_block and words[0] == "PEXPIRE" and words[-1] == "1":
             continue # redis-server may delete the key at once: see findings/redis-key-expires-inside-multi.sh
-        in_block = words == ["MULTI"] or (in_block and words not in (["EXEC"], ["DISCARD"]))
         sent.append(" ".join(words))
         compare_reply(ours, theirs, queued, words, sent, begun)
-        if words[-1] == "1" or words == ["EXEC"]:
+        if any(map(expires_at_once, queued if words == ["EXEC"] else [words])):
             time.sleep(0.003) # keys with a lifetime of one millisecond expire on both servers
             witness.ask(["EXISTS", *requests.KEYS]) # otherwise, DBSIZE of redis-server still counts expired keys
     return len(sent)
@@ -346,10 +418,10 @@ def compare_session(redis_port, peer_port, requests, protocol):
 
 def compare_agreed_session(redis_port, peer_port, requests, protocol):
     """Two clients send 150 random requests to both servers. Returns how many replies were compared."""
-    pairs = [(Client(peer_port), Client(redis_port), []) for _ in range(2)]
+    pairs = [(Client(peer_port), Server(redis_port), []) for _ in range(2)]
     for ours, theirs, _ in pairs:
         for client in ours, theirs:
-            client.ask(["DEL", *requests.KEYS])
+            client.ask(["DEL", "raft:sum", *requests.KEYS])
             client.ask(["HELLO", protocol])
     sent, begun = [], time.monotonic()
     for _ in range(150):
@@ -360,7 +432,7 @@ def compare_agreed_session(redis_port, peer_port, requests, protocol):
 
 
 def judge_replies(given, random):
-    program = shutil.which("redis-server") or judge.skip("redis-server is not installed")
+    program = shutil.which(given.server) or judge.skip(f"{given.server} is not installed")
     with Cluster(given.program) as cluster, tempfile.TemporaryDirectory() as folder:
         port = free_ports(1)[0]
         redis = Process("redis-server", [program, "--port", port, "--bind", HOST, "--save", "", "--dir", folder], port,
@@ -368,16 +440,20 @@ def judge_replies(given, random):
         cluster.others.append(redis)
         redis.start().ready()
         peer = cluster.mesh(("auto",))[0]
+        is_valkey = Server(port).is_valkey
         compare_list(port, peer.port)
-        requests, compared = Requests(random), 0
-        for _ in range(100 * given.rounds):
-            compared += compare_session(port, peer.port, requests, random.choice("23"))
+        requests = Requests(random, is_valkey)
+        compared = sum(compare_session(port, peer.port, requests, random.choice("23")) for _ in range(70 * given.rounds))
+        say(f"{compared} replies to random requests on ordinary keys agree")
         expect(Client(peer.port).ask(["PHOENIX.RAFT", "FOUND"]) == (b"+", b"OK"), "expected the group to be founded")
-        requests = AgreedRequests(random)
-        for _ in range(20 * given.rounds):
-            compared += compare_agreed_session(port, peer.port, requests, random.choice("23"))
-        say(f"{compared} replies to random requests are the same")
+        requests, sessions = AgreedRequests(random, is_valkey), (30 if given.short else 70) * given.rounds
+        compared = sum(compare_agreed_session(port, peer.port, requests, random.choice("23")) for _ in range(sessions))
+        say(f"{compared} replies to random requests on consensus keys agree")
+
+
+def add_options(parser):
+    parser.add_argument("--server", default="redis-server", metavar="PROGRAM", help="Redis 7.0 (the default), or Valkey 9.1")
 
 
 if __name__ == "__main__":
-    judge.run(judge_replies, __doc__, rounds=10, short_rounds=1)
+    judge.run(judge_replies, __doc__, rounds=10, short_rounds=1, add_options=add_options)

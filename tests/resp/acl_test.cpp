@@ -62,6 +62,9 @@ std::string request_for(const acl_command& entry, const std::string& filler) {
     std::ranges::replace(line, '|', ' ');
     const int count = std::max(std::abs(find_command(entry.parent())->arity),
                                entry.name == entry.parent() ? 0 : std::abs(entry.arity));
+    if (const command& what = *find_command(entry.parent()); what.last_key == counted_keys) {
+        return line + (what.first_key == 3 ? " script 1 " : " 1 ") + filler;
+    }
     while (std::ssize(split(line)) < count) {
         line += " " + filler;
     }
@@ -86,8 +89,8 @@ BOOST_AUTO_TEST_CASE(every_command_has_categories_that_agree_with_its_flags_and_
         BOOST_TEST((is_in("dangerous") || !is_in("admin")));
         const bool has_keys = entry.need != acl_need::nothing && entry.need != acl_need::channel;
         BOOST_TEST(has_keys == (each.first_key != 0));
-        BOOST_TEST((entry.need == acl_need::write || entry.need == acl_need::read_write) ==
-                   (has_keys && is_in("write")));
+        BOOST_TEST((entry.need == acl_need::write || entry.later_need == acl_need::write ||
+                    entry.need == acl_need::read_write) == (has_keys && is_in("write")));
         // Only these commands use data without naming its keys.
         const std::vector<std::string_view> keyless{"dbsize", "flushall", "flushdb", "keys", "scan"};
         BOOST_TEST(((is_in("read") || is_in("write")) && !has_keys) ==
@@ -138,10 +141,15 @@ BOOST_AUTO_TEST_CASE(a_user_who_may_only_write_learns_no_value) {
     BOOST_TEST(at.ann("SET w 1") == ok);
     BOOST_TEST(at.ann("SET w get") == ok);
     for (const char* const each :
-         {"GET w", "SET w 2 GET", "SET w 2 XX gEt", "GETSET w 2", "GETDEL w", "GETEX w", "INCR w",
-          "DECRBY w 0", "HINCRBY w f 0", "SET r 1", "DEL r", "EXPIRE r 1", "GETEX r"}) {
+         {"GET w",           "SET w 2 GET", "SET w 2 XX gEt", "GETSET w 2",         "GETDEL w",
+          "GETEX w",         "INCR w",      "DECRBY w 0",     "HINCRBY w f 0",      "SET r 1",
+          "DEL r",           "EXPIRE r 1",  "GETEX r",        "COPY w w2",          "COPY r r2",
+          "RENAME w w2",     "RENAME r w",  "SMOVE w w2 a",   "SUNIONSTORE w r w2", "SUNIONSTORE r r2",
+          "SINTERCARD 2 r w"}) {
         BOOST_TEST(at.ann(each) == no_key, each);
     }
+    BOOST_TEST(at.ann("COPY r w2") == ":0\r\n");
+    BOOST_TEST(at.ann("SUNIONSTORE w2 r") == ":0\r\n");
     BOOST_TEST(at.ann("EXISTS w r") == ":1\r\n");
     BOOST_TEST(at.ann("GET r") == "$-1\r\n");
 }

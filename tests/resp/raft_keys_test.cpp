@@ -86,7 +86,7 @@ BOOST_AUTO_TEST_CASE(numbers_and_hashes_behave_as_in_redis) {
     BOOST_TEST(here.run({"HDEL", "h", "a", "b"}) == ":2\r\n");
     BOOST_TEST(here.run({"EXISTS", "h", "n"}) == ":1\r\n");
     BOOST_TEST(here.run({"HGET", "n", "a"}).starts_with("-WRONGTYPE "));
-    BOOST_TEST(here.run({"SADD", "s", "a"}) == "-ERR this request is not supported for consensus keys\r\n");
+    BOOST_TEST(here.run({"WAIT", "0", "0"}) == "-ERR this request is not supported for consensus keys\r\n");
 }
 
 BOOST_AUTO_TEST_CASE(a_block_runs_only_if_the_watched_keys_are_unchanged) {
@@ -140,10 +140,43 @@ BOOST_AUTO_TEST_CASE(bad_entries_and_huge_replies_become_errors) {
     BOOST_TEST(here.run({"MGET", "a", "a", "a"}).starts_with("-ERR the reply is larger"));
 }
 
+BOOST_AUTO_TEST_CASE(replicas_draw_the_same_members_whatever_they_have_read) {
+    lab here;
+    lab other;
+    for (int number = 0; number < 1200; ++number) {
+        here.run({"SADD", "s", std::to_string(number)});
+        other.run({"SADD", "s", std::to_string(1199 - number)});
+    }
+    for (const char* const count : {"1", "2", "700", "1"}) {
+        reply_writer ignored;
+        const std::vector<std::string_view> local_read{"SRANDMEMBER", "s", "1"};
+        run_raft({other.keys, local_read, 0, ignored});
+        BOOST_TEST(here.run({"SRANDMEMBER", "s", count}) == other.run({"SRANDMEMBER", "s", count}));
+        BOOST_TEST(here.run({"SPOP", "s", count}) == other.run({"SPOP", "s", count}));
+    }
+    BOOST_TEST(here.run({"SCARD", "s"}) == ":496\r\n");
+    // The choice is part of the format of the log: a release that chose differently would replay it wrongly.
+    BOOST_TEST(here.run({"SPOP", "s"}) == "$3\r\n425\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(an_entry_copies_a_bounded_amount) {
+    lab here;
+    BOOST_TEST(here.run({"SETRANGE", "a", "1048576", "x"}).starts_with("-ERR string exceeds"));
+    BOOST_TEST(here.run({"SETRANGE", "a", "1048575", "x"}) == ":1048576\r\n");
+    raft_request block;
+    block.is_block = true;
+    for (int number = 1; number <= 17; ++number) {
+        block.commands.push_back({"COPY", "a", std::to_string(number)});
+    }
+    BOOST_TEST(here.run(block).find("to copy at most") != std::string::npos);
+    BOOST_TEST(here.run({"COPY", "16", "17"}) == ":1\r\n");
+}
+
 BOOST_AUTO_TEST_CASE(a_snapshot_contains_everything) {
     lab here;
     here.run({"SET", "a", "1", "PX", "5000"});
     here.run({"HSET", "h", "f", "v"});
+    here.run({"SADD", "s", "b", "a"});
     here.run({"SET", "gone", "1"});
     here.run({"DEL", "gone"});
     phoenix::crdt::byte_writer saved;
@@ -161,6 +194,7 @@ BOOST_AUTO_TEST_CASE(a_snapshot_contains_everything) {
     BOOST_TEST(other.run({"PEXPIRETIME", "a"}) == ":1015000\r\n");
     other.now += 4s;
     BOOST_TEST(other.run({"PTTL", "a"}) == ":1000\r\n");
+    BOOST_TEST(other.run({"SMEMBERS", "s"}) == "*2\r\n$1\r\na\r\n$1\r\nb\r\n");
     BOOST_TEST(other.run({"HGET", "h", "f"}) == "$1\r\nv\r\n");
     BOOST_TEST(other.keys.version("h").revision == here.keys.version("h").revision);
 }

@@ -49,6 +49,14 @@ struct acl_command {
     acl_need need = acl_need::nothing;
     /// For a subcommand, like command::arity.
     int arity = -2;
+    /// Replaces `need` for all keys but the first.
+    acl_need later_need = need;
+
+    [[nodiscard]] constexpr acl_command and_later_keys(acl_need later) const noexcept {
+        acl_command changed = *this;
+        changed.later_need = later;
+        return changed;
+    }
 
     /// The part of the name before "|".
     [[nodiscard]] constexpr std::string_view parent() const noexcept {
@@ -61,7 +69,7 @@ struct acl_command {
 };
 
 /// An upper limit on the sizes of all_acl_commands() and all_commands().
-inline constexpr std::size_t acl_commands_max = 192;
+inline constexpr std::size_t acl_commands_max = 256;
 
 /// Each command is followed by its subcommands.
 [[nodiscard]] std::span<const acl_command> all_acl_commands() noexcept;

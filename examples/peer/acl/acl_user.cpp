@@ -331,7 +331,7 @@ std::optional<acl_denial> acl_user::check(const command& what,
     const auto step = static_cast<std::size_t>(has_positions ? what.key_step : 1);
     const std::size_t end = has_positions ? what.end_of_keys(request) : first + 1;
     for (std::size_t at = first; at < end && at < request.size(); at += step) {
-        if (!may_access(request[at], need)) {
+        if (!may_access(request[at], at == first ? need : entry.later_need)) {
             return acl_denial{need == acl_need::channel ? acl_denial::reason::channel
                                                         : acl_denial::reason::key,
                               request[at]};

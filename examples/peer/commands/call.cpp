@@ -51,7 +51,7 @@ void end_append(call& c, std::string_view text, const crdt::shared_bytes* owner)
 /// begins again without pauses, so that other writers cannot delay the command for ever.
 steps append_in_steps(call c) {
     crdt::buffer_allocator* const buffers = c.client.large != nullptr ? c.client.large->buffers() : nullptr;
-    const auto permit = c.owner.paused_copies().try_acquire();
+    const auto permit = c.permit_to_pause();
     for (bool may_pause = permit.has_value();; may_pause = false) {
         const crdt::shared_string held = text_of_key(c);
         const std::string_view before = held;
@@ -152,6 +152,21 @@ void call::set_fields(std::size_t from, std::size_t to) {
 const redis_value* call::remove_field(const redis_value& hash, std::string_view name) {
     keys().edit(arguments[1], [&](redis_value::editor& value) { value.remove_field(name); });
     return &hash;
+}
+
+void call::add_members(std::string_view key, std::span<const std::string_view> members) {
+    keys().edit(key, [&](redis_value::editor& value) {
+        const std::size_t before = value.value().set().size();
+        for (const std::string_view each : members) {
+            // An existing member is added again, so that it survives if another peer removes it concurrently.
+            value.add_member(each);
+        }
+        found += static_cast<std::int64_t>(value.value().set().size() - before);
+    });
+}
+
+void call::remove_member(std::string_view member) {
+    keys().edit(arguments[1], [&](redis_value::editor& value) { value.remove_member(member); });
 }
 
 } // namespace resp

@@ -40,6 +40,15 @@ template <class Value>
     return found == type ? value : nullptr;
 }
 
+/// Returns the number of members of a set, or of fields of a hash; 0 for null.
+[[nodiscard]] std::size_t element_count(const auto* collection) {
+    if (collection == nullptr) {
+        return 0;
+    }
+    return collection->visible() == redis_value::type::set ? collection->set().size()
+                                                           : collection->field_count();
+}
+
 /// An addition to a string or a field, which has been checked for overflow.
 struct increment {
     std::int64_t amount;
@@ -102,6 +111,15 @@ struct call : basic_call {
     /// Runs a long command up to its first pause, in which other clients are served. executor::resume() continues it.
     void begin(steps work);
 
+    /// See executor::paused_copies().
+    [[nodiscard]] auto permit_to_pause() const noexcept { return owner.paused_copies().try_acquire(); }
+
+    /// Returns a number that differs for each command, as a seed for random choices.
+    [[nodiscard]] std::uint64_t next_sample() const noexcept { return owner.executed(); }
+
+    /// Makes room for a write whose size cannot be told from the request, or refuses it.
+    void reserve_copy(std::size_t bytes) const { owner.reserve_delta(bytes, "ERR", !client.runs_block); }
+
     // --- Times, in milliseconds. Deadlines refer to the clock of the keys, and Unix times to that of the clients.
 
     [[nodiscard]] std::uint64_t now() const { return keys().clock().now(); }
@@ -124,6 +142,8 @@ struct call : basic_call {
     void rewrite(std::string_view key, std::string_view text);
     /// Precondition: the key exists.
     void set_deadline(std::string_view key, std::uint64_t deadline);
+    /// Counts the new members in `found`. Precondition: the key is a set, or does not exist.
+    void add_members(std::string_view key, std::span<const std::string_view> members);
 
     // --- Writes to the key in argument 1, whose type the caller has checked.
 
@@ -136,7 +156,11 @@ struct call : basic_call {
     void set_fields(std::size_t from, std::size_t to);
     /// Removes an existing field from the key's value. Returns that value, or null if it is no longer stored.
     [[nodiscard]] const redis_value* remove_field(const redis_value& hash, std::string_view name);
+    void remove_member(std::string_view member);
 };
+
+/// The handler for ordinary keys of the commands that are safe only on consensus keys.
+void refuse_ordinary(call& c);
 
 /// Number of elements that a command handles between two pauses. Such a step takes less than a millisecond.
 inline constexpr std::size_t elements_a_step = 512;
@@ -203,15 +227,8 @@ void run_keys(call& c);
 template <class Call>
 void run_hscan(Call& c);
 void run_scan(call& c);
-void run_sscan(call& c);
-
-// --- set_commands.cpp
-
-void run_sadd(call& c);
-void run_scard(call& c);
-void run_sismember(call& c);
-void run_smembers(call& c);
-void run_srem(call& c);
+template <class Call>
+void run_sscan(Call& c);
 
 // --- transaction.cpp
 

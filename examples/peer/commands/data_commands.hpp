@@ -60,6 +60,13 @@ void run_ping(auto& c) {
     }
 }
 
+void run_time(auto& c) {
+    const std::int64_t milliseconds = c.unix_now();
+    c.reply.array(2);
+    c.reply.bulk(std::to_string(milliseconds / 1000));
+    c.reply.bulk(std::to_string(milliseconds % 1000 * 1000));
+}
+
 // --- Keys.
 
 /// Returns the value of a key of any type; null if the key does not exist.
@@ -72,6 +79,7 @@ void run_type(auto& c) {
     c.reply.simple(name_of(type_of(c.keys().find(c[1]))));
 }
 
+/// Also runs TOUCH.
 void run_exists(auto& c) {
     const auto look = [](auto& on, std::size_t from, std::size_t to) {
         for (; from < to; ++from) {
@@ -251,6 +259,29 @@ void run_mset(Call& c) {
     });
 }
 
+/// Never pauses, since another client could then create one of the keys.
+template <class Call>
+void run_msetnx(Call& c) {
+    if (c.count() % 2 == 0) {
+        refuse_count("msetnx");
+    }
+    for (std::size_t index = 1; index < c.count(); index += 2) {
+        if (!writes_if(c, find_any(c, c[index]) == nullptr)) {
+            return c.reply.integer(0);
+        }
+        if constexpr (Call::is_ordinary) {
+            c.keys().check_start_anew(c[index]);
+        }
+    }
+    for (std::size_t index = 1; index < c.count(); index += 2) {
+        c.set(c[index], c[index + 1], never);
+    }
+    if constexpr (Call::is_ordinary) {
+        c.keys().keep_together();
+    }
+    c.reply.integer(1);
+}
+
 void run_mget(auto& c) {
     c.reply.array(c.count() - 1);
     const auto get_some = [](auto& on, std::size_t from, std::size_t to) {
@@ -324,6 +355,23 @@ void run_hmset(auto& c) {
     set_fields(c, "hmset", reply_ok<const basic_call>);
 }
 
+void run_hsetnx(auto& c) {
+    if (writes_if(c, !field_of(c.find(c[1], redis_value::type::hash), c[2]).exists())) {
+        c.set_fields(2, 4);
+    }
+    reply_found(c);
+}
+
+void run_hexists(auto& c) {
+    c.reply.integer(field_of(c.find(c[1], redis_value::type::hash), c[2]).exists() ? 1 : 0);
+}
+
+void run_hstrlen(auto& c) {
+    const auto field = field_of(c.find(c[1], redis_value::type::hash), c[2]);
+    scalar::digits room;
+    c.reply.integer(field.exists() ? std::ssize(field.text(room)) : 0);
+}
+
 void run_hget(auto& c) {
     reply_scalar(c, field_of(c.find(c[1], redis_value::type::hash), c[2]));
 }
@@ -339,16 +387,25 @@ void run_hmget(auto& c) {
     handle_elements(c, 2, 1, get, [](auto&) {});
 }
 
+/// Also runs HKEYS and HVALS.
 template <class Call>
 void run_hgetall(Call& c) {
+    const bool has_names = !c.is(0, "HVALS");
+    const bool has_values = !c.is(0, "HKEYS");
+    const auto begin = [=](Call& on, std::size_t size) {
+        (has_names && has_values) ? on.reply.map(size) : on.reply.array(size);
+    };
     const auto* const found = c.find(c[1], redis_value::type::hash);
     if (found == nullptr) {
-        c.reply.map(0);
-        return;
+        return begin(c, 0);
     }
-    const auto write = [](Call& on, const auto& each) {
-        on.reply.bulk(each.first);
-        reply_scalar(on, each.second);
+    const auto write = [=](Call& on, const auto& each) {
+        if (has_names) {
+            on.reply.bulk(each.first);
+        }
+        if (has_values) {
+            reply_scalar(on, each.second);
+        }
     };
     if constexpr (Call::is_ordinary) {
         if (found->field_count() > ordered_at_once) {
@@ -357,13 +414,12 @@ void run_hgetall(Call& c) {
                 const redis_value* const now = on.find(on[1], redis_value::type::hash);
                 return now != nullptr ? now->unsorted_fields() : std::vector<field>();
             };
-            return c.begin(reply_in_order(
-                c, collect, [](const field& each) { return each.first; },
-                [](call& on, std::size_t size) { on.reply.map(size); }, write));
+            return c.begin(
+                reply_in_order(c, collect, [](const field& each) { return each.first; }, begin, write));
         }
     }
     const auto fields = found->fields();
-    c.reply.map(fields.size());
+    begin(c, fields.size());
     for (const auto& each : fields) {
         write(c, each);
     }
@@ -396,6 +452,100 @@ void run_hincrby(auto& c) {
     const increment step{amount, checked_sum(*before, amount), !field.exists()};
     c.add_to_field(step);
     c.reply.integer(step.sum);
+}
+
+// --- Sets.
+
+/// `value` may be null.
+[[nodiscard]] bool has_member(const auto* value, std::string_view member) {
+    return value != nullptr && value->set().contains(member);
+}
+
+void run_sadd(auto& c) {
+    const auto add = [](auto& on, std::size_t from, std::size_t to) {
+        // The type is checked at each step, since another client may have replaced the key meanwhile.
+        (void)on.find(on[1], redis_value::type::set);
+        on.add_members(on[1], on.arguments.subspan(from, to - from));
+    };
+    handle_elements(c, 2, 1, add, reply_found);
+}
+
+void run_srem(auto& c) {
+    const auto remove = [](auto& on, std::size_t from, std::size_t to) {
+        for (const auto* found = on.find(on[1], redis_value::type::set); from < to; ++from) {
+            if (writes_if(on, has_member(found, on[from]))) {
+                // The value may be destroyed with its last member.
+                found = found->set().size() > 1 ? found : nullptr;
+                on.remove_member(on[from]);
+                ++on.found;
+            }
+        }
+    };
+    handle_elements(c, 2, 1, remove, reply_found);
+}
+
+template <class Call>
+void run_smove(Call& c) {
+    if constexpr (Call::is_ordinary) {
+        c.keys().check_start_anew(c[1]);
+        c.reserve_copy(c[3].size() + element_overhead);
+    }
+    const auto* const source = c.find(c[1], redis_value::type::set);
+    const bool is_member = has_member(source, c[3]);
+    if (source != nullptr) {
+        (void)c.find(c[2], redis_value::type::set);
+    }
+    if (writes_if(c, is_member && c[1] != c[2])) {
+        c.add_members(c[2], c.arguments.subspan(3));
+        c.remove_member(c[3]);
+        if constexpr (Call::is_ordinary) {
+            c.keys().keep_together();
+        }
+    }
+    c.reply.integer(is_member ? 1 : 0);
+}
+
+template <class Call>
+void run_smembers(Call& c) {
+    const auto* const found = c.find(c[1], redis_value::type::set);
+    if (found == nullptr) {
+        return c.reply.set(0);
+    }
+    if constexpr (Call::is_ordinary) {
+        if (found->set().size() > ordered_at_once) {
+            const auto collect = [](call& on) {
+                const redis_value* const now = on.find(on[1], redis_value::type::set);
+                return now != nullptr ? std::vector<std::string_view>(now->set().begin(), now->set().end())
+                                      : std::vector<std::string_view>();
+            };
+            return c.begin(reply_in_order(
+                c, collect, [](std::string_view each) { return each; },
+                [](call& on, std::size_t size) { on.reply.set(size); },
+                [](call& on, std::string_view each) { on.reply.bulk(each); }));
+        }
+    }
+    const auto members = found->members();
+    c.reply.set(members.size());
+    c.reply.bulks(members);
+}
+
+void run_sismember(auto& c) {
+    c.reply.integer(has_member(c.find(c[1], redis_value::type::set), c[2]) ? 1 : 0);
+}
+
+void run_smismember(auto& c) {
+    c.reply.array(c.count() - 2);
+    const auto look = [](auto& on, std::size_t from, std::size_t to) {
+        for (const auto* const found = on.find(on[1], redis_value::type::set); from < to; ++from) {
+            on.reply.integer(has_member(found, on[from]) ? 1 : 0);
+        }
+    };
+    handle_elements(c, 2, 1, look, [](auto&) {});
+}
+
+void run_scard(auto& c) {
+    const auto* const found = c.find(c[1], redis_value::type::set);
+    c.reply.integer(found != nullptr ? static_cast<std::int64_t>(found->set().size()) : 0);
 }
 
 } // namespace resp

@@ -1,7 +1,9 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
+#include <peer/commands/collection_commands.hpp>
 #include <peer/commands/data_commands.hpp>
+#include <peer/commands/string_commands.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
 #include <fmt/format.h>
@@ -38,12 +40,16 @@ constexpr std::array commands{
     command{"append", 3, fast_adding, 1, 1, 1, run_append, "string",
             "Appends a string to the value of a key.", run_append},
     command{"auth", -2, before_login, 0, 0, 0, run_auth, "connection", "Authenticates the connection."},
+    command{"bitcount", -2, reading, 1, 1, 1, run_bitcount, "bitmap",
+            "Counts the bits that are set in a string.", run_bitcount},
     command{"client", -2, at_any_time, 0, 0, 0, run_client, "connection",
             "A container for client connection commands."},
     command{"command", -1, at_any_time, 0, 0, 0, run_command, "server",
             "Returns detailed information about all commands."},
     command{"config", -2, at_any_time, 0, 0, 0, run_config, "server",
             "A container for configuration commands."},
+    command{"copy", -3, adding, 1, 2, 1, run_copy, "generic", "Copies a value and its expiry to another key.",
+            run_copy},
     command{"dbsize", 1, fast_reading, 0, 0, 0, run_dbsize, "server", "Returns the number of keys."},
     command{"decr", 2, fast_adding, 1, 1, 1, run_decr, "string",
             "Subtracts one from the integer value of a key.", run_decr},
@@ -68,36 +74,56 @@ constexpr std::array commands{
     command{"flushdb", -1, writing, 0, 0, 0, run_flushall, "server", "Deletes all keys that this peer sees."},
     command{"get", 2, fast_reading, 1, 1, 1, run_get, "string", "Returns the string value of a key.",
             run_get},
+    command{"getbit", 3, fast_reading, 1, 1, 1, run_getbit, "bitmap", "Returns a bit of a string.",
+            run_getbit},
     command{"getdel", 2, fast_writing, 1, 1, 1, run_getdel, "string",
             "Returns the string value of a key and deletes the key.", run_getdel},
     command{"getex", -2, fast_writing, 1, 1, 1, run_getex, "string",
             "Returns the string value of a key and sets when it expires.", run_getex},
+    command{"getrange", 4, reading, 1, 1, 1, run_getrange, "string", "Returns a part of a string.",
+            run_getrange},
     command{"getset", 3, fast_adding, 1, 1, 1, run_getset, "string", "Sets a key and returns its old value.",
             run_getset},
     command{"hdel", -3, fast_writing, 1, 1, 1, run_hdel, "hash", "Deletes fields of a hash.", run_hdel},
     command{"hello", -1, before_login, 0, 0, 0, run_hello, "connection", "Handshakes with the server."},
+    command{"hexists", 3, fast_reading, 1, 1, 1, run_hexists, "hash",
+            "Returns 1 if a hash has a field, and 0 otherwise.", run_hexists},
     command{"hget", 3, fast_reading, 1, 1, 1, run_hget, "hash", "Returns the value of a field.", run_hget},
     command{"hgetall", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all fields and values of a hash.",
             run_hgetall},
     command{"hincrby", 4, fast_adding, 1, 1, 1, run_hincrby, "hash", "Adds to the integer value of a field.",
             run_hincrby},
+    command{"hincrbyfloat", 4, fast_adding, 1, 1, 1, refuse_ordinary, "hash",
+            "Adds a decimal number to a field of a consensus key.", run_hincrbyfloat},
+    command{"hkeys", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all fields of a hash.", run_hgetall},
     command{"hlen", 2, fast_reading, 1, 1, 1, run_hlen, "hash", "Returns the number of fields of a hash.",
             run_hlen},
     command{"hmget", -3, fast_reading, 1, 1, 1, run_hmget, "hash", "Returns the values of fields.",
             run_hmget},
     command{"hmset", -4, fast_adding, 1, 1, 1, run_hmset, "hash", "Sets fields of a hash.", run_hmset},
+    command{"hrandfield", -2, reading, 1, 1, 1, run_hrandfield, "hash", "Returns random fields of a hash.",
+            run_hrandfield},
     command{"hscan", -3, reading, 1, 1, 1, run_hscan, "hash", "Iterates over the fields of a hash.",
             run_hscan},
     command{"hset", -4, fast_adding, 1, 1, 1, run_hset, "hash", "Sets fields of a hash.", run_hset},
+    command{"hsetnx", 4, fast_adding, 1, 1, 1, run_hsetnx, "hash", "Sets a field that does not exist.",
+            run_hsetnx},
+    command{"hstrlen", 3, fast_reading, 1, 1, 1, run_hstrlen, "hash",
+            "Returns the length of a field's value.", run_hstrlen},
+    command{"hvals", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all values of a hash.", run_hgetall},
     command{"incr", 2, fast_adding, 1, 1, 1, run_incr, "string", "Adds one to the integer value of a key.",
             run_incr},
     command{"incrby", 3, fast_adding, 1, 1, 1, run_incr, "string",
             "Adds a number to the integer value of a key.", run_incr},
+    command{"incrbyfloat", 3, fast_adding, 1, 1, 1, refuse_ordinary, "string",
+            "Adds a decimal number to a consensus key.", run_incrbyfloat},
     command{"info", -1, at_any_time, 0, 0, 0, run_info, "server", "Returns information about this peer."},
     command{"keys", 2, reading, 0, 0, 0, run_keys, "generic", "Returns all keys that match a pattern."},
     command{"mget", -2, fast_reading, 1, -1, 1, run_mget, "string", "Returns the string values of keys.",
             run_mget},
     command{"mset", -3, adding, 1, -1, 2, run_mset, "string", "Sets keys.", run_mset},
+    command{"msetnx", -3, adding, 1, -1, 2, run_msetnx, "string", "Sets keys if none of them exists.",
+            run_msetnx},
     command{"multi", 1, of_blocks, 0, 0, 0, run_multi, "transactions", "Begins a block of commands."},
     command{"persist", 2, fast_writing, 1, 1, 1, run_persist, "generic", "Removes the time to live of a key.",
             run_persist},
@@ -147,11 +173,20 @@ constexpr std::array commands{
     command{"readonly", 1, of_connections, 0, 0, 0, run_readonly, "connection",
             "Allows stale reads of consensus keys."},
     command{"readwrite", 1, of_connections, 0, 0, 0, run_readwrite, "connection", "Ends READONLY."},
+    command{"rename", 3, writing, 1, 2, 1, refuse_ordinary, "generic", "Renames a consensus key.",
+            run_rename},
+    command{"renamenx", 3, fast_writing, 1, 2, 1, refuse_ordinary, "generic",
+            "Renames a consensus key if the new name is free.", run_rename},
     command{"reset", 1, before_login | flag::immediate, 0, 0, 0, run_reset, "connection",
             "Resets the connection."},
-    command{"sadd", -3, fast_adding, 1, 1, 1, run_sadd, "set", "Adds members to a set."},
+    command{"sadd", -3, fast_adding, 1, 1, 1, run_sadd, "set", "Adds members to a set.", run_sadd},
     command{"scan", -2, reading, 0, 0, 0, run_scan, "generic", "Iterates over the keys."},
-    command{"scard", 2, fast_reading, 1, 1, 1, run_scard, "set", "Returns the number of members of a set."},
+    command{"scard", 2, fast_reading, 1, 1, 1, run_scard, "set", "Returns the number of members of a set.",
+            run_scard},
+    command{"sdiff", -2, reading, 1, -1, 1, run_combine, "set", "Returns the difference of sets.",
+            run_combine},
+    command{"sdiffstore", -3, adding, 1, -1, 1, run_combine_and_store, "set",
+            "Stores the difference of sets.", run_combine_and_store},
     command{"select", 2, of_connections, 0, 0, 0, run_select, "connection",
             "Selects the database, which must be 0.", reply_ok},
     command{"set", -3, adding, 1, 1, 1, run_set, "string", "Sets a key to a string.", run_set},
@@ -159,13 +194,39 @@ constexpr std::array commands{
             "Sets a key with a time to live in seconds.", run_setex<seconds_from_now>},
     command{"setnx", 3, fast_adding, 1, 1, 1, run_setnx, "string", "Sets a key that does not exist.",
             run_setnx},
+    command{"setrange", 4, adding, 1, 1, 1, refuse_ordinary, "string",
+            "Overwrites a part of the string in a consensus key.", run_setrange},
+    command{"sinter", -2, reading, 1, -1, 1, run_combine, "set", "Returns the intersection of sets.",
+            run_combine},
+    command{"sintercard", -3, reading, 2, counted_keys, 1, run_sintercard, "set",
+            "Returns the size of the intersection of sets.", run_sintercard},
+    command{"sinterstore", -3, adding, 1, -1, 1, run_combine_and_store, "set",
+            "Stores the intersection of sets.", run_combine_and_store},
     command{"sismember", 3, fast_reading, 1, 1, 1, run_sismember, "set",
-            "Returns 1 if a set has a member, and 0 otherwise."},
-    command{"smembers", 2, reading, 1, 1, 1, run_smembers, "set", "Returns all members of a set."},
-    command{"srem", -3, fast_writing, 1, 1, 1, run_srem, "set", "Removes members from a set."},
-    command{"sscan", -3, reading, 1, 1, 1, run_sscan, "set", "Iterates over the members of a set."},
+            "Returns 1 if a set has a member, and 0 otherwise.", run_sismember},
+    command{"smembers", 2, reading, 1, 1, 1, run_smembers, "set", "Returns all members of a set.",
+            run_smembers},
+    command{"smismember", -3, fast_reading, 1, 1, 1, run_smismember, "set",
+            "Returns 1 for each member that a set has, and 0 for the others.", run_smismember},
+    command{"smove", 4, fast_writing, 1, 2, 1, run_smove, "set", "Moves a member to another set.", run_smove},
+    command{"spop", -2, fast_writing, 1, 1, 1, refuse_ordinary, "set",
+            "Removes and returns random members of the set in a consensus key.", run_spop},
+    command{"srandmember", -2, reading, 1, 1, 1, run_srandmember, "set", "Returns random members of a set.",
+            run_srandmember},
+    command{"srem", -3, fast_writing, 1, 1, 1, run_srem, "set", "Removes members from a set.", run_srem},
+    command{"sscan", -3, reading, 1, 1, 1, run_sscan, "set", "Iterates over the members of a set.",
+            run_sscan},
     command{"strlen", 2, fast_reading, 1, 1, 1, run_strlen, "string", "Returns the length of a string value.",
             run_strlen},
+    command{"substr", 4, reading, 1, 1, 1, run_getrange, "string", "Returns a part of a string.",
+            run_getrange},
+    command{"sunion", -2, reading, 1, -1, 1, run_combine, "set", "Returns the union of sets.", run_combine},
+    command{"sunionstore", -3, adding, 1, -1, 1, run_combine_and_store, "set", "Stores the union of sets.",
+            run_combine_and_store},
+    command{"time", 1, of_connections, 0, 0, 0, run_time, "server",
+            "Returns the time in seconds and microseconds.", run_time},
+    command{"touch", -2, fast_reading, 1, -1, 1, run_exists, "generic", "Counts how many of the keys exist.",
+            run_exists},
     command{"ttl", 2, fast_reading, 1, 1, 1, run_ttl<seconds_from_now>, "generic",
             "Returns the time to live of a key, in seconds.", run_ttl<seconds_from_now>},
     command{"type", 2, fast_reading, 1, 1, 1, run_type, "generic", "Returns the type of a key.", run_type},
@@ -191,6 +252,13 @@ constexpr std::size_t command_name_max =
     std::ranges::max(commands, {}, [](const command& each) { return each.name.size(); }).name.size();
 /// Limit on the bytes that an error message quotes: one such limit for the command's name, one for all its arguments.
 constexpr std::size_t quoted_bytes_max = 128;
+
+std::string needs_consensus(std::string_view name) {
+    return fmt::format(
+        "ERR '{}' works only on consensus keys, since it could lose or repeat a concurrent update at "
+        "another peer: name the key's prefix in --consensus-prefix",
+        lower_case(name));
+}
 
 std::string unknown_command(std::span<const std::string_view> request) {
     std::string text = fmt::format("ERR unknown command '{}', with args beginning with: ",
@@ -228,6 +296,10 @@ void refuse(const std::string& text) {
     // The text may quote an argument of many megabytes.
     constexpr std::size_t bytes_max = 512;
     throw command_error(text.size() <= bytes_max ? text : text.substr(0, bytes_max) + "...");
+}
+
+void refuse_ordinary(call& c) {
+    refuse(needs_consensus(c[0]));
 }
 
 void refuse_syntax() {
@@ -279,7 +351,7 @@ namespace {
     const auto step = static_cast<std::size_t>(what.key_step);
     const std::size_t end = what.end_of_keys(request);
     if (end == first) [[unlikely]] {
-        return key_kind::ordinary;
+        return what.raft_handler != nullptr ? key_kind::none : key_kind::ordinary;
     }
     const bool is_consensus = consensus.matches(request[first]);
     for (std::size_t at = first + step; at < end; at += step) {
@@ -469,11 +541,15 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         return refuse_request(client, request, refused.what(), reply);
     }
     if (client.block != nullptr && !found->has(command_flag::immediate)) {
+        if (keys == key_kind::ordinary && found->handler == refuse_ordinary) {
+            // The rest of the block must not run without this command.
+            return refuse_request(client, request, needs_consensus(found->name), reply);
+        }
         if (!client.block->join(keys)) {
             return refuse_request(
                 client, request,
                 "ERR a block with consensus keys cannot use ordinary keys. The only keyless "
-                "commands that it can contain are PING, ECHO, SELECT and UNWATCH",
+                "commands that it can contain are PING, ECHO, SELECT, TIME and UNWATCH",
                 reply);
         }
         client.block->add(request);
@@ -489,9 +565,8 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
 }
 
 std::uint64_t executor::estimate_delta(const command& what, std::span<const std::string_view> request) const {
-    // Room for the dots, timestamps and lengths of a change, and for those of each of its elements.
+    // Room for the dots, timestamps and lengths of a change.
     constexpr std::uint64_t change_overhead = 256;
-    constexpr std::uint64_t element_overhead = 32;
     if (!what.has(command_flag::deny_oom)) {
         return 0;
     }
@@ -510,7 +585,7 @@ std::uint64_t executor::estimate_delta(const command& what, std::span<const std:
     return bytes + change_overhead;
 }
 
-void executor::reserve_delta(std::uint64_t bytes, std::string_view code) {
+void executor::reserve_delta(std::uint64_t bytes, std::string_view code, bool may_send) {
     const std::uint64_t limit = keys_.delta_bytes_max();
     if (bytes > limit) [[unlikely]] {
         refuse(fmt::format(
@@ -519,7 +594,7 @@ void executor::reserve_delta(std::uint64_t bytes, std::string_view code) {
             code, limit, bytes));
     }
     reserved_bytes_ += bytes;
-    if (reserved_bytes_ > limit) [[unlikely]] {
+    if (reserved_bytes_ > limit && may_send) [[unlikely]] {
         // The unsent changes of a key are joined, so small writes could add up to one that is too large.
         static_cast<void>(peers_.mark());
         reserved_bytes_ = bytes;

@@ -261,7 +261,8 @@ public:
 
     /// Makes room for a change of this size, by sending earlier changes if necessary. Throws command_error with the
     /// error code `code` if the change is larger than a peer accepts.
-    void reserve_delta(std::uint64_t bytes, std::string_view code);
+    /// `may_send` is false in a block, whose changes must be sent together.
+    void reserve_delta(std::uint64_t bytes, std::string_view code, bool may_send = true);
 
 private:
     /// Returns the command that a request names. Throws command_error if there is none, or if the number of

@@ -101,9 +101,10 @@ void run_scan(call& c) {
     reply_with(c, index != replication::no_index ? index : 0, found);
 }
 
-void run_sscan(call& c) {
+template <class Call>
+void run_sscan(Call& c) {
     const std::size_t cursor = cursor_argument(c[2]);
-    const redis_value* const found = c.find(c[1], redis_value::type::set);
+    const auto* const found = c.find(c[1], redis_value::type::set);
     if (found == nullptr) {
         reply_with(c, 0, {});
         return;
@@ -116,22 +117,14 @@ void run_sscan(call& c) {
 
 template <class Call>
 void run_hscan(Call& c) {
-    [[maybe_unused]] const std::size_t cursor = cursor_argument(c[2]);
+    const std::size_t cursor = cursor_argument(c[2]);
     const auto* const found = c.find(c[1], redis_value::type::hash);
     if (found == nullptr) {
         reply_with(c, 0, {});
         return;
     }
     const scan_options options(c.arguments, 3);
-    redis_value::page page;
-    if constexpr (Call::is_ordinary) {
-        page = found->scan_fields(cursor, std::min(options.count, indices_per_step));
-    } else {
-        // The reply must be the same on every peer, but cursors differ between processes.
-        for (const auto& each : found->fields()) {
-            page.names.push_back(each.first);
-        }
-    }
+    redis_value::page page = found->scan_fields(cursor, std::min(options.count, indices_per_step));
     std::erase_if(page.names, [&](std::string_view each) { return !matches_glob(options.pattern, each); });
     c.reply.array(2);
     c.reply.bulk(std::to_string(page.next_cursor));
@@ -144,5 +137,7 @@ void run_hscan(Call& c) {
 
 template void run_hscan(call&);
 template void run_hscan(raft_call&);
+template void run_sscan(call&);
+template void run_sscan(raft_call&);
 
 } // namespace resp

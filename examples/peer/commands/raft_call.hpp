@@ -7,8 +7,14 @@
 
 namespace resp {
 
-/// The maximum size of a string after APPEND, in bytes.
+/// The maximum size of a string after APPEND or SETRANGE, in bytes.
 inline constexpr std::size_t raft_value_bytes_max = 1024UL * 1024;
+
+inline void check_raft_string_size(std::size_t bytes) {
+    if (bytes > raft_value_bytes_max) {
+        refuse("ERR string exceeds maximum allowed size (1 MiB)");
+    }
+}
 
 inline void write_scalar(reply_writer& reply, raft_scalar value) {
     reply.bulk(*value.written);
@@ -38,6 +44,12 @@ public:
         while (work.resume()) {
         }
     }
+
+    [[nodiscard]] static bool permit_to_pause() noexcept { return false; }
+
+    [[nodiscard]] std::uint64_t next_sample() const noexcept { return keys_.next_sample(); }
+
+    void reserve_copy(std::size_t bytes) const { keys_.reserve_copy(bytes); }
 
     /// The group's time at the last entry. It is rounded up, so that no key expires early.
     [[nodiscard]] std::uint64_t now() const noexcept {
@@ -73,9 +85,7 @@ public:
     }
 
     void append(std::string_view before) {
-        if (before.size() + arguments[2].size() > raft_value_bytes_max) {
-            refuse("ERR string exceeds maximum allowed size (1 MiB)");
-        }
+        check_raft_string_size(before.size() + arguments[2].size());
         reply.integer(std::ssize(std::get<std::string>(keys_.change(arguments[1])).append(arguments[2])));
     }
 
@@ -98,14 +108,39 @@ public:
         return &hash;
     }
 
-private:
-    /// Creates the hash if the key is missing. Returns true if the field is new.
+    /// Returns true if the field is new.
     bool set_field(std::string_view name, std::string_view text) {
-        auto& content = keys_.change(arguments[1]);
-        if (!std::holds_alternative<raft_hash>(content)) {
-            content = raft_hash();
+        return change_as<raft_hash>(arguments[1]).insert_or_assign(std::string(name), text).second;
+    }
+
+    void add_members(std::string_view key, std::span<const std::string_view> members) {
+        for (const std::string_view each : members) {
+            // Adding an existing member is no change for WATCH.
+            if (const raft_value* const known = keys_.find(key);
+                known == nullptr || !known->set().contains(each)) {
+                change_as<raft_set>(key).insert(each);
+                ++found;
+            }
         }
-        return std::get<raft_hash>(content).insert_or_assign(std::string(name), text).second;
+    }
+
+    void remove_member(std::string_view member) {
+        raft_set& members = change_as<raft_set>(arguments[1]);
+        members.erase(member);
+        if (members.size() == 0) {
+            keys_.remove(arguments[1]);
+        }
+    }
+
+private:
+    /// Creates the hash or set if the key is missing.
+    template <class Collection>
+    [[nodiscard]] Collection& change_as(std::string_view key) {
+        auto& content = keys_.change(key);
+        if (!std::holds_alternative<Collection>(content)) {
+            content = Collection();
+        }
+        return std::get<Collection>(content);
     }
 
     raft_keyspace& keys_;

@@ -8,6 +8,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <system_error>
 #include <utility>
 
@@ -33,23 +34,30 @@ constexpr std::size_t string_overhead = 16;
         return std::ranges::any_of(request.subspan(3),
                                    [](std::string_view each) { return equals_nocase(each, "get"); });
     }
-    return what.name.find("get") != std::string_view::npos || what.name == "hscan";
+    constexpr std::array<std::string_view, 12> others{"hkeys",       "hrandfield", "hscan",    "hvals",
+                                                      "sdiff",       "sinter",     "smembers", "spop",
+                                                      "srandmember", "sscan",      "substr",   "sunion"};
+    return (what.name.find("get") != std::string_view::npos && what.name != "getbit") ||
+           std::ranges::binary_search(others, what.name);
 }
 
-/// Returns the size of a value in a reply. A hash with many fields is not traversed, but counts as large.
+/// Returns the size of a value in a reply. A set or hash with many elements is not traversed, but counts as large.
 [[nodiscard]] std::size_t estimate_size(const raft_value& value) {
-    constexpr std::size_t fields_max = 128;
-    if (value.string().exists()) {
-        return value.string().written->size();
-    }
-    if (value.field_count() > fields_max) {
-        return raft_value_bytes_max;
-    }
-    std::size_t bytes = 0;
-    for (const auto& [name, text] : std::get<raft_hash>(value.content)) {
-        bytes += name.size() + text.size() + 2 * string_overhead;
-    }
-    return bytes;
+    constexpr std::size_t elements_max = 128;
+    return !value.string().exists() && element_count(&value) > elements_max ? raft_value_bytes_max
+                                                                            : value.bytes();
+}
+
+/// True if a reply can be larger than the value that it reads.
+[[nodiscard]] bool repeats_elements(const command& what, raft_connection::arguments request) {
+    return request.size() > 2 && request[2].starts_with('-') &&
+           (what.name == "srandmember" || what.name == "hrandfield");
+}
+
+/// True if a command can make a value much larger than its request.
+[[nodiscard]] bool copies_values(const command& what) {
+    return what.name == "copy" || what.name == "setrange" || what.name.starts_with("rename") ||
+           what.name.ends_with("store");
 }
 
 [[nodiscard]] std::string describe_raft_failure(const std::system_error& e) {
@@ -93,6 +101,9 @@ std::int64_t raft_connection::unix_milliseconds() const {
 std::size_t raft_connection::estimate_reply(const command& what, arguments request) const {
     if (!returns_values(what, request)) {
         return 0;
+    }
+    if (has_copied_ || repeats_elements(what, request)) {
+        return raft_value_bytes_max;
     }
     std::size_t bytes = 0;
     for (const std::string_view key : request.subspan(1, what.last_key < 0 ? request.size() - 1 : 1)) {
@@ -154,10 +165,12 @@ void raft_connection::propose(const command& what, arguments request) {
         block->for_each([&](arguments each) {
             wanted.add(each);
             reply_bytes += estimate_reply(*find_command(each[0]), each);
+            has_copied_ = has_copied_ || copies_values(*find_command(each[0]));
         });
     } else {
         wanted.add(request);
         reply_bytes = estimate_reply(what, request);
+        has_copied_ = has_copied_ || copies_values(what);
     }
     std::vector<std::byte> encoded = wanted.encode();
     // Check the size here. If the group rejected the command, the reply would be CLUSTERDOWN, and clients would retry.
@@ -197,6 +210,7 @@ net::task<> raft_connection::reply_next(reply_writer& reply) {
     if (proposed_.empty() && deferred_sent_ == deferred_.size()) {
         deferred_.clear();
         deferred_sent_ = command_bytes_ = reply_bytes_ = 0;
+        has_copied_ = false;
     }
 }
 

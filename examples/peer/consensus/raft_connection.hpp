@@ -79,6 +79,8 @@ private:
     /// The total size of the commands, and the estimated size of their replies, since no reply was owed.
     std::size_t command_bytes_ = 0;
     std::size_t reply_bytes_ = 0;
+    /// True if an unanswered command, such as COPY, may give a key a value of any size.
+    bool has_copied_ = false;
     reply_writer deferred_;
     std::size_t deferred_sent_ = 0;
     /// A state that includes this entry is recent enough for all requests that have arrived.

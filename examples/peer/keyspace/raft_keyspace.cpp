@@ -2,7 +2,10 @@
 
 #include <phoenix/codec/crc32c.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <stdexcept>
 
 namespace resp {
 
@@ -18,6 +21,25 @@ std::vector<std::pair<std::string_view, raft_scalar>> raft_value::fields() const
         all.emplace_back(name, raft_scalar{&text});
     }
     return all;
+}
+
+redis_value::page raft_value::scan_fields(std::uint64_t /*cursor*/, std::size_t /*count*/) const {
+    redis_value::page all;
+    for (const auto& each : std::get<raft_hash>(content)) {
+        all.names.emplace_back(each.first);
+    }
+    return all;
+}
+
+std::size_t raft_value::bytes() const {
+    if (const auto* const hash = std::get_if<raft_hash>(&content)) {
+        std::size_t total = 0;
+        for (const auto& [name, text] : *hash) {
+            total += name.size() + text.size() + element_overhead;
+        }
+        return total;
+    }
+    return string().exists() ? string().written->size() : set().bytes();
 }
 
 void raft_value::write(crdt::byte_writer& out) const {
@@ -54,6 +76,16 @@ void raft_keyspace::set_expiry(std::string_view key, std::optional<raft_expiry> 
     set_deadline(key, expiry
                           ? raft::log_deadline(std::chrono::milliseconds(std::min(expiry->deadline, latest)))
                           : std::nullopt);
+}
+
+void raft_keyspace::reserve_copy(std::size_t bytes) {
+    constexpr std::size_t bytes_max = 16UL * 1024 * 1024;
+    if (copied_bytes_ + bytes > bytes_max) {
+        throw std::length_error(
+            fmt::format("expected a command or block to copy at most {} bytes of consensus keys, found {}",
+                        bytes_max, copied_bytes_ + bytes));
+    }
+    copied_bytes_ += bytes;
 }
 
 void raft_keyspace::snapshot(crdt::byte_writer& out) const {

@@ -3,6 +3,7 @@
 
 #include <phoenix/replication/raft/kv_store.hpp>
 
+#include <peer/keyspace/raft_set.hpp>
 #include <peer/keyspace/redis_value.hpp>
 #include <peer/protocol/protocol.hpp>
 #include <peer/protocol/raft_request.hpp>
@@ -43,23 +44,39 @@ struct raft_scalar {
 };
 
 struct raft_value {
-    /// A hash is never empty.
-    std::variant<std::string, raft_hash> content;
+    /// A hash or a set is never empty.
+    std::variant<std::string, raft_hash, raft_set> content;
     std::optional<raft_expiry> expiry;
 
     [[nodiscard]] redis_value::type visible() const noexcept {
-        return string().exists() ? redis_value::type::string : redis_value::type::hash;
+        return string().exists()                           ? redis_value::type::string
+               : std::holds_alternative<raft_set>(content) ? redis_value::type::set
+                                                           : redis_value::type::hash;
     }
 
     [[nodiscard]] std::uint64_t deadline() const noexcept { return expiry ? expiry->deadline : never; }
 
     [[nodiscard]] raft_scalar string() const noexcept { return {std::get_if<std::string>(&content)}; }
 
-    // The next three functions require a hash.
+    // The next four functions require a hash.
     [[nodiscard]] std::size_t field_count() const { return std::get<raft_hash>(content).size(); }
 
     [[nodiscard]] raft_scalar field(std::string_view name) const;
     [[nodiscard]] std::vector<std::pair<std::string_view, raft_scalar>> fields() const;
+    /// Returns all fields, whatever the cursor is.
+    [[nodiscard]] redis_value::page scan_fields(std::uint64_t cursor, std::size_t count) const;
+
+    // The next three functions require a set.
+    [[nodiscard]] const raft_set& set() const { return std::get<raft_set>(content); }
+
+    [[nodiscard]] std::vector<std::string_view> members() const { return set().members(); }
+
+    [[nodiscard]] redis_value::page scan_members(std::uint64_t cursor, std::size_t count) const {
+        return set().scan(cursor, count);
+    }
+
+    /// Returns the size of the content, with `element_overhead`. Visits all members or fields.
+    [[nodiscard]] std::size_t bytes() const;
 
     void write(crdt::byte_writer& out) const;
     [[nodiscard]] static raft_value read(crdt::byte_reader& in);
@@ -82,12 +99,22 @@ public:
     /// Returns false if the key was missing.
     bool remove(std::string_view key) { return erase(key); }
 
+    /// Accounts for data that a command creates although its request does not contain it. Throws std::length_error
+    /// above 16 MiB in one entry. Without a bound, a small entry could exhaust the memory of all peers.
+    void reserve_copy(std::size_t bytes);
+
+    /// Numbers the random samples. Local reads do not affect the numbers that an entry gets.
+    [[nodiscard]] std::uint64_t next_sample() noexcept { return (index_.value << 32) + ++samples_; }
+
     void snapshot(crdt::byte_writer& out) const override;
     void restore(crdt::byte_reader& in) override;
 
 protected:
     /// Sets the revision of the changes that follow.
-    void begin_entry(raft::log_index index) noexcept { index_ = index; }
+    void begin_entry(raft::log_index index) noexcept {
+        index_ = index;
+        copied_bytes_ = samples_ = 0;
+    }
 
 private:
     static constexpr std::size_t buckets = 4096;
@@ -100,6 +127,9 @@ private:
     /// counts to notice that a missing key was created and deleted again.
     std::array<std::uint64_t, buckets> deletions_{};
     raft::log_index index_;
+    // Both count from begin_entry().
+    std::size_t copied_bytes_ = 0;
+    std::size_t samples_ = 0;
 };
 
 } // namespace resp

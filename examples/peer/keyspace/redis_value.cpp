@@ -21,9 +21,6 @@ constexpr std::uint64_t deadlines_part = 4;
 constexpr std::uint64_t field_counters_part = 8;
 constexpr std::uint64_t all_parts = 15;
 
-/// A scan returns a collection of up to this size in one step.
-constexpr std::size_t scanned_at_once = 512;
-
 template <class Part>
 void read_part(crdt::byte_reader& in, Part& part) {
     const std::size_t at = in.position();

@@ -56,6 +56,9 @@ namespace resp {
 
 namespace crdt = phoenix::crdt;
 
+/// The bytes that estimates add for each member or field: room for its dot, timestamp and lengths, or its framing.
+inline constexpr std::size_t element_overhead = 32;
+
 /// A string or a field of a hash: a register and a counter. Valid until the value changes.
 class scalar {
 public:
@@ -140,6 +143,9 @@ public:
 
     /// The elements of the set, sorted. Valid until the value changes.
     [[nodiscard]] std::vector<std::string_view> members() const;
+
+    /// A scan returns a collection of up to this size in one step.
+    static constexpr std::size_t scanned_at_once = 512;
 
     /// One step of a scan. The names are sorted, and valid until the value changes.
     struct page {
