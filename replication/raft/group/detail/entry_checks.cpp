@@ -34,6 +34,8 @@ void check_layout(entry_kind kind, std::span<const std::byte> data, log_index in
         check_operation(kind, operation::decode(kind, data));
     } else if (kind == begin_session_entry || kind == end_session_entry) {
         expect_between("a session id with a size", sizeof(std::uint64_t), sizeof(std::uint64_t), data.size());
+    } else if (kind == preamble_entry) {
+        expect_between("a command with a size", 0, command_bytes_max, data.size());
     } else if (kind == time_entry || kind == save_entry) {
         expect_between("an entry with a size", 0, 0, data.size());
     } else if (kind == state_report_entry) {
@@ -69,6 +71,9 @@ void check_proposal(const proposal& offered, const member_id& from, log_index in
     if (offered.kind == version_entry) {
         throw_error(errc::protocol_violation, "expected that only the leader raises the snapshot version");
     }
+    if (offered.kind == preamble_entry) {
+        throw_error(errc::protocol_violation, "expected that only the leader proposes a preamble");
+    }
     if (offered.kind == state_report_entry && state_report::decode(offered.data.bytes()).by != from) {
         throw_error(errc::protocol_violation,
                     "expected a report on the sender's state, found one on another member's");
@@ -97,9 +102,10 @@ void check_entries(const append_request& request, const state_machine& machine, 
             check_layout(each.kind, each.data.bytes(), index);
         }
         // A stricter release must still be able to catch up with the commands that earlier ones have committed.
-        if (is_command(each.kind) && index > request.committed) {
+        if ((is_command(each.kind) || each.kind == preamble_entry) && index > request.committed) {
+            const std::span<const std::byte> data = each.data.bytes();
             const std::string defect =
-                find_defect(machine, operation::decode(each.kind, each.data.bytes()).data);
+                find_defect(machine, is_command(each.kind) ? operation::decode(each.kind, data).data : data);
             if (!defect.empty()) {
                 throw_error(errc::protocol_violation, fmt::format("entry {}: {}", index.value, defect));
             }

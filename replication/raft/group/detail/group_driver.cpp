@@ -165,7 +165,7 @@ bool group_driver::screen(const message& received, std::uint64_t cluster_id) {
         send(answer);
         return false;
     };
-    if (group_.is_overloaded()) {
+    if (group_.is_busy()) {
         return refuse(refusal::too_much);
     }
     const std::string defect =

@@ -11,6 +11,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/group/detail/applied_state.hpp>
+#include <phoenix/replication/raft/group/detail/draft_queue.hpp>
 #include <phoenix/replication/raft/group/detail/group_history.hpp>
 #include <phoenix/replication/raft/group/detail/leader_feed.hpp>
 #include <phoenix/replication/raft/group/detail/proposal_queue.hpp>
@@ -209,6 +210,9 @@ public:
     /// True if this member's backlog exceeds service_options::apply_backlog_max.
     [[nodiscard]] bool is_overloaded() const noexcept;
 
+    /// True if this leader must refuse the commands of other members for now.
+    [[nodiscard]] bool is_busy() const noexcept { return is_overloaded() || drafts_.is_full(); }
+
     /// See group::catch_up().
     [[nodiscard]] net::task<result<>> catch_up(net::nanoseconds timeout, std::string action = "reading");
 
@@ -313,6 +317,7 @@ private:
     /// An earlier process has already written log messages for the events up to this entry.
     log_index logged_until_;
 
+    draft_queue drafts_;
     proposal_queue proposals_;
     read_queue reads_;
     /// The id of the latest request_change(), and the place to store the leader's refusal of that request.

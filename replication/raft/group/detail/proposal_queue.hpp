@@ -9,6 +9,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/group/detail/applied_state.hpp>
+#include <phoenix/replication/raft/group/detail/draft_queue.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 
 #include <cstddef>
@@ -57,8 +58,8 @@ struct waiting_operation {
 
 class proposal_queue {
 public:
-    /// Both arguments must outlive the queue.
-    proposal_queue(net::loop& owner, const raft_options& options);
+    /// All arguments must outlive the queue.
+    proposal_queue(net::loop& owner, const raft_options& options, draft_queue& drafts);
 
     proposal_queue(const proposal_queue&) = delete;
     proposal_queue& operator=(const proposal_queue&) = delete;
@@ -125,6 +126,7 @@ private:
 
     net::loop& loop_;
     const raft_options& options_;
+    draft_queue& drafts_;
     /// The id of a proposal is this base plus the operation's number. The base is random, so that no proposal matches a
     /// late refusal that was meant for an earlier process of this member.
     const std::uint64_t proposal_base_;
