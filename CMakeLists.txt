@@ -7,6 +7,7 @@ option(PHOENIX_URING "Build the io_uring driver (liburing)" ON)
 option(PHOENIX_LZ4 "Support LZ4 compression between nodes (liblz4)" ON)
 option(PHOENIX_SNAPPY "Support Snappy compression between nodes (libsnappy)" ON)
 option(PHOENIX_ZSTD "Support Zstandard compression between nodes (libzstd)" ON)
+option(PHOENIX_LUA "Support scripts in phoenix-peer (Lua 5.1, compiled as C++)" ON)
 option(PHOENIX_NCURSES "Support the live view of phoenix-top (ncurses)" ON)
 option(PHOENIX_NET_ONLY "Build and install only net and its simulator" OFF)
 # The tests, benchmarks and examples need all libraries.

@@ -84,7 +84,7 @@ class Job:
     def test_with_cmake(self, scope, *options):
         self.run("configuring", "cmake", "-B", self.build, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None", "-DPHOENIX_WERROR=ON",
                  f"-DCMAKE_CXX_FLAGS={self.env.get('CXXFLAGS', '')}", "-DCMAKE_UNITY_BUILD=ON",
-                 "-DCMAKE_UNITY_BUILD_BATCH_SIZE=128", "-DPHOENIX_FEWER_SEEDS=ON", *options)
+                 "-DCMAKE_UNITY_BUILD_BATCH_SIZE=128", "-DPHOENIX_FEWER_SEEDS=ON", "-DPHOENIX_LUA=OFF", *options)
         self.run("compiling", "ninja", "-C", self.build, "-j", self.jobs, "-k0", "example_phoenix_peer", *scope.targets.split())
         self.run("testing", "ctest", "--test-dir", self.build, "--parallel", self.jobs, "--output-on-failure",
                  "--no-tests=error", "--tests-regex", scope.tests)
@@ -103,7 +103,7 @@ def with_cmake(job, packages, standard, scope, flags=""):
 def with_meson(job, packages, standard):
     job.use_toolchain(packages)
     job.run("configuring", "meson", "setup", "--reconfigure", job.build, "--werror", "--buildtype=plain", "--unity=on",
-            "--unity-size=128", f"-Dcpp_std=c++{standard}", "-Dbenchmarks=false", "-Dtest_folders=codec")
+            "--unity-size=128", f"-Dcpp_std=c++{standard}", "-Dbenchmarks=false", "-Dlua=false", "-Dtest_folders=codec")
     job.run("compiling", "ninja", "-C", job.build, "-j", job.jobs, "-k0", PEER, "tests/codec/phoenix_tests_codec")
     job.run("testing", job.build / "tests/codec/phoenix_tests_codec")
     job.compare_peers()

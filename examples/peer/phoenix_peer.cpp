@@ -59,6 +59,10 @@ public:
 
     [[nodiscard]] std::vector<node_id> absent_members() const override { return node_.absent_members(); }
 
+    void log(net::log_level level, std::string_view event, std::string_view message) override {
+        loop_.log(level, "resp.server", event, message);
+    }
+
     [[nodiscard]] replication::node_status status() const override { return node_.status(); }
 
     [[nodiscard]] replication::node_status brief_status() const override { return node_.brief_status(); }
@@ -241,7 +245,9 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     executor run(keys, around,
                  {.strict_nx = options.strict_nx,
                   .memory_max = options.memory_max,
-                  .consensus_prefixes = options.consensus_prefixes});
+                  .consensus_prefixes = options.consensus_prefixes,
+                  .scripts = options.scripts,
+                  .script_overwrite_prefixes = options.script_overwrite_prefixes});
     run.access().configure(options.access);
     node.set_client_handler(node.objects().types().at<redis_value>(),
                             [&run](const auto& write) { run_client_write(run, write); });

@@ -90,7 +90,8 @@ BOOST_AUTO_TEST_CASE(every_command_has_categories_that_agree_with_its_flags_and_
         const bool has_keys = entry.need != acl_need::nothing && entry.need != acl_need::channel;
         BOOST_TEST(has_keys == (each.first_key != 0));
         BOOST_TEST((entry.need == acl_need::write || entry.later_need == acl_need::write ||
-                    entry.need == acl_need::read_write) == (has_keys && is_in("write")));
+                    entry.need == acl_need::read_write) ==
+                   (has_keys && (is_in("write") || each.name == "eval" || each.name == "evalsha")));
         // Only these commands use data without naming its keys.
         const std::vector<std::string_view> keyless{"dbsize", "flushall", "flushdb", "keys", "scan"};
         BOOST_TEST(((is_in("read") || is_in("write")) && !has_keys) ==
@@ -104,7 +105,8 @@ BOOST_AUTO_TEST_CASE(every_command_has_categories_that_agree_with_its_flags_and_
 BOOST_AUTO_TEST_CASE(each_command_and_subcommand_can_be_denied_on_its_own) {
     office at("");
     for (const acl_command& each : all_acl_commands()) {
-        const bool is_container = each.name == "acl" || each.name == "client" || each.name == "config";
+        const bool is_container =
+            each.name == "acl" || each.name == "client" || each.name == "config" || each.name == "script";
         if (is_container || find_command(each.parent())->has(command_flag::no_auth)) {
             continue;
         }
@@ -160,7 +162,8 @@ BOOST_AUTO_TEST_CASE(before_a_login_only_four_commands_work) {
     BOOST_TEST(at.ann("RESET") == "+RESET\r\n");
     std::string served;
     for (const acl_command& each : all_acl_commands()) {
-        const bool is_container = each.name == "acl" || each.name == "client" || each.name == "config";
+        const bool is_container =
+            each.name == "acl" || each.name == "client" || each.name == "config" || each.name == "script";
         if (!is_container && !at.ann(request_for(each, "1")).ends_with(no_login + 1)) {
             served += std::string(each.name) + " ";
         }
@@ -237,7 +240,7 @@ BOOST_AUTO_TEST_CASE(an_invalid_or_unsupported_rule_changes_nothing_and_shows_no
     office at("+get ~a");
     const std::string before = at.admin("ACL LIST");
     for (const std::string rule :
-         {"(+get", "+select|0", "+eval", "%R", "%~a", "hunter2", "<hunter2", "#hunter2", "+get>hunter2"}) {
+         {"(+get", "+select|0", "+lpush", "%R", "%~a", "hunter2", "<hunter2", "#hunter2", "+get>hunter2"}) {
         for (const std::string name : {"ann", "bob"}) {
             const std::string reply = at.admin("ACL SETUSER " + name + " +set >hunter1 " + rule);
             BOOST_TEST(reply.starts_with("-ERR Error in ACL SETUSER modifier"), rule);

@@ -79,6 +79,11 @@ struct fake_cluster final : cluster {
 
     [[nodiscard]] std::size_t used_memory() override { return memory; }
 
+    void log(net::log_level /*level*/, std::string_view /*event*/, std::string_view message) override {
+        logged.emplace_back(message);
+    }
+
+    std::vector<std::string> logged;
     replication::update_log no_updates{0};
     bool loads = false;
     std::size_t memory = 0;

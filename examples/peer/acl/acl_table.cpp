@@ -31,6 +31,7 @@ constexpr acl_categories slow = named("slow");
 constexpr acl_categories dangerous = named("dangerous");
 constexpr acl_categories connection = named("connection");
 constexpr acl_categories transaction = named("transaction");
+constexpr acl_categories scripting = named("scripting") | slow;
 constexpr acl_categories operating = named("admin") | slow | dangerous;
 
 // SET also needs the permission to read if it has the option GET: see acl_user::check().
@@ -72,6 +73,10 @@ constexpr std::array entries{
     acl_command{"del", write | keyspace | slow, acl_need::write},
     acl_command{"discard", transaction | fast},
     acl_command{"echo", connection | fast},
+    acl_command{"eval", scripting, acl_need::read_write},
+    acl_command{"eval_ro", scripting, acl_need::read},
+    acl_command{"evalsha", scripting, acl_need::read_write},
+    acl_command{"evalsha_ro", scripting, acl_need::read},
     acl_command{"exec", transaction | slow},
     acl_command{"exists", read | keyspace | fast, acl_need::any},
     acl_command{"expire", write | keyspace | fast, acl_need::write},
@@ -168,6 +173,12 @@ constexpr std::array entries{
     acl_command{"sadd", write | set | fast, acl_need::write},
     acl_command{"scan", read | keyspace | slow},
     acl_command{"scard", read | set | fast, acl_need::any},
+    acl_command{"script", slow},
+    acl_command{"script|exists", scripting, acl_need::nothing, -3},
+    acl_command{"script|flush", scripting},
+    acl_command{"script|help", scripting, acl_need::nothing, 2},
+    acl_command{"script|kill", scripting, acl_need::nothing, 2},
+    acl_command{"script|load", scripting, acl_need::nothing, 3},
     acl_command{"sdiff", read | set | slow, acl_need::read},
     acl_command{"sdiffstore", write | set | slow, acl_need::write}.and_later_keys(acl_need::read),
     acl_command{"select", connection | fast},

@@ -136,15 +136,17 @@ void access_control::record(const acl_denial& denial, std::string_view user, con
 
     ++denials_[static_cast<std::size_t>(denial.why)];
     acl_log_entry added{denial.why,
-                        client.block != nullptr || client.runs_block,
+                        client.runs_script                             ? "lua"
+                        : client.block != nullptr || client.runs_block ? "multi"
+                                                                       : "toplevel",
                         std::string(denial.object.substr(0, text_bytes_max)),
                         std::string(user.substr(0, text_bytes_max)),
                         describe_client(client, now).substr(0, text_bytes_max),
                         now};
     const auto end = log_.begin() + std::min(std::ssize(log_), compared_max);
     const auto similar = std::find_if(log_.begin(), end, [&](const acl_log_entry& each) {
-        return each.why == added.why && each.is_in_block == added.is_in_block &&
-               each.object == added.object && each.user == added.user && now - each.time <= merged_within;
+        return each.why == added.why && each.context == added.context && each.object == added.object &&
+               each.user == added.user && now - each.time <= merged_within;
     });
     if (similar != end) {
         added.count += similar->count;

@@ -70,7 +70,8 @@ struct client_login {
 /// An entry of ACL LOG. It stands for `count` similar refusals.
 struct acl_log_entry {
     acl_denial::reason why;
-    bool is_in_block;
+    /// "toplevel", "multi" or "lua".
+    std::string_view context;
     std::string object;
     std::string user;
     /// The client and the time of the last refusal.

@@ -182,7 +182,7 @@ void acl_log(call& c) {
         c.reply.map(7);
         c.reply.key("count").integer(static_cast<std::int64_t>(entry.count));
         c.reply.key("reason").bulk(acl_reason_names[static_cast<std::size_t>(entry.why)]);
-        c.reply.key("context").bulk(entry.is_in_block ? "multi" : "toplevel");
+        c.reply.key("context").bulk(entry.context);
         c.reply.key("object").bulk(entry.object);
         c.reply.key("username").bulk(entry.user);
         c.reply.key("age-seconds").real(std::chrono::duration<double>(age).count());

@@ -230,6 +230,12 @@ void run_scan(call& c);
 template <class Call>
 void run_sscan(Call& c);
 
+// --- ordinary_scripts.cpp and script_commands.cpp
+
+/// Also runs EVALSHA, EVAL_RO and EVALSHA_RO.
+void run_eval(call& c);
+void run_script_command(call& c);
+
 // --- transaction.cpp
 
 void run_discard(call& c);

@@ -180,9 +180,9 @@ void run_set(Call& c) {
     const string_options options(c.arguments, string_options::command_kind::set);
     const std::uint64_t deadline = options.unit ? deadline_argument(c, options.time, *options.unit) : never;
     if constexpr (Call::is_ordinary) {
-        if (options.only_new && options.unit && c.owner.options().strict_nx) {
-            refuse("ERR SET with NX and an expiry is refused by --strict-nx: it may succeed at two peers at "
-                   "once");
+        // A script that sets 0 starts a counter.
+        if (options.only_new && options.unit && !(c.client.runs_script && c[2] == "0")) {
+            c.owner.check_lock_attempt(c[1]);
         }
     }
     // Only NX, XX and KEEPTTL need to look up the key before it is written.

@@ -59,6 +59,12 @@ constexpr std::array commands{
     command{"discard", 1, of_blocks, 0, 0, 0, run_discard, "transactions", "Discards a MULTI block."},
     command{"echo", 2, of_connections, 0, 0, 0, run_ping, "connection", "Returns the given string.",
             run_ping},
+    command{"eval", -3, none, 3, counted_keys, 1, run_eval, "scripting", "Runs a Lua script."},
+    command{"eval_ro", -3, none, 3, counted_keys, 1, run_eval, "scripting",
+            "Runs a Lua script that only reads."},
+    command{"evalsha", -3, none, 3, counted_keys, 1, run_eval, "scripting", "Runs a cached script."},
+    command{"evalsha_ro", -3, none, 3, counted_keys, 1, run_eval, "scripting",
+            "Runs a cached script that only reads."},
     command{"exec", 1, flag::loading | flag::immediate, 0, 0, 0, run_exec, "transactions",
             "Runs a MULTI block."},
     command{"exists", -2, fast_reading, 1, -1, 1, run_exists, "generic", "Counts how many of the keys exist.",
@@ -183,6 +189,8 @@ constexpr std::array commands{
     command{"scan", -2, reading, 0, 0, 0, run_scan, "generic", "Iterates over the keys."},
     command{"scard", 2, fast_reading, 1, 1, 1, run_scard, "set", "Returns the number of members of a set.",
             run_scard},
+    command{"script", -2, at_any_time, 0, 0, 0, run_script_command, "scripting",
+            "A container for commands on the cache of scripts."},
     command{"sdiff", -2, reading, 1, -1, 1, run_combine, "set", "Returns the difference of sets.",
             run_combine},
     command{"sdiffstore", -3, adding, 1, -1, 1, run_combine_and_store, "set",
@@ -659,6 +667,71 @@ outcome executor::resume(client_state& client, reply_writer& reply) {
         }
         return then;
     });
+}
+
+key_kind executor::admit_scripted(client_state& client, const command& what,
+                                  std::span<const std::string_view> request, bool allows_oom) {
+    if (needs_authorization(client, what)) [[unlikely]] {
+        const acl_user& user = *client.login.user;
+        if (const std::optional<acl_denial> denial = user.check(what, request)) {
+            access_.record(*denial, user.name(), client, peers_.uptime());
+            refuse("ERR ACL failure in script: " +
+                   (denial->why == acl_denial::reason::command
+                        ? fmt::format("User {} has no permissions to run the '{}' command", user.name(),
+                                      denial->object)
+                        : fmt::format("No permissions to access a {}",
+                                      acl_reason_names[static_cast<std::size_t>(denial->why)])));
+        }
+    }
+    check_database(client, what, request);
+    if (!allows_oom) {
+        refuse_if_full(what);
+    }
+    return kind_of_keys(options_.consensus_prefixes, what, request);
+}
+
+void executor::make_room_for_script() {
+    if (reserved_bytes_ > keys_.delta_bytes_max() / 4) {
+        static_cast<void>(peers_.mark());
+        reserved_bytes_ = 0;
+    }
+}
+
+void executor::run_scripted(client_state& client, const command& what,
+                            std::span<const std::string_view> request, reply_writer& reply) {
+    if (const std::uint64_t bytes = estimate_delta(what, request); bytes > 0) {
+        if (reserved_bytes_ + bytes > keys_.delta_bytes_max()) {
+            refuse(
+                fmt::format("ERR the script writes too much: its changes must fit into {} bytes (the lowest "
+                            "object_bytes_max of all members)",
+                            keys_.delta_bytes_max()));
+        }
+        reserved_bytes_ += bytes;
+    }
+    for (outcome step = run(client, what, request, reply); step.what == outcome::kind::pause;) {
+        step = resume(client, reply);
+    }
+    if (what.has(command_flag::write)) {
+        keys_.keep_together();
+    }
+}
+
+void executor::check_lock_attempt(std::string_view key) {
+    constexpr std::string_view risk =
+        "it may succeed at two peers at once. For a lock, add the key's prefix to "
+        "--consensus-prefix";
+    if (options_.strict_nx) {
+        refuse(fmt::format("ERR SET with NX and an expiry is refused by --strict-nx: {}", risk));
+    }
+    if (!std::exchange(has_warned_of_lock_, true)) {
+        // The rest of a key may be a secret, such as the id of a session.
+        constexpr std::size_t shown_bytes = 12;
+        peers_.log(
+            net::log_level::warning, "set_nx_is_no_lock",
+            fmt::format("SET with NX and an expiry was used on an ordinary key that begins with {}: {}. "
+                        "--strict-nx refuses such commands. This is logged only once",
+                        quote_key(key.substr(0, shown_bytes)), risk));
+    }
 }
 
 void executor::run_trusted(std::span<const std::string_view> request, reply_writer& reply) {

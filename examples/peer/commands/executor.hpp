@@ -25,6 +25,7 @@
 #include <peer/protocol/command_error.hpp>
 #include <peer/protocol/protocol.hpp>
 #include <peer/protocol/raft_request.hpp>
+#include <peer/scripts/script_cache.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -91,6 +92,9 @@ public:
     /// Calls net::loop::measure_turns() for this peer's loop. Null ends the measurement.
     virtual void measure_turns(net::histogram* /*into*/) {}
 
+    /// Calls net::loop::log(), which limits the rate of messages with the same `event`.
+    virtual void log(net::log_level /*level*/, std::string_view /*event*/, std::string_view /*message*/) {}
+
     /// Returns null if this server has no presence.
     [[nodiscard]] virtual std::shared_ptr<replication::presence_registry> rooms() { return nullptr; }
 
@@ -126,7 +130,9 @@ struct client_state {
     bool has_unanswered_write = false;
     /// The requests queued since MULTI; null outside a block.
     std::unique_ptr<transaction> block;
+    /// True while a block or a script runs.
     bool runs_block = false;
+    bool runs_script = false;
     /// The keys passed to WATCH since the last EXEC. Only consensus keys can be watched.
     watched_keys watched;
     /// True after READONLY: reads of consensus keys may be stale.
@@ -180,11 +186,15 @@ struct outcome {
 
 struct executor_options {
     /// Refuses SET with NX and an expiry. Clients use that command as a lock, but it may succeed at two peers at once.
+    /// Otherwise, its first use logs a warning.
     bool strict_nx = false;
     /// Refuses commands that add data while cluster::used_memory() exceeds this number of bytes; 0 for no limit.
     std::size_t memory_max = 0;
     /// The keys that the Raft group stores. All other keys are ordinary keys.
     key_prefixes consensus_prefixes{std::vector<std::string>{"raft:"}};
+    script_limits scripts = {};
+    /// The ordinary keys that scripts may overwrite and delete.
+    key_prefixes script_overwrite_prefixes = {};
 };
 
 class executor {
@@ -217,6 +227,23 @@ public:
 
     /// Throws command_error if the permissions for a request of a MULTI block were lost after it was queued.
     void authorize_queued(client_state& client, std::span<const std::string_view> request);
+
+    /// Returns the kind of keys that a script's request uses. Throws command_error if the client may not make it, or
+    /// if it adds data above the memory limit without `allows_oom`.
+    [[nodiscard]] key_kind admit_scripted(client_state& client, const command& what,
+                                          std::span<const std::string_view> request, bool allows_oom);
+
+    /// Sends earlier changes if they leave little room. The changes of a script cannot be sent before it ends.
+    void make_room_for_script();
+
+    /// Runs an admitted request on ordinary keys without pausing. Throws command_error if the script writes too much.
+    void run_scripted(client_state& client, const command& what, std::span<const std::string_view> request,
+                      reply_writer& reply);
+
+    [[nodiscard]] script_cache& scripts() noexcept { return scripts_; }
+
+    /// Applies executor_options::strict_nx to a SET with NX and an expiry.
+    void check_lock_attempt(std::string_view key);
 
     /// Revokes the logins of deleted users, and disconnects their clients. `caller` is left to get its reply first.
     void disconnect_deleted_users(const client_state& caller);
@@ -296,6 +323,8 @@ private:
     /// Null unless turns are being measured.
     std::unique_ptr<net::histogram> turn_times_;
     access_control access_;
+    script_cache scripts_{options_.scripts};
+    bool has_warned_of_lock_ = false;
 };
 
 } // namespace resp

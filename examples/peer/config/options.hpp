@@ -59,6 +59,8 @@ struct peer_options {
     phoenix::codec::compression snapshot_compression = phoenix::codec::compression::zlib;
     bool strict_nx = false; ///< see executor_options
     key_prefixes consensus_prefixes = executor_options().consensus_prefixes;
+    script_limits scripts;
+    key_prefixes script_overwrite_prefixes;
     std::chrono::seconds client_keepalive{300};
     server_options clients;
     port_options ports;
