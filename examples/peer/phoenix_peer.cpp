@@ -18,6 +18,7 @@
 #include <peer/commands/heap.hpp>
 #include <peer/commands/operation_commands.hpp>
 #include <peer/config/options.hpp>
+#include <peer/consensus/prefix_change.hpp>
 #include <peer/server/descriptor_limit.hpp>
 #include <peer/server/metrics_server.hpp>
 #include <peer/server/program_metrics.hpp>
@@ -47,8 +48,9 @@ using namespace resp;
 
 class node_cluster final : public cluster {
 public:
-    node_cluster(net::loop& here, replication::node& node, const raft_frontend& consensus)
-        : loop_(here), node_(node), consensus_(consensus), started_(here.now()) {
+    node_cluster(net::loop& here, replication::node& node, const raft_frontend& consensus,
+                 prefix_change& prefixes)
+        : loop_(here), node_(node), consensus_(consensus), prefixes_(prefixes), started_(here.now()) {
         node_.set_memory_gauge([this] { return used_memory(); });
     }
 
@@ -100,9 +102,20 @@ public:
     [[nodiscard]] bool is_loading() const noexcept override { return !has_rejoined_ || node_.is_loading(); }
 
     [[nodiscard]] std::string describe_loading() const override {
-        return consensus_.is_outside_list()
-                   ? "this peer is not in the member list: it has left, or has not joined yet"
-                   : cluster::describe_loading();
+        if (consensus_.is_outside_list()) {
+            return "this peer is not in the member list: it has left, or has not joined yet";
+        }
+        return prefixes_.is_pending() ? prefixes_.obstacle() : cluster::describe_loading();
+    }
+
+    [[nodiscard]] bool is_changing_prefixes() const noexcept override { return prefixes_.is_pending(); }
+
+    [[nodiscard]] const raft_keyspace* consensus_keys() const override {
+        return consensus_.is_in_group() ? &consensus_.keys() : nullptr;
+    }
+
+    [[nodiscard]] bool has_all_consensus_keys() const noexcept override {
+        return consensus_.group().is_readable();
     }
 
     [[nodiscard]] std::size_t used_memory() override { return allocated_bytes() + node_.buffers().bytes(); }
@@ -113,8 +126,9 @@ public:
 
     [[nodiscard]] std::string describe_group() const override { return consensus_.describe(); }
 
-    /// Keeps this peer loading until it has its votes. Operators replace the next peer once this one answers PING.
-    [[nodiscard]] net::task<> rejoin() {
+    /// Keeps this peer loading until it has its votes, and its prefixes hide no key. Operators replace the next peer
+    /// once this one answers PING.
+    [[nodiscard]] net::task<> rejoin(const keyspace& keys) {
         try {
             co_await node_.caught_up();
         } catch (const std::system_error& e) {
@@ -124,6 +138,7 @@ public:
             co_return;
         }
         co_await node_.until_rejoined();
+        co_await prefixes_.settle(keys, consensus_);
         has_rejoined_ = true;
     }
 
@@ -131,6 +146,7 @@ private:
     net::loop& loop_;
     replication::node& node_;
     const raft_frontend& consensus_;
+    prefix_change& prefixes_;
     net::monotonic_time started_;
     bool has_rejoined_ = false;
 };
@@ -184,7 +200,7 @@ net::task<> serve_until_stopped(client_ports* doors, executor* run, replication:
 net::task<> run_all(net::scope& children, replication::node* node, client_ports* doors, executor* run,
                     net::loop* here, raft_frontend* consensus, node_cluster* around, server_options clients) {
     children.spawn(node->run());
-    children.spawn(around->rejoin());
+    children.spawn(around->rejoin(run->keys()));
     children.spawn(release_free_memory(here, &node->objects(), &node->buffers()));
     children.spawn(sweep_expired(&run->keys()));
     children.spawn(doors->watch_certificates());
@@ -238,8 +254,10 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     if (options.bootstrap_expect == 0) {
         group.follow_members(0); // the operator chooses the members, with PHOENIX.RAFT
     }
-    raft_frontend consensus(node, group, *raft_values, options.data, node.members());
-    node_cluster around(here, node, consensus);
+    raft_frontend consensus(node, group, *raft_values, options.consensus_prefixes, options.data,
+                            node.members());
+    prefix_change prefixes(options.consensus_prefixes, options.data);
+    node_cluster around(here, node, consensus, prefixes);
     const node_clock clock(here, node);
     keyspace keys(node.objects(), clock);
     executor run(keys, around,

@@ -93,7 +93,8 @@ BOOST_AUTO_TEST_CASE(every_command_has_categories_that_agree_with_its_flags_and_
                     entry.need == acl_need::read_write) ==
                    (has_keys && (is_in("write") || each.name == "eval" || each.name == "evalsha")));
         // Only these commands use data without naming its keys.
-        const std::vector<std::string_view> keyless{"dbsize", "flushall", "flushdb", "keys", "scan"};
+        const std::vector<std::string_view> keyless{"dbsize", "flushall",  "flushdb",
+                                                    "keys",   "randomkey", "scan"};
         BOOST_TEST(((is_in("read") || is_in("write")) && !has_keys) ==
                    (std::ranges::count(keyless, each.name) == 1));
     }

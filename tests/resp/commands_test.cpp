@@ -203,7 +203,8 @@ BOOST_AUTO_TEST_CASE(deleted_keys_are_no_longer_listed_or_counted) {
     BOOST_TEST(run({"FLUSHALL", "SYNC"}) == ok);
     BOOST_TEST(run({"DBSIZE"}) == ":0\r\n");
     BOOST_TEST(run({"KEYS", "*"}) == "*0\r\n");
-    BOOST_TEST(run({"RANDOMKEY"}) == "-ERR unknown command 'RANDOMKEY', with args beginning with: \r\n");
+    BOOST_TEST(run({"RANDOMKEY"}) == "$-1\r\n");
+    BOOST_TEST(run({"SWAPDB"}) == "-ERR unknown command 'SWAPDB', with args beginning with: \r\n");
 }
 
 BOOST_AUTO_TEST_CASE(the_key_counts_include_changes_by_other_peers) {

@@ -4,6 +4,7 @@
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -172,6 +173,45 @@ BOOST_AUTO_TEST_CASE(an_entry_copies_a_bounded_amount) {
     BOOST_TEST(here.run({"COPY", "16", "17"}) == ":1\r\n");
 }
 
+BOOST_AUTO_TEST_CASE(a_scan_returns_each_lasting_key_once_while_others_come_and_go) {
+    lab here;
+    for (int number = 0; number < 100; ++number) {
+        here.run({"SET", std::to_string(number), "1"});
+    }
+    std::multiset<std::string> seen;
+    std::uint64_t cursor = 0;
+    do {
+        const raft_keyspace::page page = here.keys.scan(cursor, 7);
+        seen.insert(page.keys.begin(), page.keys.end());
+        cursor = page.next_cursor;
+        if (!page.keys.empty()) {
+            here.run({"DEL", std::string(page.keys.back())});
+        }
+        here.run({"SET", std::to_string(here.index) + " brief", "1", "PX", "3"});
+        here.now += 1ms;
+    } while (cursor != 0);
+    for (int number = 0; number < 100; ++number) {
+        BOOST_TEST(seen.count(std::to_string(number)) == 1U);
+    }
+    BOOST_TEST(here.keys.scan(0, 1000).keys.size() == here.keys.size());
+}
+
+BOOST_AUTO_TEST_CASE(a_key_without_any_of_the_prefixes_is_found) {
+    lab here;
+    for (const char* const key : {"a1", "a2", "b\xff!", "c", "\xff!"}) {
+        here.run({"SET", key, "1"});
+    }
+    const auto outside = [&](std::vector<std::string> prefixes) {
+        const std::string* const found = here.keys.find_outside(key_prefixes(std::move(prefixes)));
+        return found != nullptr ? *found : "none";
+    };
+    BOOST_TEST(outside({""}) == "none");
+    BOOST_TEST(outside({"\xff", "c", "b\xff", "a1", "a", "0"}) == "none");
+    BOOST_TEST(outside({"a", "b\xff", "\xff"}) == "c");
+    BOOST_TEST(outside({"a1", "b", "c"}) == "a2");
+    BOOST_TEST(outside({"a", "b", "c"}) == "\xff!");
+}
+
 BOOST_AUTO_TEST_CASE(a_snapshot_contains_everything) {
     lab here;
     here.run({"SET", "a", "1", "PX", "5000"});
@@ -182,6 +222,7 @@ BOOST_AUTO_TEST_CASE(a_snapshot_contains_everything) {
     phoenix::crdt::byte_writer saved;
     here.keys.snapshot(saved);
     lab other;
+    other.run({"SET", "replaced", "1"});
     phoenix::crdt::byte_reader in(saved.bytes());
     other.keys.restore(in);
     BOOST_TEST(in.remaining() == 0U);
@@ -190,6 +231,7 @@ BOOST_AUTO_TEST_CASE(a_snapshot_contains_everything) {
     parts->write_next(part);
     phoenix::crdt::byte_reader rest(part.bytes());
     other.keys.restore_part(rest);
+    BOOST_TEST(other.keys.scan(0, 10).keys.size() == 2U);
     BOOST_TEST(other.keys.version("gone").deletions == 1U);
     BOOST_TEST(other.run({"PEXPIRETIME", "a"}) == ":1015000\r\n");
     other.now += 4s;

@@ -220,13 +220,23 @@ std::string_view check_subcommand(const call& c);
 /// Returns the name that the TYPE command reports for this type.
 [[nodiscard]] std::string_view name_of(redis_value::type type) noexcept;
 
-void run_dbsize(call& c);
-void run_flushall(call& c);
-void run_keys(call& c);
-/// Defined for `call` and `raft_call`.
+/// For a command on all keys: false if the request is invalid, or if its pattern rules out all consensus keys.
+[[nodiscard]] bool covers_consensus_keys(const key_prefixes& consensus, const command& what,
+                                         std::span<const std::string_view> request);
+
+/// These are defined for `call` and `raft_call`.
+template <class Call>
+void run_dbsize(Call& c);
+template <class Call>
+void run_flushall(Call& c);
+template <class Call>
+void run_keys(Call& c);
+template <class Call>
+void run_randomkey(Call& c);
+template <class Call>
+void run_scan(Call& c);
 template <class Call>
 void run_hscan(Call& c);
-void run_scan(call& c);
 template <class Call>
 void run_sscan(Call& c);
 

@@ -50,7 +50,8 @@ constexpr std::array commands{
             "A container for configuration commands."},
     command{"copy", -3, adding, 1, 2, 1, run_copy, "generic", "Copies a value and its expiry to another key.",
             run_copy},
-    command{"dbsize", 1, fast_reading, 0, 0, 0, run_dbsize, "server", "Returns the number of keys."},
+    command{"dbsize", 1, fast_reading, 0, 0, 0, run_dbsize, "server", "Returns the number of keys.",
+            run_dbsize},
     command{"decr", 2, fast_adding, 1, 1, 1, run_decr, "string",
             "Subtracts one from the integer value of a key.", run_decr},
     command{"decrby", 3, fast_adding, 1, 1, 1, run_decr, "string",
@@ -75,9 +76,10 @@ constexpr std::array commands{
             "Sets when a key expires, in seconds since 1970.", run_expire<unix_seconds>},
     command{"expiretime", 2, fast_reading, 1, 1, 1, run_ttl<unix_seconds>, "generic",
             "Returns when a key expires, in seconds since 1970.", run_ttl<unix_seconds>},
-    command{"flushall", -1, writing, 0, 0, 0, run_flushall, "server",
-            "Deletes all keys that this peer sees."},
-    command{"flushdb", -1, writing, 0, 0, 0, run_flushall, "server", "Deletes all keys that this peer sees."},
+    command{"flushall", -1, writing, 0, 0, 0, run_flushall, "server", "Deletes all keys that this peer sees.",
+            run_flushall},
+    command{"flushdb", -1, writing, 0, 0, 0, run_flushall, "server", "Deletes all keys that this peer sees.",
+            run_flushall},
     command{"get", 2, fast_reading, 1, 1, 1, run_get, "string", "Returns the string value of a key.",
             run_get},
     command{"getbit", 3, fast_reading, 1, 1, 1, run_getbit, "bitmap", "Returns a bit of a string.",
@@ -124,7 +126,8 @@ constexpr std::array commands{
     command{"incrbyfloat", 3, fast_adding, 1, 1, 1, refuse_ordinary, "string",
             "Adds a decimal number to a consensus key.", run_incrbyfloat},
     command{"info", -1, at_any_time, 0, 0, 0, run_info, "server", "Returns information about this peer."},
-    command{"keys", 2, reading, 0, 0, 0, run_keys, "generic", "Returns all keys that match a pattern."},
+    command{"keys", 2, reading, 0, 0, 0, run_keys, "generic", "Returns all keys that match a pattern.",
+            run_keys},
     command{"mget", -2, fast_reading, 1, -1, 1, run_mget, "string", "Returns the string values of keys.",
             run_mget},
     command{"mset", -3, adding, 1, -1, 2, run_mset, "string", "Sets keys.", run_mset},
@@ -176,6 +179,8 @@ constexpr std::array commands{
             "Returns the time to live of a key, in milliseconds.", run_ttl<milliseconds_from_now>},
     command{"quit", -1, before_login | flag::immediate, 0, 0, 0, run_quit, "connection",
             "Closes the connection."},
+    command{"randomkey", 1, reading, 0, 0, 0, run_randomkey, "generic", "Returns a random key.",
+            run_randomkey},
     command{"readonly", 1, of_connections, 0, 0, 0, run_readonly, "connection",
             "Allows stale reads of consensus keys."},
     command{"readwrite", 1, of_connections, 0, 0, 0, run_readwrite, "connection", "Ends READONLY."},
@@ -186,7 +191,7 @@ constexpr std::array commands{
     command{"reset", 1, before_login | flag::immediate, 0, 0, 0, run_reset, "connection",
             "Resets the connection."},
     command{"sadd", -3, fast_adding, 1, 1, 1, run_sadd, "set", "Adds members to a set.", run_sadd},
-    command{"scan", -2, reading, 0, 0, 0, run_scan, "generic", "Iterates over the keys."},
+    command{"scan", -2, reading, 0, 0, 0, run_scan, "generic", "Iterates over the keys.", run_scan},
     command{"scard", 2, fast_reading, 1, 1, 1, run_scard, "set", "Returns the number of members of a set.",
             run_scard},
     command{"script", -2, at_any_time, 0, 0, 0, run_script_command, "scripting",
@@ -341,10 +346,16 @@ std::int64_t integer_argument(std::string_view text) {
 
 namespace {
 
+/// True for the commands that clients send with the keys from a SCAN, and that treat each key on its own.
+[[nodiscard]] bool takes_mixed_keys(const command& what) noexcept {
+    constexpr std::array<std::string_view, 5> names{"del", "exists", "mget", "touch", "unlink"};
+    return std::ranges::find(names, what.name) != names.end();
+}
+
 /// Returns the kind of keys that a request uses. Refuses the request if it mixes consensus keys and ordinary keys, or
-/// if its command is not supported for consensus keys.
+/// if its command is not supported for consensus keys. With `may_span`, some commands may mix them.
 [[nodiscard]] key_kind kind_of_keys(const key_prefixes& consensus, const command& what,
-                                    std::span<const std::string_view> request) {
+                                    std::span<const std::string_view> request, bool may_span = false) {
     if (what.first_key == 0) {
         if (is_revision_request(request)) {
             if (!consensus.matches(request[2])) {
@@ -353,7 +364,7 @@ namespace {
             }
             return key_kind::consensus;
         }
-        return what.raft_handler != nullptr ? key_kind::none : key_kind::ordinary;
+        return what.raft_handler != nullptr && !what.uses_all_keys() ? key_kind::none : key_kind::ordinary;
     }
     const auto first = static_cast<std::size_t>(what.first_key);
     const auto step = static_cast<std::size_t>(what.key_step);
@@ -364,6 +375,9 @@ namespace {
     const bool is_consensus = consensus.matches(request[first]);
     for (std::size_t at = first + step; at < end; at += step) {
         if (consensus.matches(request[at]) != is_consensus) {
+            if (may_span && takes_mixed_keys(what)) {
+                return key_kind::both;
+            }
             refuse("ERR a command can use either consensus keys or ordinary keys");
         }
     }
@@ -539,10 +553,15 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
             authorize(client, *found, request);
         }
         check_database(client, *found, request);
-        keys = kind_of_keys(options_.consensus_prefixes, *found, request);
+        keys = kind_of_keys(options_.consensus_prefixes, *found, request, client.block == nullptr);
+        if (found->first_key == 0) {
+            keys = kind_of_keyless(client, *found, request, keys);
+        }
         // Consensus keys are served even during loading, since the Raft group brings this peer up to date first.
         if (keys != key_kind::consensus) {
             refuse_if_loading(*found);
+        } else if (peers_.is_changing_prefixes()) {
+            refuse_loading(peers_);
         }
         refuse_if_full(*found);
     } catch (const command_error& refused) {
@@ -569,7 +588,34 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         client.last = found;
         return {.what = outcome::kind::agree};
     }
+    if (keys == key_kind::both) [[unlikely]] {
+        ++executed_;
+        client.last = found;
+        return {.what = outcome::kind::span};
+    }
     return run(client, *found, request, reply);
+}
+
+key_kind executor::kind_of_keyless(const client_state& client, const command& what,
+                                   std::span<const std::string_view> request, key_kind usual) const {
+    if (!what.uses_all_keys()) {
+        const bool spans = what.handler == run_exec && client.block != nullptr && client.block->is_spanning();
+        return spans ? key_kind::both : usual;
+    }
+    const key_prefixes& prefixes = options_.consensus_prefixes;
+    if (prefixes.matches_all() && client.block != nullptr) {
+        return key_kind::consensus;
+    }
+    // A cluster that does not use Raft has no group to ask.
+    const bool needs_group = prefixes.matches_all() || peers_.consensus_keys() != nullptr;
+    return needs_group && covers_consensus_keys(prefixes, what, request) ? key_kind::both : usual;
+}
+
+outcome executor::run_locally(client_state& client, std::span<const std::string_view> request,
+                              reply_writer& reply) {
+    refuse_if_loading(*client.last);
+    --executed_; // both execute() and run() count the request
+    return run(client, *client.last, request, reply);
 }
 
 std::uint64_t executor::estimate_delta(const command& what, std::span<const std::string_view> request) const {
@@ -740,6 +786,9 @@ void executor::run_trusted(std::span<const std::string_view> request, reply_writ
         const command& what = find(caller, request);
         if (kind_of_keys(options_.consensus_prefixes, what, request) == key_kind::consensus) {
             refuse("ERR consensus keys can be used only by Redis clients");
+        }
+        if (peers_.is_changing_prefixes()) {
+            refuse_loading(peers_);
         }
         refuse_if_full(what);
         for (outcome step = run(caller, what, request, reply); step.what == outcome::kind::pause;) {

@@ -44,6 +44,7 @@ namespace net = phoenix::net;
 namespace replication = phoenix::replication;
 
 struct command;
+class raft_keyspace;
 
 /// The name and the value of an entry of PHOENIX.PRESENCE.
 using named_value = std::pair<std::string, std::string>;
@@ -83,6 +84,15 @@ public:
     [[nodiscard]] virtual std::string describe_loading() const {
         return "Redis is loading the dataset in memory";
     }
+
+    /// True while a loading peer also refuses commands on consensus keys (prefix_change.hpp).
+    [[nodiscard]] virtual bool is_changing_prefixes() const noexcept { return false; }
+
+    /// Returns this peer's copy of the consensus keys, which may be stale; null unless it is a member of their group.
+    [[nodiscard]] virtual const raft_keyspace* consensus_keys() const { return nullptr; }
+
+    /// False while that copy is being restored from a snapshot.
+    [[nodiscard]] virtual bool has_all_consensus_keys() const noexcept { return true; }
 
     /// Returns the number of bytes that the process has allocated. The value may be some milliseconds old.
     [[nodiscard]] virtual std::size_t used_memory() = 0;
@@ -124,6 +134,8 @@ struct client_state {
     bool has_skipped_write = false;
     /// True if `mark` stands for such a write. WAIT then waits for all data of this peer.
     bool needs_barrier = false;
+    /// The log entry of the client's last write to consensus keys; 0 if there was none.
+    replication::raft::log_index last_raft_write;
     /// True if the client has written since its last replies were sent.
     bool needs_commit = false;
     /// True if the reply to a write is still to be sent. It waits while the node is throttled (--lag-max).
@@ -171,6 +183,7 @@ struct outcome {
         reach,
         sync,     ///< the caller fetches all keys of `peer`, and replies with their number
         agree,    ///< the caller passes the request to raft_connection or raft_frontend
+        span,     ///< the caller passes the request to raft_frontend::span()
         visit,    ///< the caller passes the request to answer_conflicts()
         acl_file, ///< the caller passes the request to answer_acl_file()
         login,    ///< the caller waits for login_throttle::delay, then passes the request to answer_login()
@@ -215,6 +228,13 @@ public:
     /// Throws only std::bad_alloc: other errors become the reply. An empty request has no reply.
     [[nodiscard]] outcome execute(client_state& client, std::span<const std::string_view> request,
                                   reply_writer& reply);
+
+    /// Runs the part of a request with outcome::kind::span that needs no other peer. Throws like refuse_if_loading().
+    [[nodiscard]] outcome run_locally(client_state& client, std::span<const std::string_view> request,
+                                      reply_writer& reply);
+
+    /// Throws command_error if this peer is loading, unless the command is allowed then.
+    void refuse_if_loading(const command& what) const;
 
     /// Continues a request that has paused. The request must still be valid, and `reply` must be the same object.
     [[nodiscard]] outcome resume(client_state& client, reply_writer& reply);
@@ -298,7 +318,9 @@ private:
                                       std::span<const std::string_view> request) const;
     /// Throws command_error unless the client may make this request.
     void authorize(client_state& client, const command& what, std::span<const std::string_view> request);
-    void refuse_if_loading(const command& what) const;
+    /// Returns the kind of keys for a request without named keys. `usual` is the kind without a Raft group.
+    [[nodiscard]] key_kind kind_of_keyless(const client_state& client, const command& what,
+                                           std::span<const std::string_view> request, key_kind usual) const;
     void refuse_if_full(const command& what);
     static outcome refuse_request(client_state& client, std::span<const std::string_view> request,
                                   std::string_view why, reply_writer& reply);

@@ -1,6 +1,7 @@
 #include <phoenix/config.hpp>
 
 #include <peer/commands/command.hpp>
+#include <peer/keyspace/raft_keyspace.hpp>
 
 #include <fmt/format.h>
 
@@ -99,6 +100,17 @@ std::string operating_system() {
     utsname system{};
     ::uname(&system);
     return fmt::format("{} {} {}", system.sysname, system.release, system.machine);
+}
+
+/// INFO must work without a majority, so the counts of the consensus keys may be stale.
+std::string describe_keyspace(const call& c) {
+    std::size_t keys = c.keys().size();
+    std::size_t expiring = c.keys().expiring();
+    if (const raft_keyspace* const consensus = c.owner.peers().consensus_keys()) {
+        keys += consensus->size();
+        expiring += consensus->expiring();
+    }
+    return keys > 0 ? line("db0", fmt::format("keys={},expires={},avg_ttl=0", keys, expiring)) : "";
 }
 
 /// Formats a time as seconds with six decimals, as Redis does.
@@ -239,9 +251,8 @@ void run_info(call& c) {
         text += line("used_cpu_sys", seconds(used.ru_stime));
         text += line("used_cpu_user", seconds(used.ru_utime));
     }
-    if (section("Keyspace") && c.keys().size() > 0) {
-        text +=
-            line("db0", fmt::format("keys={},expires={},avg_ttl=0", c.keys().size(), c.keys().expiring()));
+    if (section("Keyspace")) {
+        text += describe_keyspace(c);
     }
     c.reply.text(text);
 }

@@ -20,6 +20,7 @@ enum class key_kind : std::uint8_t {
     none,      ///< a command such as PING, which is allowed in any block
     ordinary,  ///< a command on ordinary keys, or a keyless command that is not `none` or `consensus`
     consensus, ///< a command on consensus keys, or PHOENIX.RAFT REVISION
+    both,      ///< a command such as SCAN, or a DEL of a mixed list
 };
 
 class transaction {
@@ -33,11 +34,18 @@ public:
     /// Records the kind of keys that a request uses; call this before add(). Returns false if the block would then mix
     /// ordinary and consensus keys.
     [[nodiscard]] bool join(key_kind added) noexcept {
+        if (added == key_kind::both) {
+            is_spanning_ = true;
+            added = key_kind::ordinary;
+        }
         keys_ = keys_ == key_kind::none ? added : keys_;
         return added == key_kind::none || added == keys_;
     }
 
     [[nodiscard]] key_kind keys() const noexcept { return keys_; }
+
+    /// True if a block on ordinary keys has a command such as DBSIZE, which also covers the consensus keys.
+    [[nodiscard]] bool is_spanning() const noexcept { return is_spanning_ && !has_failed_; }
 
     /// Called when a request of the block was refused. EXEC then refuses the whole block.
     void fail() noexcept { has_failed_ = true; }
@@ -72,6 +80,7 @@ private:
     std::vector<std::uint32_t> counts_;
     std::size_t bytes_ = 0;
     bool has_failed_ = false;
+    bool is_spanning_ = false;
     key_kind keys_ = key_kind::none;
 };
 

@@ -15,6 +15,7 @@
 #include <peer/config/link_flags.hpp>
 #include <peer/config/number_options.hpp>
 #include <peer/config/secret_file.hpp>
+#include <peer/consensus/prefix_change.hpp>
 #include <peer/server/metrics_server.hpp>
 
 #include <fmt/format.h>
@@ -78,8 +79,10 @@ std::vector<std::string> load_secrets(const std::string& flag, const std::string
 
 /// Runs the library's checks. Their errors name a field, so this adds the flag that sets the field.
 void validate_node_flags(const peer_options& options) {
-    static const std::map<std::string, std::string> flags{
-        {"members", "--member"}, {"cluster", "--cluster"}, {"buffer_bytes_max", "--delta-buffer-bytes"}};
+    static const std::map<std::string, std::string> flags{{"members", "--member"},
+                                                          {"cluster", "--cluster"},
+                                                          {"shared_settings", "--consensus-prefix"},
+                                                          {"buffer_bytes_max", "--delta-buffer-bytes"}};
     try {
         options.to_node_options().validate();
     } catch (const std::exception& e) {
@@ -123,6 +126,7 @@ net::task<> back_up(std::string directory, std::string file, phoenix::codec::com
 net::task<> restore(std::string directory, std::string file) {
     std::filesystem::create_directories(directory);
     co_await replication::restore_backup(file, directory);
+    co_await prefix_change::require_check(directory);
     std::cout << "phoenix-peer: restored " << directory << "; start the peer with --data " << directory
               << '\n';
 }
@@ -218,6 +222,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     options.members = {members.begin(), members.end()};
     options.admits_restrictive_nodes = admits_restrictive_nodes;
     options.software = "phoenix-peer " PHOENIX_VERSION_STRING;
+    options.shared_settings = "--consensus-prefix " + consensus_prefixes.to_string();
     options.session = session;
     options.repair.interval = repair_interval;
     if (repairs_by_tree_only) {

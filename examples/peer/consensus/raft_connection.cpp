@@ -129,6 +129,12 @@ bool raft_connection::can_overlap(arguments request) const {
     if (what->first_key != 1 || what->raft_handler == nullptr || !run_.is_consensus_key(request[1])) {
         return what->name == "multi";
     }
+    for (std::size_t at = 1, end = what->end_of_keys(request); at < end;
+         at += static_cast<std::size_t>(what->key_step)) {
+        if (!run_.is_consensus_key(request[at])) {
+            return false;
+        }
+    }
     if (what->has(command_flag::write)) {
         return true;
     }
@@ -200,6 +206,9 @@ net::task<> raft_connection::reply_next(reply_writer& reply) {
         try {
             if (proposed_.front().is_read && !found.is_ok()) {
                 refuse(cluster_down(found.reason));
+            }
+            if (!proposed_.front().is_read) {
+                client_.last_raft_write = std::max(client_.last_raft_write, found.value.index);
             }
             reply_outcome(found, reply);
         } catch (...) {

@@ -8,6 +8,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <charconv>
 #include <system_error>
 #include <utility>
@@ -102,6 +103,11 @@ net::task<> raft_frontend::administer(std::span<const std::string_view> request,
     if (equals_nocase(wanted, "found") && request.size() <= 3) {
         const std::string backup = has_argument ? backup_path(request[2]) : std::string();
         co_await group_.bootstrap(backup);
+        if (has_argument) {
+            co_await check_restored_keys();
+        }
+    } else if (equals_nocase(wanted, "barrier") && request.size() == 2) {
+        co_await replication::or_throw(group_.catch_up());
     } else if (equals_nocase(wanted, "backup") && has_argument) {
         co_await group_.backup(backup_path(request[2]));
     } else if (equals_nocase(wanted, "add") && request.size() >= 3) {
@@ -117,10 +123,19 @@ net::task<> raft_frontend::administer(std::span<const std::string_view> request,
         co_return;
     } else {
         refuse("ERR expected PHOENIX.RAFT STATUS, FOUND [backup], ADD id [LEARNER] [PRIORITY n], REMOVE id, "
-               "TRANSFER id, BACKUP name, "
+               "TRANSFER id, BACKUP name, BARRIER, "
                "RECOVER, REVISION key or RESOLVE token");
     }
     reply.ok();
+}
+
+net::task<> raft_frontend::check_restored_keys() {
+    co_await replication::or_throw(group_.catch_up());
+    if (const std::string* const hidden = keys_.find_outside(prefixes_)) {
+        refuse(fmt::format("ERR the backup was restored, but it needs other prefixes: stop all peers, and "
+                           "correct --consensus-prefix. The list {} hides the key {}",
+                           prefixes_.to_string(), quote_key(*hidden)));
+    }
 }
 
 net::task<> raft_frontend::add_member(std::span<const std::string_view> request) {
@@ -205,6 +220,16 @@ void raft_frontend::reply_status(reply_writer& reply) const {
     }
     reply.map(count);
     reply.append(fields);
+}
+
+bool raft_frontend::is_in_group() const {
+    const raft::group_status now = group_.status();
+    if (!now.is_running) {
+        return group_.follows_members() || keys_.size() > 0;
+    }
+    // A copied directory has another member id, but the same keys.
+    return std::ranges::any_of(now.members.all(),
+                               [&](const raft::member& each) { return each.id.node == now.self.node; });
 }
 
 bool raft_frontend::is_outside_list() const {

@@ -11,7 +11,9 @@
 
 #include <peer/commands/executor.hpp>
 #include <peer/consensus/raft_connection.hpp>
+#include <peer/consensus/raft_copies.hpp>
 #include <peer/consensus/raft_keys.hpp>
+#include <peer/consensus/spanning_requests.hpp>
 
 #include <memory>
 #include <span>
@@ -25,9 +27,10 @@ class raft_frontend {
 public:
     /// `backups` is the directory for backups, or empty if there is none. `members` may be null. All other arguments
     /// must outlive this object.
-    raft_frontend(const replication::node& node, raft::group group, raft_keys& keys, std::string backups,
-                  replication::member_service* members)
-        : node_(node), group_(group), keys_(keys), backups_(std::move(backups)), members_(members) {}
+    raft_frontend(replication::node& node, raft::group group, raft_keys& keys, const key_prefixes& prefixes,
+                  std::string backups, replication::member_service* members)
+        : node_(node), group_(group), keys_(keys), prefixes_(prefixes), backups_(std::move(backups)),
+          members_(members), copies_(node.rpc(), group) {}
 
     /// Both arguments must outlive the result.
     [[nodiscard]] std::unique_ptr<raft_connection> connect(executor& run, client_state& client) {
@@ -37,6 +40,18 @@ public:
     /// Writes the reply to an administrative command. `request` must stay valid until the task ends.
     [[nodiscard]] net::task<> answer(std::span<const std::string_view> request, reply_writer& reply);
 
+    /// See answer_spanning().
+    [[nodiscard]] net::task<> span(const call& request) { return answer_spanning(group_, keys_, request); }
+
+    [[nodiscard]] raft_copies& copies() noexcept { return copies_; }
+
+    [[nodiscard]] raft::group group() const noexcept { return group_; }
+
+    [[nodiscard]] const raft_keyspace& keys() const noexcept { return keys_; }
+
+    /// True if this peer is a member of the group, or may be one although its Raft service does not run.
+    [[nodiscard]] bool is_in_group() const;
+
     /// Returns the lines of INFO about the group.
     [[nodiscard]] std::string describe() const;
 
@@ -45,6 +60,8 @@ public:
 
 private:
     [[nodiscard]] net::task<> administer(std::span<const std::string_view> request, reply_writer& reply);
+    /// Refuses to report success if the restored backup has keys that clients cannot reach.
+    [[nodiscard]] net::task<> check_restored_keys();
     [[nodiscard]] net::task<> add_member(std::span<const std::string_view> request);
     [[nodiscard]] net::task<> resolve(std::string_view token, reply_writer& reply);
     [[nodiscard]] std::string backup_path(std::string_view name) const;
@@ -53,8 +70,10 @@ private:
     const replication::node& node_;
     raft::group group_;
     raft_keys& keys_;
+    const key_prefixes& prefixes_;
     const std::string backups_;
     replication::member_service* members_;
+    raft_copies copies_;
 };
 
 } // namespace resp

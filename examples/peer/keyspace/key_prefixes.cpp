@@ -26,6 +26,13 @@ bool key_prefixes::search(std::string_view key) const noexcept {
     return std::ranges::any_of(prefixes_, [key](const std::string& each) { return key.starts_with(each); });
 }
 
+bool key_prefixes::may_match(std::string_view pattern) const noexcept {
+    const std::string_view literal = pattern.substr(0, pattern.find_first_of("*?[\\"));
+    return search(literal) || std::ranges::any_of(prefixes_, [literal](const std::string& each) {
+               return each.starts_with(literal);
+           });
+}
+
 std::string key_prefixes::to_string() const {
     std::string text;
     for (const std::string& each : prefixes_) {

@@ -23,6 +23,11 @@ public:
         return (key.empty() || first_bytes_[static_cast<unsigned char>(key.front())]) && search(key);
     }
 
+    [[nodiscard]] bool matches_all() const noexcept { return matches({}); }
+
+    /// False if the characters before the first special one rule out that a glob pattern matches any of these keys.
+    [[nodiscard]] bool may_match(std::string_view pattern) const noexcept;
+
     /// The prefixes in sorted order, without those that a shorter one covers. Equal sets have equal lists.
     [[nodiscard]] std::span<const std::string> list() const noexcept { return prefixes_; }
 

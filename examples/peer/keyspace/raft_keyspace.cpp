@@ -69,6 +69,56 @@ key_version raft_keyspace::version(std::string_view key) const {
     return {found, found == 0 ? deletions_[bucket_of(key)] : 0};
 }
 
+std::uint64_t raft_keyspace::position_of(std::string_view key) noexcept {
+    return crdt::hash_bytes(std::as_bytes(std::span(key))) % cursor_limit;
+}
+
+raft_keyspace::page raft_keyspace::scan(std::uint64_t cursor, std::size_t count) const {
+    page found;
+    auto next = positions_.lower_bound({cursor, std::string_view()});
+    for (; next != positions_.end() && (found.keys.size() < count || next->first == cursor); ++next) {
+        cursor = next->first;
+        found.keys.push_back(next->second);
+    }
+    found.next_cursor = next != positions_.end() ? next->first : 0;
+    return found;
+}
+
+const std::string* raft_keyspace::find_outside(const key_prefixes& prefixes) const {
+    auto next = records().begin();
+    for (const std::string& prefix : prefixes.list()) {
+        if (next == records().end() || !next->first.starts_with(prefix)) {
+            continue;
+        }
+        // Skips to the least string that follows all strings with this prefix.
+        std::string behind = prefix.substr(0, prefix.find_last_not_of('\xff') + 1);
+        if (behind.empty()) {
+            return nullptr;
+        }
+        behind.back() = static_cast<char>(behind.back() + 1);
+        next = records().lower_bound(behind);
+    }
+    return next != records().end() ? &next->first : nullptr;
+}
+
+decltype(raft_value::content)& raft_keyspace::change(std::string_view key) {
+    const std::size_t before = size();
+    raft_value& value = edit(key, index_);
+    if (size() != before) {
+        positions_.emplace(position_of(key), records().lower_bound(key)->first);
+    }
+    return value.content;
+}
+
+void raft_keyspace::on_erase(std::string_view key) {
+    ++deletions_[bucket_of(key)];
+    positions_.erase({position_of(key), key});
+}
+
+void raft_keyspace::on_restored(const std::string& key, const raft_value& /*value*/) {
+    positions_.emplace(position_of(key), key);
+}
+
 void raft_keyspace::set_expiry(std::string_view key, std::optional<raft_expiry> expiry) {
     // Redis accepts deadlines that overflow as microseconds, so the value keeps the exact one for TTL.
     constexpr std::uint64_t latest = raft::log_deadline_max.count();
@@ -95,6 +145,7 @@ void raft_keyspace::snapshot(crdt::byte_writer& out) const {
 
 void raft_keyspace::restore(crdt::byte_reader& in) {
     kv_store::restore(in);
+    positions_.clear();
     deletions_ = crdt::read_value<decltype(deletions_)>(in);
 }
 

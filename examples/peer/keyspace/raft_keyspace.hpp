@@ -3,6 +3,7 @@
 
 #include <phoenix/replication/raft/kv_store.hpp>
 
+#include <peer/keyspace/key_prefixes.hpp>
 #include <peer/keyspace/raft_set.hpp>
 #include <peer/keyspace/redis_value.hpp>
 #include <peer/protocol/protocol.hpp>
@@ -11,6 +12,7 @@
 #include <array>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -88,10 +90,27 @@ public:
 
     [[nodiscard]] key_version version(std::string_view key) const;
 
+    /// All cursors are below this number. Some clients keep a cursor in a double, and print it with 14 digits.
+    static constexpr std::uint64_t cursor_limit = std::uint64_t{1} << 44;
+
+    struct page {
+        /// Valid until the next change.
+        std::vector<std::string_view> keys = {};
+        /// 0 after the last page.
+        std::uint64_t next_cursor = 0;
+    };
+
+    /// Returns `count` keys, at least 1, from `cursor` on; more if their positions collide. The first cursor is 0. A
+    /// key's position is a hash of its name, so it never changes and is the same on all peers.
+    [[nodiscard]] page scan(std::uint64_t cursor, std::size_t count) const;
+
+    /// Returns a key that has none of the prefixes, or null. Takes logarithmic time for each prefix.
+    [[nodiscard]] const std::string* find_outside(const key_prefixes& prefixes) const;
+
     // --- Changes, for the commands that apply() runs.
 
     /// Returns the key's content, for the caller to modify. A missing key is created with an empty string.
-    [[nodiscard]] auto& change(std::string_view key) { return edit(key, index_).content; }
+    [[nodiscard]] decltype(raft_value::content)& change(std::string_view key);
 
     /// Sets or removes the deadline of a key that exists.
     void set_expiry(std::string_view key, std::optional<raft_expiry> expiry);
@@ -120,8 +139,13 @@ private:
     static constexpr std::size_t buckets = 4096;
 
     [[nodiscard]] static std::size_t bucket_of(std::string_view key) noexcept;
+    [[nodiscard]] static std::uint64_t position_of(std::string_view key) noexcept;
 
-    void on_erase(std::string_view key) override { ++deletions_[bucket_of(key)]; }
+    void on_erase(std::string_view key) override;
+    void on_restored(const std::string& key, const raft_value& value) override;
+
+    /// The position and the name of each key. The names refer to the keys of records().
+    std::set<std::pair<std::uint64_t, std::string_view>> positions_;
 
     /// The number of deleted keys per hash bucket. Deleted keys leave no other trace, so WATCH needs these
     /// counts to notice that a missing key was created and deleted again.

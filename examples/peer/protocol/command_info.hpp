@@ -57,6 +57,11 @@ struct command {
         return (flags & static_cast<unsigned>(flag)) != 0;
     }
 
+    /// True for commands such as SCAN and FLUSHALL, which use keys without naming them.
+    [[nodiscard]] bool uses_all_keys() const noexcept {
+        return first_key == 0 && (has(command_flag::read_only) || has(command_flag::write));
+    }
+
     /// `count` includes the name.
     [[nodiscard]] bool accepts(std::size_t count) const noexcept {
         return arity >= 0 ? static_cast<int>(count) == arity : static_cast<int>(count) >= -arity;

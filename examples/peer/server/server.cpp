@@ -29,6 +29,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <limits>
 #include <memory>
 #include <optional>
 #include <string>
@@ -217,7 +218,7 @@ private:
     /// Adds this client's incomplete request to the memory total. Returns false if the total exceeds its limit.
     bool count_request();
     /// Answers or proposes a request that needs the Raft group.
-    net::task<> agree();
+    net::task<> agree(outcome::kind what);
 
     [[nodiscard]] bool owes_raft_replies() const noexcept {
         return raft_ != nullptr && raft_->owes_replies();
@@ -472,7 +473,8 @@ net::task<bool> connection::answer(const outcome& asked) {
     }
     switch (asked.what) {
     case outcome::kind::agree:
-        co_await agree();
+    case outcome::kind::span:
+        co_await agree(asked.what);
         co_return true;
     case outcome::kind::visit: {
         const auto permit = co_await all_.visits.acquire();
@@ -509,9 +511,12 @@ bool connection::count_request() {
     return request_bytes_ <= small || all_.request_bytes <= all_.options.total_request_bytes_max;
 }
 
-net::task<> connection::agree() {
+net::task<> connection::agree(outcome::kind what) {
     if (all_.consensus == nullptr) {
         reply_.error("ERR this server has no consensus keys");
+    } else if (what == outcome::kind::span) {
+        const call request{{requests_.arguments(), reply_}, all_.run, state_};
+        co_await watching_presence(all_.consensus->span(request));
     } else if (state_.last->has(command_flag::admin) && !is_revision_request(requests_.arguments())) {
         co_await watching_presence(all_.consensus->answer(requests_.arguments(), reply_));
     } else {
@@ -618,6 +623,16 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
         const net::nanoseconds timeout = asked.needs_local ? asked.at_most : net::nanoseconds(0);
         here = co_await commit_within(timeout);
     }
+    std::size_t group_copies = std::numeric_limits<std::size_t>::max();
+    if (state_.last_raft_write != raft::log_index()) {
+        const timed_wait wait_for_group = [&](net::nanoseconds timeout) {
+            return all_.consensus->copies().wait(state_.last_raft_write, asked, timeout, group_copies);
+        };
+        const bool is_there = co_await wait_while_connected(wait_for_group, due);
+        if (!is_there) {
+            co_return false;
+        }
+    }
     if (!is_met) {
         const bool is_there = co_await wait_while_connected(wait, due);
         if (!is_there) {
@@ -632,7 +647,7 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
         copies =
             node.acknowledged(asked.mark, wanted).value.others; // more may have arrived during the commit
     }
-    reply_.integer(static_cast<std::int64_t>(copies));
+    reply_.integer(static_cast<std::int64_t>(std::min(copies, group_copies)));
     co_return true;
 }
 

@@ -167,11 +167,12 @@ exit_code show_status(const survey& found) {
         } else if (each.role == "starting") {
             problems.push_back(each.name() + " is starting, or its Raft service has stopped: see its log");
         } else if (!each.is_listed(true)) {
-            problems.push_back(each.name() +
-                               (each.is_listed(false)
-                                    ? " has a copied data directory, and cannot vote until a leader admits it"
-                                    : " is not a member of the group; with --bootstrap-expect, GET raft:x "
-                                      "there gives the reason"));
+            problems.push_back(
+                each.name() +
+                (each.is_listed(false)
+                     ? " has a copied data directory, and cannot vote until a leader admits it"
+                     : " is not a member of the group; with --bootstrap-expect, PHOENIX.RAFT BARRIER "
+                       "there gives the reason"));
         } else if (each.leader == "0") {
             problems.push_back(each.name() + " knows no leader");
         }
@@ -230,7 +231,7 @@ void recover(const connector& login, const survey& found) {
     const peer& best = choose_survivor(found);
     login.ask(best.address, {"PHOENIX.RAFT", "RECOVER"}, status_timeout);
     // Wait for the recovery: a linearizable read succeeds only after the peer has committed an entry as the new leader.
-    login.ask(best.address, {"EXISTS", "raft:"}, 10s);
+    login.ask(best.address, {"PHOENIX.RAFT", "BARRIER"}, 10s);
     std::cout << "\nRecovered: " << best.name() << " is now the only member, with the log up to entry "
               << best.last.second << ".\n"
               << "Next, for each of the other peers, including lost ones that come back:\n"

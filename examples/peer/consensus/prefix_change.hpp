@@ -1,0 +1,50 @@
+// Keeps a change of --consensus-prefix from hiding keys.
+//
+//   prefix_change change(prefixes, directory);
+//   co_await change.settle(keys, consensus);     // serve no keys while change.is_pending()
+//
+// A file in the data directory has the prefixes that the keys are known to fit; without it, these are the default
+// ones. So a peer can always start again with its former prefixes, and then needs no check and no majority.
+#pragma once
+
+#include <phoenix/net/task.hpp>
+
+#include <peer/commands/executor.hpp>
+#include <peer/consensus/raft_frontend.hpp>
+
+#include <string>
+
+namespace resp {
+
+class prefix_change {
+public:
+    /// `directory` is empty for a peer without a disk, which has no past. Throws if the file cannot be read.
+    prefix_change(key_prefixes wanted, const std::string& directory);
+
+    /// Makes the next start check all keys of a directory, whatever its prefixes are.
+    [[nodiscard]] static net::task<> require_check(const std::string& directory);
+
+    [[nodiscard]] bool is_pending() const noexcept { return !obstacle_.empty(); }
+
+    /// The reason why the change is pending.
+    [[nodiscard]] const std::string& obstacle() const noexcept { return obstacle_; }
+
+    /// Waits until no key is hidden, and then records the prefixes. Call this once the node has caught up. Changes no
+    /// key. Throws the errors of net::file.
+    [[nodiscard]] net::task<> settle(const keyspace& ordinary, const raft_frontend& consensus);
+
+private:
+    [[nodiscard]] net::task<> check_ordinary(const keyspace& keys);
+    [[nodiscard]] net::task<> check_consensus(const raft_frontend& consensus);
+    [[nodiscard]] std::string describe_hidden(std::string_view kind, std::string_view key) const;
+    /// Logs an obstacle if it is new, and waits before the next attempt.
+    [[nodiscard]] net::task<> wait_because(std::string obstacle);
+
+    const key_prefixes wanted_;
+    const std::string directory_;
+    /// Empty if unknown.
+    std::string former_;
+    std::string obstacle_;
+};
+
+} // namespace resp
