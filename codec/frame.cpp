@@ -67,6 +67,7 @@ constexpr kind_traits known_kinds[] = {
     {frame_kind::causal_fetch, "causal_fetch", lane::control},
     {frame_kind::causal_state, "causal_state", lane::bulk},
     {frame_kind::raft_relay, "raft_relay", lane::control},
+    {frame_kind::publication, "publication", lane::bulk},
     {frame_kind::sync_request, "sync_request", lane::control},
     {frame_kind::clock_readings, "clock_readings", lane::control},
     {frame_kind::raft_member_list, "raft_member_list", lane::control},

@@ -75,6 +75,7 @@ enum class frame_kind : std::uint8_t {
     causal_fetch = 152,
     causal_state = 153,
     raft_relay = 154,
+    publication = 155,
     sync_request = 156,
     clock_readings = 158,
     raft_member_list = 160,

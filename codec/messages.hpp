@@ -18,6 +18,7 @@
 #include <phoenix/codec/object_part.hpp>
 #include <phoenix/codec/placement_messages.hpp>
 #include <phoenix/codec/presence_messages.hpp>
+#include <phoenix/codec/pubsub_messages.hpp>
 #include <phoenix/codec/raft_messages.hpp>
 #include <phoenix/codec/repair_messages.hpp>
 #include <phoenix/codec/rpc_messages.hpp>

@@ -87,6 +87,7 @@ void node_options::validate() const {
     tracing.validate();
     detector.validate();
     presence.validate();
+    pubsub.validate();
     recording.validate();
     raft.validate();
     if (raft_members) {
@@ -328,6 +329,18 @@ bool node::remove_member(node_id node, departure kind) {
 
 std::shared_ptr<presence_registry> node::rooms() noexcept {
     return impl_->rooms();
+}
+
+pubsub& node::channels() noexcept {
+    return impl_->channels();
+}
+
+std::size_t node::publish(std::string_view channel, std::string_view payload) {
+    return channels().publish(channel, payload);
+}
+
+subscription node::subscribe(std::string_view channel, pubsub::callback handler) {
+    return channels().subscribe(topic_kind::channel, channel, std::move(handler));
 }
 
 bool node::is_suspected(node_id node) const noexcept {

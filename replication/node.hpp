@@ -48,7 +48,7 @@
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/peer_event.hpp>
 #include <phoenix/replication/presence.hpp>
-#include <phoenix/replication/presence/presence_options.hpp>
+#include <phoenix/replication/pubsub.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/raft/group/service_options.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
@@ -188,6 +188,7 @@ struct node_options {
     trace_options tracing = {};
     failure_detector_options detector = {};
     presence_options presence = {};
+    pubsub_options pubsub = {};
     security_options security = {};
     recording_options recording = {};
     raft::service_options raft = {};
@@ -321,6 +322,13 @@ public:
     [[nodiscard]] presence<T> open_presence(std::string room) {
         return presence<T>(rooms(), std::move(room));
     }
+
+    /// Publish and subscribe, with patterns and counts.
+    [[nodiscard]] pubsub& channels() noexcept;
+    /// Sends a message to the present subscribers of a channel, on all nodes: see pubsub::publish().
+    std::size_t publish(std::string_view channel, std::string_view payload);
+    /// Calls `handler` for each message of a channel: see pubsub::subscribe().
+    subscription subscribe(std::string_view channel, pubsub::callback handler);
 
     /// Opens the agent with this id, which may be any text of 1 to 256 bytes. Needs no other node. Destroy the agent
     /// before the node. Throws errc::unknown_type if State is not in the schema, and errc::invalid_options for an

@@ -100,6 +100,11 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       presence_(std::make_shared<presence_service>(
           options.presence, options.delta.frames,
           [this, timeout = options.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
+      pubsub_(options.pubsub, options.delta.frames, presence_,
+              {std::bind_front(&shard::close_batch, &shard_),
+               [this](const crdt::replica_id& origin) {
+                   return shard_.delta().joined().at(origin);
+               }}),
       clients_(shard_.objects(), *this, options.delta.frames, options.session.client_bytes_max),
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.delta.frames)),
       protocols_(owner, options.id), memory_(memory_shares_of(options)),
@@ -122,6 +127,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
         add(*each);
     }
     add(*presence_);
+    add(pubsub_);
     add(clients_);
     add(*rpc_.service());
     shard_.publish_capabilities();
@@ -841,6 +847,7 @@ node_options with_memory_shares(node_options options) {
         lower(options.delta.window_bytes, 8);
         lower(options.delta.transfer_window_bytes, 64);
         lower(options.session.client_bytes_max, 16);
+        lower(options.pubsub.backlog_bytes_max, 16);
         // Presence entries count as objects.
         lower(options.presence.others_bytes_max, 8);
         lower(options.presence.own_bytes_max, 32);

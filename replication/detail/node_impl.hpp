@@ -19,6 +19,7 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/presence/presence_service.hpp>
+#include <phoenix/replication/pubsub/pubsub_service.hpp>
 #include <phoenix/replication/shard/shard.hpp>
 #include <phoenix/replication/telemetry/frame_recorder.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
@@ -84,6 +85,8 @@ public:
     [[nodiscard]] rpc& calls() noexcept { return rpc_; }
 
     [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept { return presence_; }
+
+    [[nodiscard]] pubsub& channels() noexcept { return pubsub_; }
 
     [[nodiscard]] bool is_suspected(node_id node) const noexcept {
         return detector_.is_suspected(loop_.now(), node);
@@ -262,6 +265,7 @@ private:
     failure_detector detector_;
     /// Shared with the handles of presence.hpp.
     const std::shared_ptr<presence_service> presence_;
+    pubsub_service pubsub_;
     client_server clients_;
     rpc rpc_;
     protocol_host protocols_;

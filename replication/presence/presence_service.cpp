@@ -48,6 +48,15 @@ std::uint64_t presence_service::join(std::string_view room, std::vector<std::byt
     if (room.empty()) {
         throw_error(errc::invalid_options, "presence: expected the name of a room, found an empty text");
     }
+    if (room.starts_with(reserved_prefix)) {
+        throw_error(errc::invalid_options,
+                    fmt::format("presence: expected a room that does not begin with '{}', found {}",
+                                reserved_prefix, quote_key(room)));
+    }
+    return add_entry(room, std::move(value));
+}
+
+std::uint64_t presence_service::add_entry(std::string_view room, std::vector<std::byte> value) {
     expect_room_for(room.size(), value.size(), 0);
     is_used_ = has_own_changes_ = true;
     schedule_work();
@@ -143,6 +152,11 @@ std::size_t presence_service::size(std::string_view room) const noexcept {
         found += owner.is_shown && in_room != owner.entries.rooms().end() ? in_room->second.size() : 0;
     }
     return found;
+}
+
+std::optional<link_id> presence_service::route_to(const crdt::replica_id& id) const noexcept {
+    const auto found = owners_.find(id);
+    return found != owners_.end() && found->second.is_shown ? found->second.route : std::nullopt;
 }
 
 subscription presence_service::subscribe(std::string_view room, callback handler) {
@@ -284,6 +298,7 @@ void presence_service::set_shown(const crdt::replica_id& id, owner_state& owner,
     if (std::exchange(owner.is_shown, is_shown) == is_shown) {
         return;
     }
+    ++revision_;
     for (const auto& [room, all] : owner.entries.rooms()) {
         if (feed_.is_watched(room)) {
             for (const auto& [number, record] : all) {
@@ -383,6 +398,10 @@ void presence_service::link_down(net::monotonic_time /*now*/, link_id link) noex
     links_.erase(link);
     for (auto& [id, owner] : owners_) {
         owner.offers.erase(link);
+        if (owner.route == link) {
+            owner.route.reset();
+            ++revision_;
+        }
         if (owner.asked == link) {
             owner.asked.reset();
         }
@@ -455,6 +474,11 @@ void presence_service::receive_row(net::monotonic_time now, link_id link, const 
         return;
     }
     owner->offers[link] = {row.offered_version, row.offered_bytes};
+    if (owner->route != link &&
+        (row.heartbeat > owner->heartbeat || (!owner->route && links_.at(link).peer.replica == id))) {
+        owner->route = link;
+        ++revision_;
+    }
     // Each heartbeat counts only once. Otherwise, nodes could keep a dead owner alive by passing its row around.
     if (row.heartbeat > owner->heartbeat) {
         owner->heartbeat = row.heartbeat;
@@ -493,6 +517,7 @@ void presence_service::receive_page(link_id link, codec::presence_page page) {
         owner.offers.erase(link);
         return;
     }
+    ++revision_;
     resets_ += page.is_reset && owner.entries.version() > 0 ? 1 : 0;
     owner.entries.apply(std::move(page), notifier_of(id, owner));
     if (!make_room(id, owner.entries.bytes())) {

@@ -13,7 +13,6 @@
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/presence/entry_table.hpp>
 #include <phoenix/replication/presence/presence_feed.hpp>
-#include <phoenix/replication/presence/presence_options.hpp>
 #include <phoenix/replication/presence/presence_registry.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
@@ -34,6 +33,8 @@ class presence_service final : public presence_registry, public protocol {
 public:
     /// Beyond this number of owners, a new one replaces the hidden owner that has been silent for longest.
     static constexpr std::size_t owners_max = 1024;
+    /// The rooms with this prefix hold the subscriptions of pubsub_service.
+    static constexpr std::string_view reserved_prefix = "phoenix.";
 
     /// `frames` are the limits of this node. `on_first_use` is called once, from tick(), when the service wakes up.
     presence_service(const presence_options& options, const codec::limits& frames,
@@ -56,6 +57,31 @@ public:
     [[nodiscard]] std::size_t size(std::string_view room) const noexcept override;
     [[nodiscard]] subscription subscribe(std::string_view room, callback handler) override;
 
+    // --- For pubsub_service.
+
+    /// Like join(), but also for reserved rooms.
+    [[nodiscard]] std::uint64_t add_entry(std::string_view room, std::vector<std::byte> value);
+
+    [[nodiscard]] const entry_table& own_entries() const noexcept {
+        return owners_.find(self_)->second.entries;
+    }
+
+    /// Returns the link that leads to another owner; nothing if it is hidden, or if that link has just closed.
+    [[nodiscard]] std::optional<link_id> route_to(const crdt::replica_id& id) const noexcept;
+
+    /// Calls `visit(id, entries, is_own)` for this node, and for each owner that has a route.
+    template <class Visit>
+    void for_each_reachable(Visit visit) const {
+        for (const auto& [id, owner] : owners_) {
+            if (id == self_ || (owner.is_shown && owner.route)) {
+                visit(id, owner.entries, id == self_);
+            }
+        }
+    }
+
+    /// Increases when the entries, the visibility or the route of another owner change.
+    [[nodiscard]] std::uint64_t revision() const noexcept { return revision_; }
+
 private:
     /// A peer's complete copy of an owner's entries.
     struct offer {
@@ -75,6 +101,9 @@ private:
         /// A hidden copy is shown once it is complete and has this version. So stale entries do not reappear.
         std::uint64_t version_to_show = 0;
         std::map<link_id, offer> offers;
+        /// The link that was the first to bring the latest heartbeat. Such routes have no loops: C. Perkins, P. Bhagwat,
+        /// Highly Dynamic Destination-Sequenced Distance-Vector Routing (1994).
+        std::optional<link_id> route;
         /// The link and the number of the unanswered fetch.
         std::optional<link_id> asked;
         std::uint64_t fetch_number = 0;
@@ -189,6 +218,7 @@ private:
     std::uint64_t arrivals_ = 0;
     /// Increases with each new link, and with each list of neighbours from a peer.
     std::uint64_t topology_ = 1;
+    std::uint64_t revision_ = 0;
     std::uint64_t fetches_ = 0;
     std::uint64_t resets_ = 0;
     std::uint64_t timeouts_ = 0;

@@ -477,6 +477,14 @@ write_mark shard::mark() {
     return writes_.mark();
 }
 
+std::uint64_t shard::close_batch() {
+    if (delta_.has_open_batch()) {
+        delta_.close_batch(loop_.now());
+        work_.set();
+    }
+    return delta_.last_own_batch();
+}
+
 causal_token shard::token() {
     if (delta_.has_open_batch()) {
         // The batch would otherwise wait for its pacing timer, although issue() closes it.

@@ -182,6 +182,8 @@ public:
     // --- These implement the functions of `node` that have the same names.
 
     [[nodiscard]] write_mark mark();
+    /// Sends all local changes without further delay, and returns the number of this incarnation's last batch.
+    std::uint64_t close_batch();
     [[nodiscard]] causal_token token();
 
     [[nodiscard]] bool is_disk_behind() const noexcept { return disk_ && disk_->is_behind(); }

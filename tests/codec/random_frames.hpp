@@ -727,7 +727,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(66)) {
+    switch (from.below(67)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -861,6 +861,10 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(rpc_cancel{from.number()});
     case 64:
         return encode(rpc_value{from.bytes(from.below(40))});
+    case 65:
+        return encode(publication{{from.some_identity(), from.some_identity(), 9, from.below(9),
+                                   from.number(), from.number(), 1, 5, 45},
+                                  from.bytes(from.below(40))});
     default:
         return some_batch(from, 20);
     }

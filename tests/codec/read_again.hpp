@@ -103,6 +103,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<client_write>(payload, reading), writing);
     case frame_kind::client_result:
         return encode(decode<client_result>(payload, reading), writing);
+    case frame_kind::publication:
+        return encode(decode<publication>(payload, reading), writing);
     case frame_kind::presence_owners:
         return encode(decode<presence_owners>(payload, reading), writing);
     case frame_kind::presence_neighbours:

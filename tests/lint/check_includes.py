@@ -31,13 +31,13 @@ REPLICATION = (
     ("raft", "client"),
     ("keyspace",),
     ("presence", "causal", "admin"),
-    ("agents",),
+    ("agents", "pubsub"),
 )
 TOP = len(REPLICATION)
 # Public headers beside node.hpp that belong to a layer, with their sources.
 VOCABULARY = {"result": "core", "consistency_level": "core", "causal_token": "core", "peer_event": "core",
               "rpc": "transport", "change": "shard/store", "types": "shard/store", "object": "shard/store",
-              "update_log": "shard", "node_status": "shard", "lag_status": "shard"}
+              "pubsub": "pubsub", "update_log": "shard", "node_status": "shard", "lag_status": "shard"}
 # Sources that define members of `node` in the optional libraries. They are above all layers, like node.cpp.
 NODE_MEMBERS = ("replication/agents/agent_service.cpp", "replication/causal/open_causal.cpp",
                 "replication/keyspace/open_keyspace.cpp")

@@ -1,12 +1,13 @@
-// Glob patterns of KEYS and SCAN: `*`, `?`, `[a-z]`, `[^a]`, and a backslash to escape a character.
+// Comparisons of names: with glob patterns, and without regard to case.
 #pragma once
+
+#include <phoenix/replication/pubsub.hpp>
 
 #include <string_view>
 
 namespace resp {
 
-/// The running time is at most proportional to `pattern.size() * text.size()`.
-[[nodiscard]] bool matches_glob(std::string_view pattern, std::string_view text) noexcept;
+using phoenix::replication::matches_glob;
 
 /// Ignores the case of ASCII letters.
 [[nodiscard]] bool equals_nocase(std::string_view a, std::string_view b) noexcept;

@@ -1,0 +1,270 @@
+#include <phoenix/replication/pubsub.hpp>
+#include <phoenix/replication/pubsub/packet_inbox.hpp>
+
+#include "../node/sim_lab.hpp"
+#include "../telemetry/scrape.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <map>
+#include <random>
+#include <stdexcept>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+using namespace std::chrono_literals;
+
+BOOST_AUTO_TEST_SUITE(pubsub_test)
+
+namespace {
+
+/// Records messages, as in "news=tea ".
+struct reader {
+    reader(const sim_peer& at, std::string_view name, topic_kind kind = topic_kind::channel)
+        : reading(at->channels().subscribe(kind, name, [this](const channel_message& got) {
+              text.append(got.channel).append("=").append(got.payload).append(" ");
+          })) {}
+
+    std::string take() { return std::exchange(text, {}); }
+
+    std::string text;
+    subscription reading;
+};
+
+struct pubsub_lab : sim_lab {
+    using sim_lab::sim_lab;
+
+    /// Adds a node that dials the given ones.
+    sim_peer& start(const std::vector<int>& dialled) {
+        node_options settings = options(node_id(all.nodes().size() + 1));
+        settings.pubsub.backlog_bytes_max = 1024UL * 1024;
+        for (const int each : dialled) {
+            settings.peers.push_back("10.0.0." + std::to_string(each) + ":7000");
+        }
+        sim_peer& added = add(settings);
+        all.run_for(100ms);
+        return added;
+    }
+
+    static net::task<> confirm(node* at, std::function<void()> then) {
+        co_await at->channels().until_subscribed();
+        then();
+    }
+
+    static void once_subscribed(const sim_peer& at, std::function<void()> then) {
+        at.machine().here().spawn(confirm(&*at, std::move(then)));
+    }
+};
+
+/// Three nodes in a line: 1 - 2 - 3.
+struct line_of_three : pubsub_lab {
+    sim_peer& one = start({});
+    sim_peer& two = start({1});
+    sim_peer& three = start({2});
+};
+
+} // namespace
+
+BOOST_FIXTURE_TEST_CASE(messages_reach_channels_and_patterns_on_all_nodes, line_of_three) {
+    BOOST_TEST(one->publish("news", "early") == 0U);
+    reader near(one, "news");
+    reader far(three, "news");
+    reader twin(three, "news");
+    reader wide(three, "n[a-e]*", topic_kind::pattern);
+    all.run_for(50ms);
+    BOOST_TEST(two->channels().subscribers(topic_kind::channel, "news") == 3U);
+    BOOST_TEST(two->channels().topics(topic_kind::channel) == std::vector<std::string>{"news"});
+    BOOST_TEST(one->publish("news", "tea") == 4U);
+    BOOST_TEST(one->publish("names", "") == 1U);
+    BOOST_TEST(one->publish("notes", "none") == 0U);
+    all.run_for(50ms);
+    BOOST_TEST(near.take() + far.take() + twin.take() == "news=tea news=tea news=tea ");
+    BOOST_TEST(wide.take() == "news=tea names= ");
+    BOOST_TEST(scrape(*two).value("phoenix_pubsub_received_total") == 0);
+    twin.reading.end();
+    wide.reading.end();
+    all.run_for(50ms);
+    BOOST_TEST(one->publish("news", "cake") == 2U);
+    all.kill(three.machine());
+    all.run_for(50ms);
+    BOOST_TEST(two->channels().subscribers(topic_kind::channel, "news") == 1U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_large_message_keeps_its_place, line_of_three) {
+    reader far(three, "a");
+    all.run_for(50ms);
+    const std::string large = std::string(700'000, 'x') + "y";
+    one->publish("a", "1");
+    one->publish("a", large);
+    one->publish("a", "2");
+    all.run_for(1s);
+    BOOST_TEST((far.take() == "a=1 a=" + large + " a=2 "));
+    BOOST_CHECK_THROW(one->publish("a", std::string(pubsub::payload_bytes_max + 1, 'x')), std::system_error);
+    BOOST_CHECK_THROW(reader(one, std::string(pubsub::name_bytes_max + 1, 'x')), std::system_error);
+    BOOST_CHECK_NO_THROW(reader(one, std::string(pubsub::name_bytes_max, 'x')));
+    BOOST_CHECK_THROW(std::ignore = one->rooms()->join("phoenix.channel/a", {}), std::system_error);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_message_follows_the_earlier_writes_of_its_publisher, line_of_three) {
+    std::string seen;
+    const subscription reading = three->subscribe("done", [&](const channel_message&) {
+        seen += std::to_string(three->open<crdt::or_set<std::string>>("results")->size());
+    });
+    all.run_for(5s);
+    for (const char letter : {'a', 'b', 'c'}) {
+        one->open<crdt::or_set<std::string>>("results").update(
+            [&](auto set) { set.add(std::string(600'000, letter)); });
+        one->publish("done", "");
+        all.run_for(300ms);
+    }
+    BOOST_TEST(seen == "123");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_confirmed_subscription_misses_nothing, line_of_three) {
+    reader first(two, "a");
+    std::size_t receivers = 0;
+    once_subscribed(two, [&] { receivers = one->channels().subscribers(topic_kind::channel, "a"); });
+    all.run_for(50ms);
+    BOOST_TEST(receivers == 1U);
+
+    // A frozen node delays only one subscription.
+    all.pause(three.machine(), 3s);
+    int confirmed = 0;
+    const reader second(two, "b");
+    once_subscribed(two, [&] { ++confirmed; });
+    all.run_for(900ms);
+    BOOST_TEST(confirmed == 0);
+    all.run_for(200ms);
+    const reader third(two, "c");
+    once_subscribed(two, [&] { ++confirmed; });
+    all.run_for(50ms);
+    BOOST_TEST(confirmed == 2);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_slow_node_loses_messages_and_holds_up_nobody, line_of_three) {
+    reader fast(one, "a");
+    reader slow(three, "a");
+    all.run_for(50ms);
+    all.pause(three.machine(), 1s);
+    std::mt19937 noise(1);
+    std::string payload(100'000, ' ');
+    for (int round = 0; round < 100; ++round) {
+        std::ranges::generate(payload, [&] { return static_cast<char>(noise()); });
+        two->publish("a", payload);
+        all.run_for(5ms);
+    }
+    BOOST_TEST(scrape(*two).value("phoenix_pubsub_backlog_bytes") < 1'200'000);
+    all.run_for(2s);
+    const auto dropped = static_cast<std::size_t>(scrape(*two).value("phoenix_pubsub_dropped_total"));
+    BOOST_TEST(dropped > 0U);
+    BOOST_TEST(two.has_said("backlog_bytes_max"));
+    BOOST_TEST(fast.text.size() == 100 * (payload.size() + 3));
+    BOOST_TEST(slow.text.size() == (100 - dropped) * (payload.size() + 3));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_callback_may_publish_unsubscribe_and_throw, line_of_three) {
+    subscription once;
+    once = two->subscribe("ping", [&](const channel_message& got) {
+        once.end();
+        two->publish("pong", got.payload);
+        throw std::runtime_error("spilled");
+    });
+    reader answers(one, "pong");
+    all.run_for(50ms);
+    one->publish("ping", "1");
+    one->publish("ping", "2");
+    all.run_for(50ms);
+    BOOST_TEST(answers.take() == "pong=1 ");
+    BOOST_TEST(two.has_said("spilled"));
+    BOOST_TEST(one->publish("ping", "3") == 0U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_stopping_node_sends_its_last_messages, line_of_three) {
+    reader last(two, "a");
+    all.run_for(5s);
+    one->publish("a", std::string(900'000, 'x'));
+    all.stop(one.machine());
+    all.run_for(2s);
+    BOOST_TEST(last.text.size() == 900'003U);
+}
+
+BOOST_AUTO_TEST_CASE(relayed_pieces_wait_for_those_that_they_have_overtaken) {
+    const net::monotonic_time start;
+    packet_inbox inbox({}, start);
+    const std::array<std::byte, 1> half{};
+    const auto add = [&](std::uint64_t number, std::uint32_t offset) {
+        inbox.add(start, {{.number = number, .previous = number - 1, .hops = 1, .offset = offset, .total = 2},
+                          half});
+    };
+    const auto take = [&](net::nanoseconds after) {
+        const std::optional<packet_piece> packet = inbox.take(start + after, 0);
+        return packet ? packet->head.number : 0;
+    };
+    add(1, 1);
+    BOOST_TEST(take(0s) == 0U);
+    add(1, 0);
+    BOOST_TEST(take(0s) == 1U);
+    add(2, 0);
+    add(3, 0);
+    add(3, 1);
+    BOOST_TEST(take(0s) == 0U);
+    BOOST_TEST(take(1s) == 3U);
+    BOOST_TEST(inbox.take_gaps() == 1U);
+    add(2, 1);
+    BOOST_TEST(inbox.empty());
+}
+
+BOOST_AUTO_TEST_CASE(failing_links_never_repeat_or_reorder_messages) {
+    for (std::uint64_t seed = 1; seed <= 4; ++seed) {
+        BOOST_TEST_INFO_SCOPE("seed " << seed);
+        pubsub_lab lab(seed);
+        const std::vector<sim_peer*> ring{&lab.start({}), &lab.start({1}), &lab.start({2}),
+                                          &lab.start({1, 3})};
+        std::map<std::pair<const sim_peer*, std::string>, int> last;
+        std::size_t arrived = 0;
+        std::vector<subscription> readers;
+        for (const sim_peer* const each : ring) {
+            readers.push_back((*each)->channels().subscribe(
+                topic_kind::pattern, "*", [&, each](const channel_message& got) {
+                    const int number = std::stoi(std::string(got.payload));
+                    const int before = std::exchange(last[{each, std::string(got.channel)}], number);
+                    BOOST_TEST(before < number);
+                    ++arrived;
+                }));
+        }
+        std::mt19937_64 random(seed);
+        int published = 0;
+        const auto publish_everywhere = [&] {
+            for (const sim_peer* const each : ring) {
+                const std::string padding(random() % 50 == 0 ? 100'000 : 0, ' ');
+                (*each)->publish(std::to_string((*each)->self().node), std::to_string(++published) + padding);
+            }
+            lab.all.run_for(std::chrono::milliseconds(random() % 2 * (random() % 100)));
+        };
+        for (int round = 0; round < 12; ++round) {
+            const std::size_t index = random() % 4;
+            const sim_peer& from = *ring[index];
+            const sim_peer& to = *ring[(index + 1) % 4];
+            random() % 2 == 0 ? from->cut(to->self().node) : lab.all.clog(from.machine(), to.machine());
+            for (std::uint64_t left = random() % 60; left > 0; --left) {
+                publish_everywhere();
+            }
+            from->heal(to->self().node);
+            lab.all.unclog(from.machine(), to.machine());
+        }
+        // Without faults, nothing is lost, although the opposite nodes have two routes of equal length.
+        lab.all.run_for(15s);
+        arrived = 0;
+        for (int round = 0; round < 100; ++round) {
+            publish_everywhere();
+        }
+        lab.all.run_for(1s);
+        BOOST_TEST(arrived == 1600U);
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
