@@ -1,11 +1,11 @@
 #include <phoenix/replication/pubsub/pubsub_service.hpp>
 
 #include <phoenix/codec/message.hpp>
+#include <phoenix/net/error.hpp>
 #include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/cluster/member_list.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
@@ -119,6 +119,14 @@ std::size_t pubsub_service::subscribers(topic_kind kind, std::string_view name) 
     std::size_t count = 0;
     presence_->for_each_reachable(
         [&](const auto&, const entry_table& owner, bool) { count += count_subscribers(owner, room); });
+    return count;
+}
+
+std::size_t pubsub_service::receivers(std::string_view channel) const {
+    const std::string room = std::string(room_prefix(topic_kind::channel)).append(channel);
+    std::size_t count = 0;
+    presence_->for_each_reachable(
+        [&](const auto&, const entry_table& owner, bool) { count += count_receivers(owner, room); });
     return count;
 }
 

@@ -431,6 +431,19 @@ void record_a_write(const std::string& path) {
     loop.run(net::when_any(receiver.run(), writer.run(), write_to_peer(writer)));
 }
 
+net::task<> use_channels(node& node) {
+    co_await node.caught_up();
+    std::vector<std::string> news;
+    const subscription reading =
+        node.subscribe("news", [&](const channel_message& got) { news.emplace_back(got.payload); });
+    co_await node.channels().until_subscribed();
+    co_await net::sleep_for(3s);
+    const std::size_t receivers = node.publish("news", "tea is ready");
+    co_await net::sleep_for(3s);
+    BOOST_TEST(receivers == 3U);
+    BOOST_TEST(news == std::vector<std::string>(3, "tea is ready"));
+}
+
 net::task<> use_large_map(node& node) {
     auto menu = node.open<map<std::string, std::string>>("menu " + std::to_string(node.self().node));
     for (int each = 0; each < 1000; ++each) {
@@ -519,6 +532,10 @@ BOOST_AUTO_TEST_CASE(a_program_adds_its_own_metrics) {
     const std::string page = telemetry::to_string(metrics.collect()); // the node's metrics and yours
     BOOST_TEST(page.find("tea_orders_total{sort=\"green\"} 1") != std::string::npos);
     BOOST_TEST(page.find("tea_pots 2") != std::string::npos);
+}
+
+BOOST_AUTO_TEST_CASE(a_message_reaches_all_nodes) {
+    on_three_nodes(use_channels);
 }
 
 BOOST_AUTO_TEST_CASE(a_map_is_read_over_several_turns) {
