@@ -124,6 +124,8 @@ public:
 
     [[nodiscard]] std::shared_ptr<replication::presence_registry> rooms() override { return node_.rooms(); }
 
+    [[nodiscard]] replication::pubsub* channels() override { return &node_.channels(); }
+
     [[nodiscard]] std::string describe_group() const override { return consensus_.describe(); }
 
     /// Keeps this peer loading until it has its votes, and its prefixes hide no key. Operators replace the next peer

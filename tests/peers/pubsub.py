@@ -77,6 +77,14 @@ def check_aborted_block(here, there):
         expect_equal(reader.reply(), ["message", "aborted", "2"])
 
 
+def check_scripts(here, there):
+    with here.client() as writer, there.client() as reader:
+        reader("SUBSCRIBE", "scripted")
+        for key in ("counted", "raft:counted"):
+            expect_equal(writer("EVAL", "return redis.call('publish', 'scripted', redis.call('incr', KEYS[1]))", 1, key), 1)
+            expect_equal([reader.reply(), reader("PING")], [["message", "scripted", "1"], ["pong", ""]])
+
+
 def check_permissions(peer):
     with peer.client() as admin, peer.client() as ann:
         admin("ACL", "SETUSER", "ann", "on", ">tea", "+@all", "resetchannels", "&own?")
@@ -108,6 +116,7 @@ def judge_pubsub(given, random):
             check_slow_subscriber(there)
         check_permissions(peers[0])
         check_aborted_block(*peers[1:])
+        check_scripts(*peers[1:])
         for number in range(given.rounds):
             check_handover(*random.sample(peers, 2), random.choice(["", "raft:"]) + f"task-{number}")
         with peers[0].client() as writer, peers[2].client() as reader:

@@ -38,14 +38,16 @@ enum class acl_need : std::uint8_t {
     read,
     write,
     read_write,
-    channel, ///< the room of PHOENIX.PRESENCE counts as a channel
+    channel,  ///< the room of PHOENIX.PRESENCE counts as a channel
+    channels, ///< each argument is a channel
+    patterns, ///< each argument must be one of the user's channel patterns
 };
 
 struct acl_command {
     /// In lower case, such as "get" or "client|id".
     std::string_view name;
     acl_categories categories;
-    /// Applies to the key positions of the `command`. If that has none, applies to the argument after the subcommand.
+    /// Applies to the key positions of the `command`. If that has none, applies to the argument after the name.
     acl_need need = acl_need::nothing;
     /// For a subcommand, like command::arity.
     int arity = -2;

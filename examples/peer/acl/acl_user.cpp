@@ -68,6 +68,10 @@ void append_word(std::string& text, std::string_view word) {
     text += word;
 }
 
+[[nodiscard]] bool is_on_channels(acl_need need) noexcept {
+    return need == acl_need::channel || need == acl_need::channels || need == acl_need::patterns;
+}
+
 [[nodiscard]] std::size_t position_of(const acl_command& entry) noexcept {
     return static_cast<std::size_t>(&entry - all_acl_commands().data());
 }
@@ -280,7 +284,7 @@ bool acl_user::has_all_channels() const noexcept {
 
 void acl_user::find_unchecked_commands() {
     const auto is_unchecked = [this](const acl_command& entry) {
-        const bool has_all_objects = entry.need == acl_need::channel ? has_all_channels() : has_all_keys();
+        const bool has_all_objects = is_on_channels(entry.need) ? has_all_channels() : has_all_keys();
         return allowed_[position_of(entry)] && (entry.need == acl_need::nothing || has_all_objects);
     };
     const bool may_do_anything = allowed_.all() && has_all_keys() && has_all_channels();
@@ -301,7 +305,10 @@ bool acl_user::accepts(std::string_view password) const {
 }
 
 bool acl_user::may_access(std::string_view object, acl_need need) const noexcept {
-    if (need == acl_need::channel) {
+    if (need == acl_need::patterns) {
+        return has_all_channels() || std::ranges::find(channels_, object) != channels_.end();
+    }
+    if (is_on_channels(need)) {
         return std::ranges::any_of(channels_,
                                    [&](const std::string& glob) { return matches_glob(glob, object); });
     }
@@ -327,13 +334,17 @@ std::optional<acl_denial> acl_user::check(const command& what,
     }
     const acl_need need = returns_old_value(what, request) ? acl_need::read_write : entry.need;
     const bool has_positions = what.first_key != 0;
-    const auto first = static_cast<std::size_t>(has_positions ? what.first_key : 2);
+    const auto first = static_cast<std::size_t>(has_positions            ? what.first_key
+                                                : what.group == "pubsub" ? 1
+                                                                         : 2);
     const auto step = static_cast<std::size_t>(has_positions ? what.key_step : 1);
-    const std::size_t end = has_positions ? what.end_of_keys(request) : first + 1;
+    const bool covers_all = need == acl_need::channels || need == acl_need::patterns;
+    const std::size_t end = has_positions ? what.end_of_keys(request)
+                            : covers_all  ? request.size()
+                                          : first + 1;
     for (std::size_t at = first; at < end && at < request.size(); at += step) {
         if (!may_access(request[at], at == first ? need : entry.later_need)) {
-            return acl_denial{need == acl_need::channel ? acl_denial::reason::channel
-                                                        : acl_denial::reason::key,
+            return acl_denial{is_on_channels(need) ? acl_denial::reason::channel : acl_denial::reason::key,
                               request[at]};
         }
     }

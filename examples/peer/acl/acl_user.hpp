@@ -78,6 +78,8 @@ public:
     /// Returns the reason why the user may not make a request, or nothing. Throws like acl_command_of().
     [[nodiscard]] std::optional<acl_denial> check(const command& what,
                                                   std::span<const std::string_view> request) const;
+    /// True if the user has this permission for a key, a channel or a pattern.
+    [[nodiscard]] bool may_access(std::string_view object, acl_need need) const noexcept;
 
     // --- The parts of the reply to ACL GETUSER.
 
@@ -113,7 +115,6 @@ private:
     void find_unchecked_commands();
     [[nodiscard]] bool has_all_keys() const noexcept;
     [[nodiscard]] bool has_all_channels() const noexcept;
-    [[nodiscard]] bool may_access(std::string_view object, acl_need need) const noexcept;
 
     /// By position in all_commands(). Derived from the other members by apply().
     std::bitset<acl_commands_max> unchecked_;

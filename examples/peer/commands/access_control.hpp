@@ -109,11 +109,11 @@ public:
     void set_user(std::string_view name, std::span<const std::string_view> rules);
 
     /// Removes a user and its permissions. Returns false if there is none. Afterwards, call
-    /// executor::disconnect_deleted_users(). Precondition: the user is not "default".
+    /// executor::disconnect_revoked(). Precondition: the user is not "default".
     bool delete_user(std::string_view name);
 
     /// Replaces all users, but keeps the logins of those that remain. Afterwards, call
-    /// executor::disconnect_deleted_users(). If `wanted` lacks "default", that user stays as it is.
+    /// executor::disconnect_revoked(). If `wanted` lacks "default", that user stays as it is.
     void replace_users(std::vector<acl_user> wanted);
 
     /// True if the client has logged in as a user that was deleted since.

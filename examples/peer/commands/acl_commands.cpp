@@ -67,6 +67,7 @@ void acl_setuser(call& c) {
         refuse(fmt::format("ERR Error in ACL SETUSER modifier {}: {}", name_of_rule(rules[e.index], e.index),
                            e.what()));
     }
+    c.owner.disconnect_revoked(c.client);
     c.reply.ok();
 }
 
@@ -98,7 +99,7 @@ void acl_deluser(call& c) {
     for (const std::string_view each : names) {
         deleted += c.owner.access().delete_user(each) ? 1 : 0;
     }
-    c.owner.disconnect_deleted_users(c.client);
+    c.owner.disconnect_revoked(c.client);
     c.reply.integer(deleted);
 }
 

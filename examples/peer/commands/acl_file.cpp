@@ -185,7 +185,7 @@ net::task<> answer_acl_file(executor& run, client_state& client, std::span<const
     try {
         if (equals_nocase(request[1], "load")) {
             co_await load_users(&run.access());
-            run.disconnect_deleted_users(client);
+            run.disconnect_revoked(client);
         } else {
             co_await save_users(&run.access());
         }

@@ -105,10 +105,15 @@ std::string describe_client(const client_state& client, net::nanoseconds now) {
         return std::to_string((now - then) / std::chrono::seconds(1));
     };
 
+    const auto count = [&](subscription_kind kind) {
+        return client.subscriptions != nullptr ? client.subscriptions->of(kind).size() : 0;
+    };
     return fmt::format(
-        "id={} addr={} name={} age={} idle={} db=0 sub=0 psub=0 multi={} qbuf=0 qbuf-free=0 argv-mem=0 obl=0 "
+        "id={} addr={} name={} age={} idle={} db=0 sub={} psub={} ssub={} multi={} qbuf=0 qbuf-free=0 "
+        "argv-mem=0 obl=0 "
         "oll=0 omem=0 tot-mem=0 cmd={} user={} resp={} lib-name={} lib-ver={}",
         client.id, client.address, client.name, seconds_since(client.connected), seconds_since(client.heard),
+        count(subscription_kind::channel), count(subscription_kind::pattern), count(subscription_kind::shard),
         client.block != nullptr ? static_cast<std::int64_t>(client.block->size()) : -1,
         client.last != nullptr ? client.last->name : "NULL",
         client.login.user->is_anonymous() ? std::string(default_user_name) : client.login.user->name(),
@@ -137,6 +142,7 @@ void run_reset(call& c) {
     c.client.block = nullptr;
     c.client.watched.clear();
     c.client.presence.clear();
+    c.client.subscriptions = nullptr;
     c.owner.access().greet(c.client.login);
     c.client.protocol = 2;
     c.reply.set_protocol(2);

@@ -53,6 +53,12 @@ void run_ping(auto& c) {
     if (c.count() > 2) {
         refuse_count("ping");
     }
+    if constexpr (requires { c.client; }) {
+        if (c.client.is_only_listening() && c.is(0, "PING")) {
+            c.reply.array(2);
+            return c.reply.key("pong").bulk(c.count() == 2 ? c[1] : std::string_view());
+        }
+    }
     if (c.count() == 2) {
         c.echo(c[1]);
     } else {

@@ -3,6 +3,7 @@
 
 #include <peer/commands/collection_commands.hpp>
 #include <peer/commands/data_commands.hpp>
+#include <peer/commands/pubsub_commands.hpp>
 #include <peer/commands/string_commands.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
@@ -175,8 +176,15 @@ constexpr std::array commands{
     command{"ping", -1, quick, 0, 0, 0, run_ping, "connection", "Returns PONG, or its argument.", run_ping},
     command{"psetex", 4, adding, 1, 1, 1, run_setex<milliseconds_from_now>, "string",
             "Sets a key with a time to live in milliseconds.", run_setex<milliseconds_from_now>},
+    command{"psubscribe", -2, at_any_time, 0, 0, 0, run_subscribe, "pubsub", "Subscribes to patterns."},
     command{"pttl", 2, fast_reading, 1, 1, 1, run_ttl<milliseconds_from_now>, "generic",
             "Returns the time to live of a key, in milliseconds.", run_ttl<milliseconds_from_now>},
+    command{"publish", 3, of_connections, 0, 0, 0, run_publish, "pubsub",
+            "Sends a message to the subscribers of a channel, at all peers."},
+    command{"pubsub", -2, at_any_time, 0, 0, 0, run_pubsub, "pubsub",
+            "Lists and counts the subscriptions at all peers."},
+    command{"punsubscribe", -1, at_any_time, 0, 0, 0, run_unsubscribe, "pubsub",
+            "Ends subscriptions to patterns."},
     command{"quit", -1, before_login | flag::immediate, 0, 0, 0, run_quit, "connection",
             "Closes the connection."},
     command{"randomkey", 1, reading, 0, 0, 0, run_randomkey, "generic", "Returns a random key.",
@@ -224,18 +232,24 @@ constexpr std::array commands{
     command{"smove", 4, fast_writing, 1, 2, 1, run_smove, "set", "Moves a member to another set.", run_smove},
     command{"spop", -2, fast_writing, 1, 1, 1, refuse_ordinary, "set",
             "Removes and returns random members of the set in a consensus key.", run_spop},
+    command{"spublish", 3, of_connections, 0, 0, 0, run_publish, "pubsub",
+            "Sends a message to the subscribers of a shard channel, at all peers."},
     command{"srandmember", -2, reading, 1, 1, 1, run_srandmember, "set", "Returns random members of a set.",
             run_srandmember},
     command{"srem", -3, fast_writing, 1, 1, 1, run_srem, "set", "Removes members from a set.", run_srem},
     command{"sscan", -3, reading, 1, 1, 1, run_sscan, "set", "Iterates over the members of a set.",
             run_sscan},
+    command{"ssubscribe", -2, at_any_time, 0, 0, 0, run_subscribe, "pubsub", "Subscribes to shard channels."},
     command{"strlen", 2, fast_reading, 1, 1, 1, run_strlen, "string", "Returns the length of a string value.",
             run_strlen},
+    command{"subscribe", -2, at_any_time, 0, 0, 0, run_subscribe, "pubsub", "Subscribes to channels."},
     command{"substr", 4, reading, 1, 1, 1, run_getrange, "string", "Returns a part of a string.",
             run_getrange},
     command{"sunion", -2, reading, 1, -1, 1, run_combine, "set", "Returns the union of sets.", run_combine},
     command{"sunionstore", -3, adding, 1, -1, 1, run_combine_and_store, "set", "Stores the union of sets.",
             run_combine_and_store},
+    command{"sunsubscribe", -1, at_any_time, 0, 0, 0, run_unsubscribe, "pubsub",
+            "Ends subscriptions to shard channels."},
     command{"time", 1, of_connections, 0, 0, 0, run_time, "server",
             "Returns the time in seconds and microseconds.", run_time},
     command{"touch", -2, fast_reading, 1, -1, 1, run_exists, "generic", "Counts how many of the keys exist.",
@@ -244,6 +258,8 @@ constexpr std::array commands{
             "Returns the time to live of a key, in seconds.", run_ttl<seconds_from_now>},
     command{"type", 2, fast_reading, 1, 1, 1, run_type, "generic", "Returns the type of a key.", run_type},
     command{"unlink", -2, fast_writing, 1, -1, 1, run_del, "generic", "Deletes keys.", run_del},
+    command{"unsubscribe", -1, at_any_time, 0, 0, 0, run_unsubscribe, "pubsub",
+            "Ends subscriptions to channels."},
     command{"unwatch", 1, of_connections, 0, 0, 0, run_unwatch, "transactions", "Forgets the keys of WATCH.",
             reply_ok},
     command{"wait", 3, none, 0, 0, 0, run_wait, "generic",
@@ -364,6 +380,9 @@ namespace {
             }
             return key_kind::consensus;
         }
+        if (what.handler == run_publish) {
+            return key_kind::none;
+        }
         return what.raft_handler != nullptr && !what.uses_all_keys() ? key_kind::none : key_kind::ordinary;
     }
     const auto first = static_cast<std::size_t>(what.first_key);
@@ -432,10 +451,11 @@ void executor::add(client_state& client) {
     clients_.emplace(client.id, &client);
 }
 
-void executor::disconnect_deleted_users(const client_state& caller) {
+void executor::disconnect_revoked(const client_state& caller) {
     for (const auto& [id, client] : clients_) {
         client_login& login = client->login;
-        if (!login.is_revoked && access_.has_lost_user(login)) {
+        if (!login.is_revoked && (access_.has_lost_user(login) || has_forbidden_subscription(*client))) {
+            client->subscriptions = nullptr;
             login.is_revoked = login.has_changed = true;
             if (client != &caller && login.disconnect) {
                 login.disconnect();
@@ -551,6 +571,9 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         found = &find(client, request);
         if (needs_authorization(client, *found)) [[unlikely]] {
             authorize(client, *found, request);
+        }
+        if (client.is_only_listening()) [[unlikely]] {
+            expect_subscriber_command(*found);
         }
         check_database(client, *found, request);
         keys = kind_of_keys(options_.consensus_prefixes, *found, request, client.block == nullptr);

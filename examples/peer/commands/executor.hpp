@@ -15,10 +15,12 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/presence.hpp>
+#include <phoenix/replication/pubsub.hpp>
 #include <phoenix/replication/update_log.hpp>
 
 #include <peer/commands/access_control.hpp>
 #include <peer/commands/steps.hpp>
+#include <peer/commands/subscriptions.hpp>
 #include <peer/commands/transaction.hpp>
 #include <peer/keyspace/key_prefixes.hpp>
 #include <peer/keyspace/keyspace.hpp>
@@ -108,6 +110,9 @@ public:
     /// Returns null if this server has no presence.
     [[nodiscard]] virtual std::shared_ptr<replication::presence_registry> rooms() { return nullptr; }
 
+    /// Returns null if this server has no channels.
+    [[nodiscard]] virtual replication::pubsub* channels() { return nullptr; }
+
     /// Returns the Raft section of the reply to INFO.
     [[nodiscard]] virtual std::string describe_group() const { return {}; }
 };
@@ -161,7 +166,18 @@ struct client_state {
     /// The argument of the PHOENIX.REACH that is being answered.
     replication::causal_token awaited;
     presence_entries presence;
+    /// Null until the first command on subscriptions.
+    std::unique_ptr<client_subscriptions> subscriptions;
+    /// Called after a message was added to `subscriptions`. May end them all.
+    std::function<void()> on_message;
     client_login login;
+
+    [[nodiscard]] bool has_subscriptions() const noexcept {
+        return subscriptions != nullptr && !subscriptions->empty();
+    }
+
+    /// True if only the commands on subscriptions are allowed, since messages would look like replies.
+    [[nodiscard]] bool is_only_listening() const noexcept { return has_subscriptions() && protocol < 3; }
 };
 
 /// Returns a line of CLIENT LIST, without its end. `now` is cluster::uptime().
@@ -267,8 +283,9 @@ public:
     /// Applies executor_options::strict_nx to a SET with NX and an expiry.
     void check_lock_attempt(std::string_view key);
 
-    /// Revokes the logins of deleted users, and disconnects their clients. `caller` is left to get its reply first.
-    void disconnect_deleted_users(const client_state& caller);
+    /// Disconnects the clients of deleted users, and those that have lost the permission for a subscription. `caller` is
+    /// left to get its reply first.
+    void disconnect_revoked(const client_state& caller);
 
     [[nodiscard]] access_control& access() noexcept { return access_; }
 

@@ -1,6 +1,7 @@
 #include <phoenix/config.hpp>
 
 #include <peer/commands/command.hpp>
+#include <peer/commands/pubsub_commands.hpp>
 #include <peer/keyspace/raft_keyspace.hpp>
 
 #include <fmt/format.h>
@@ -226,6 +227,7 @@ void run_info(call& c) {
     if (section("Stats")) {
         text += line("total_connections_received", c.owner.connections());
         text += line("total_commands_processed", c.owner.executed());
+        text += describe_subscriptions(c.owner);
         const access_control& access = c.owner.access();
         text += line("rejected_connections", access.rejected_connections());
         text += line("acl_access_denied_auth", access.denials(acl_denial::reason::auth));

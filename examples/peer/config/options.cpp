@@ -453,6 +453,9 @@ parsed_options parse_options(int argc, char** argv) {
     bind_number(app, "--client-backlog-bytes", made.clients.backlog_bytes_max,
                 "Limit on unread replies of one client; beyond it, the client is disconnected")
         ->capture_default_str();
+    bind_number(app, "--subscriber-backlog-bytes", made.clients.subscriber_backlog_bytes_max,
+                "Limit on unread messages of one subscriber; beyond it, the client is disconnected")
+        ->capture_default_str();
     bind_number(app, "--total-backlog-bytes", made.clients.total_backlog_bytes_max,
                 "Limit on unread replies of all clients; beyond it, the client with the most is disconnected")
         ->capture_default_str();

@@ -3,6 +3,7 @@
 #include <phoenix/replication/core/error.hpp>
 
 #include <peer/commands/command.hpp>
+#include <peer/commands/pubsub_commands.hpp>
 #include <peer/consensus/raft_draft.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
@@ -76,11 +77,18 @@ std::string cluster_down(const std::string& why) {
     return "CLUSTERDOWN " + why;
 }
 
-void reply_outcome(const replication::result<raft::receipt>& found, reply_writer& reply) {
+void reply_outcome(const replication::result<raft::receipt>& found, reply_writer& reply,
+                   executor* publisher) {
+    std::span<const std::byte> rest = found.value.reply;
     switch (found.outcome) {
     case replication::outcome::ok:
     case replication::outcome::unconfirmed:
-        reply.raw({reinterpret_cast<const char*>(found.value.reply.data()), found.value.reply.size()});
+        while (const std::optional<raft_publication> next = take_publication(rest)) {
+            if (publisher != nullptr) {
+                publish_message(*publisher, *next);
+            }
+        }
+        reply.raw({reinterpret_cast<const char*>(rest.data()), rest.size()});
         return;
     case replication::outcome::rejected:
         reply.error(cluster_down("the command was not applied: " + found.reason));
@@ -243,7 +251,7 @@ net::task<> raft_connection::reply_next(reply_writer& reply) {
             if (!proposed_.front().is_read) {
                 client_.last_raft_write = std::max(client_.last_raft_write, found.value.index);
             }
-            reply_outcome(found, reply);
+            reply_outcome(found, reply, &run_);
         } catch (...) {
             reply_failure(reply, begin, describe_raft_failure);
         }

@@ -24,8 +24,9 @@ namespace resp {
 /// Returns the error for a request that the group has not applied.
 [[nodiscard]] std::string cluster_down(const std::string& why);
 
-/// Writes the reply of a proposed command, or the error for its outcome.
-void reply_outcome(const replication::result<raft::receipt>& found, reply_writer& reply);
+/// Writes the reply of a proposed command, or the error for its outcome. Sends its messages unless `publisher` is null.
+void reply_outcome(const replication::result<raft::receipt>& found, reply_writer& reply,
+                   executor* publisher = nullptr);
 
 class raft_connection {
 public:

@@ -1,5 +1,7 @@
 #include <peer/consensus/raft_draft.hpp>
 
+#include <peer/commands/pubsub_commands.hpp>
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -114,12 +116,13 @@ std::vector<std::vector<std::byte>> raft_draft::prepare(const raft::command& nex
                 wanted->scripts ? static_cast<std::int64_t>(run_.keys().clock().now()) : wanted->since_1970};
     writable_bytes_ = std::max(run_.options().multi_bytes_max, transaction::default_bytes_max);
     reply_writer reply(wanted->protocol, raft_reply_bytes_max);
+    publications_.clear();
     run_request(*wanted, reply);
     // The verdict on watched keys must enter the log, since apply() could come to another one.
     if (!wanted->scripts && wanted->watched.empty()) {
         return {};
     }
-    effects_.evaluation = {reply.bytes(), next.index.value, part ? part->upload : 0};
+    effects_.evaluation = {publications_ + reply.bytes(), next.index.value, part ? part->upload : 0};
     // Connections use odd ids.
     auto entries = raft_part::split(std::exchange(effects_, {}).encode(), 2 * next.index.value);
     is_exact_ = is_exact_ && entries.size() == 1; // an upload can fail
@@ -161,6 +164,7 @@ void raft_draft::run_request(const raft_request& wanted, reply_writer& reply) {
             run_command(what, request, reply);
         }
         if (budget.was_stopped) {
+            publications_.clear();
             // Ending the draft undoes the writes.
             is_exact_ = std::exchange(effects_.commands, {}).empty();
             if (wanted.is_block) {
@@ -217,6 +221,9 @@ void raft_draft::run_command(const command* what, arguments request, reply_write
     if (what == nullptr || uses_all_keys(*what)) {
         return reply.error("ERR this command cannot be used together with a script on consensus keys");
     }
+    if (what->handler == run_publish) {
+        return defer_publication(request, reply);
+    }
     for_each_written_key(*what, request, [this](std::string_view key) { copy_key(key); });
     const std::size_t begin = reply.bytes().size();
     run_raft({*this, request, effects_.since_1970, reply});
@@ -225,15 +232,34 @@ void raft_draft::run_command(const command* what, arguments request, reply_write
     }
 }
 
+void raft_draft::defer_publication(arguments request, reply_writer& reply) {
+    try {
+        const std::size_t receivers = count_receivers(run_, request);
+        if (publications_.size() + request[2].size() > raft_reply_bytes_max) {
+            refuse(fmt::format(
+                "ERR expected at most {} bytes of messages in a block or script on consensus keys",
+                raft_reply_bytes_max));
+        }
+        append_publication(publications_, {request[0], request[1], request[2]});
+        reply.integer(static_cast<std::int64_t>(receivers));
+    } catch (const command_error& refused) {
+        reply.error(refused.what());
+    }
+}
+
 void raft_request_builder::add(const command& what, std::span<const std::string_view> request) {
     into_.add(request);
-    if (what.handler != run_eval) {
+    // The number of receivers is no part of the replicated state, so the leader evaluates PUBLISH like a script.
+    if (what.handler != run_eval && what.handler != run_publish) {
         return;
     }
     if (!into_.scripts) {
         const acl_user& user = *client_.login.user;
         into_.scripts.emplace().user = fmt::format("{} {} {} {}", user.name(), user.describe_keys(),
                                                    user.describe_channels(), user.describe_commands());
+    }
+    if (what.handler == run_publish) {
+        return;
     }
     std::vector<raft_scripts::text>& texts = into_.scripts->texts;
     std::size_t position = texts.size();

@@ -45,6 +45,7 @@ private:
     void execute(const command& what, key_kind keys, arguments request, reply_writer& reply) override;
     /// Runs a command, and adds it to `effects_` if it is a successful write. `what` may be null.
     void run_command(const command* what, arguments request, reply_writer& reply);
+    void defer_publication(arguments request, reply_writer& reply);
 
     const raft_keys& applied_;
     executor& run_;
@@ -52,6 +53,8 @@ private:
     std::map<std::string, raft::log_index, std::less<>> copied_;
     /// The replacement for the present request.
     raft_request effects_;
+    /// Its PUBLISH commands, as append_publication() writes them.
+    std::string publications_;
     /// The number of bytes that the scripts of the present request may still write.
     std::size_t writable_bytes_ = 0;
     /// A stand-in for the client of the last script, and the raft_scripts::user from which its user was made.

@@ -190,6 +190,9 @@ public:
 
     void array(std::size_t elements) { head('*', static_cast<std::int64_t>(elements)); }
 
+    /// Begins a message that the client has not asked for: an array in version 2.
+    void push(std::size_t elements) { head(protocol_ < 3 ? '*' : '>', static_cast<std::int64_t>(elements)); }
+
     void set(std::size_t elements);
     void map(std::size_t pairs);
 
@@ -216,6 +219,16 @@ public:
 
     /// Appends the replies of another writer, as the elements of an aggregate.
     void append(const reply_writer& others);
+
+    /// Moves the content of a writer without insertions to the end of this one, regardless of the limit.
+    void take_messages(reply_writer& messages) {
+        if (bytes_.empty()) {
+            bytes_.swap(messages.bytes_);
+        } else {
+            bytes_ += messages.bytes_;
+        }
+        messages.clear();
+    }
 
     /// The replies, without insertions().
     [[nodiscard]] const std::string& bytes() const noexcept { return bytes_; }

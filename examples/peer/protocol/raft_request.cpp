@@ -133,6 +133,25 @@ bool has_scripts(std::span<const std::byte> entry) noexcept {
     return entry.size() >= 2 && (std::to_integer<unsigned>(entry[1]) & scripts_bit) != 0;
 }
 
+void append_publication(std::string& reply, const raft_publication& command) {
+    phoenix::crdt::byte_writer out;
+    out.write_byte('>'); // no reply begins like a push
+    for (const std::string_view each : command) {
+        out.write_string(each);
+    }
+    reply.append(reinterpret_cast<const char*>(out.bytes().data()), out.size());
+}
+
+std::optional<raft_publication> take_publication(std::span<const std::byte>& reply) {
+    phoenix::crdt::byte_reader in(reply);
+    if (reply.empty() || in.read_byte() != '>') {
+        return std::nullopt;
+    }
+    const raft_publication command{in.read_string(), in.read_string(), in.read_string()};
+    reply = reply.last(in.remaining());
+    return command;
+}
+
 bool is_revision_request(std::span<const std::string_view> request) noexcept {
     return request.size() == 3 && equals_nocase(request[0], "phoenix.raft") &&
            equals_nocase(request[1], "revision");

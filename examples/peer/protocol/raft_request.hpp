@@ -1,6 +1,7 @@
 // A request on consensus keys, as it is stored in the Raft log.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -51,6 +52,12 @@ struct raft_evaluation {
     /// The upload in which the original request has arrived, or 0.
     std::uint64_t upload = 0;
 };
+
+/// The reply of an entry can begin with PUBLISH commands, which the peer of the client runs after the commit.
+using raft_publication = std::array<std::string_view, 3>;
+void append_publication(std::string& reply, const raft_publication& command);
+/// Removes the first publication from a reply, if it has one. Throws crdt::decode_error.
+[[nodiscard]] std::optional<raft_publication> take_publication(std::span<const std::byte>& reply);
 
 /// One command, or the commands of a MULTI block.
 struct raft_request {

@@ -99,6 +99,8 @@ struct service {
     backlog_pool backlogs{options.total_backlog_bytes_max};
     /// The size of the incomplete requests and MULTI blocks of all clients that have logged in.
     std::size_t request_bytes = 0;
+    /// The size of the messages that have arrived for subscribers, and are not in `backlogs` yet.
+    std::size_t message_bytes = 0;
     admission entrance{run, options};
     /// Held during ACL LOAD and ACL SAVE.
     net::semaphore acl_file{1};
@@ -172,8 +174,9 @@ public:
         state_.login.is_remote = !is_local_client(address);
         state_.login.source = client_source(address);
         state_.login.disconnect = [this] {
-            abort("its user was deleted");
+            abort("its user was deleted, or has lost a channel");
         };
+        state_.on_message = std::bind_front(&connection::message_arrived, this);
         seat_.emplace(all.entrance.unauthenticated(), state_.login.source, here.now(), [this, address] {
             all_.entrance.report_eviction("login", address, loop_);
             revoke("it has not logged in");
@@ -194,6 +197,7 @@ public:
 
     ~connection() {
         all_.request_bytes -= request_bytes_;
+        all_.message_bytes -= message_bytes_;
         all_.run.remove(state_);
         if (!is_in_pool()) {
             peer_.reset();
@@ -260,6 +264,14 @@ private:
     /// Removes the presence entries once the client has left. Ends only if it is cancelled.
     net::task<> watch_presence();
 
+    /// Has the client's messages sent, or disconnects a client that leaves too many unread.
+    void message_arrived();
+    /// Appends the waiting messages to the replies. Precondition: no reply is incomplete.
+    void take_messages();
+    void start_forwarding();
+    /// Sends messages while talk() waits for input.
+    net::task<> forward_messages();
+
     /// Sends the replies, or queues them if the client is not reading. Returns false if too many are queued.
     net::task<bool> flush();
     bool let_replies_wait();
@@ -301,6 +313,11 @@ private:
     std::uint64_t sent_bytes_ = 0; ///< bytes of the backlog that were sent
     net::monotonic_time sent_at_;  ///< when the sending of the backlog began, or last made progress
     net::event has_sent_;
+    std::size_t message_bytes_ = 0; ///< this client's part of service::message_bytes
+    /// `reply_` belongs to forward_messages() while that runs. It begins only while talk() is reading.
+    bool is_reading_ = false;
+    bool is_forwarding_ = false;
+    net::event has_forwarded_;
     bool is_sending_ = false;
     bool is_closing_ = false;
     bool met_loading_ = false; ///< this peer was loading when the last request arrived
@@ -316,15 +333,24 @@ net::task<> connection::talk(net::scope& senders) {
     net::turn_budget budget(loop_, bytes_a_turn);
     for (;;) {
         std::span<const std::byte> data;
-        if (met_loading_) [[unlikely]] {
+        is_reading_ = true;
+        if (message_bytes_ > 0) [[unlikely]] {
+            start_forwarding();
+        }
+        if (met_loading_ && !state_.has_subscriptions()) [[unlikely]] {
             data = co_await read_refused();
         } else if (plain_ != nullptr) {
             data = co_await plain_->read_some();
         } else {
             data = co_await peer_.read_some();
         }
+        is_reading_ = false;
+        if (is_forwarding_) [[unlikely]] {
+            co_await has_forwarded_.wait();
+        }
         if (data.empty()) {
             state_.presence.clear();
+            state_.subscriptions = nullptr;
             // The client may have closed only its sending side, and may still be waiting for replies.
             co_await senders.join();
             co_return;
@@ -342,6 +368,7 @@ net::task<> connection::talk(net::scope& senders) {
         }
     }
     state_.presence.clear();
+    state_.subscriptions = nullptr;
     if (state_.needs_commit && all_.options.commits_writes) {
         co_await commit();
     }
@@ -422,6 +449,9 @@ net::task<bool> connection::execute() {
         if (slice_ >= slice_units) {
             slice_ = 0;
             co_await net::next_turn();
+        }
+        if (message_bytes_ > 0) [[unlikely]] {
+            take_messages();
         }
         slice_ += requests_.arguments().size();
         all_.run.prefetch(requests_.fresh());
@@ -728,6 +758,53 @@ net::task<bool> connection::commit() {
     co_return false;
 }
 
+void connection::message_arrived() {
+    const std::size_t waiting = state_.subscriptions->messages.size();
+    all_.message_bytes += waiting - std::exchange(message_bytes_, waiting);
+    const std::size_t unread = waiting + bytes();
+    const bool is_pool_full =
+        all_.message_bytes + all_.backlogs.bytes() > all_.options.total_backlog_bytes_max;
+    if (unread > all_.options.subscriber_backlog_bytes_max || (is_pool_full && unread > flush_bytes))
+        [[unlikely]] {
+        warn("too_many_messages",
+             fmt::format("disconnecting client {}: {} bytes of messages are unread (--{}-backlog-bytes)",
+                         state_.address, unread, is_pool_full ? "total" : "subscriber"));
+        state_.subscriptions = nullptr;
+        take_messages();
+        leave_pool();
+        revoke("too many unread messages");
+    } else if (is_reading_) {
+        start_forwarding();
+    }
+}
+
+void connection::take_messages() {
+    all_.message_bytes -= std::exchange(message_bytes_, 0);
+    if (state_.subscriptions != nullptr) {
+        reply_.take_messages(state_.subscriptions->messages);
+    }
+}
+
+void connection::start_forwarding() {
+    if (!is_forwarding_ && senders_ != nullptr) {
+        senders_->spawn(forward_messages());
+        is_forwarding_ = true;
+        has_forwarded_.reset();
+    }
+}
+
+net::task<> connection::forward_messages() {
+    while (message_bytes_ > 0 && is_reading_) {
+        take_messages();
+        const bool has_room = co_await flush();
+        if (!has_room) {
+            co_await abort_connection("too many unread messages");
+        }
+    }
+    is_forwarding_ = false;
+    has_forwarded_.set();
+}
+
 net::task<bool> connection::flush() {
     if (reply_.size() == 0) {
         co_return true;
@@ -743,6 +820,10 @@ net::task<bool> connection::flush() {
     }
     if (std::exchange(state_.has_unanswered_write, false) && all_.node.is_throttled()) [[unlikely]] {
         co_await watching_presence(all_.node.throttle());
+    }
+    if (state_.subscriptions != nullptr && std::exchange(state_.subscriptions->is_unconfirmed, false))
+        [[unlikely]] {
+        co_await all_.node.channels().until_subscribed();
     }
     slice_ += reply_.size() / bytes_a_unit;
     if (empty() && peer_.queued_bytes() + reply_.size() <= queued_bytes_max) {

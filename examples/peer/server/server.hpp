@@ -30,6 +30,8 @@ struct server_options {
     std::size_t backlog_bytes_max = 256UL * 1024 * 1024;
     /// The same limit for all clients together. Beyond this, the client with the largest backlog is disconnected.
     std::size_t total_backlog_bytes_max = 1024UL * 1024 * 1024;
+    /// A subscriber is disconnected when a message makes its backlog exceed this size.
+    std::size_t subscriber_backlog_bytes_max = 32UL * 1024 * 1024;
     /// Maximum size of the incomplete requests of all clients that have logged in. Beyond this, a client whose own
     /// incomplete request exceeds 64 KiB is disconnected when it sends more of it.
     std::size_t total_request_bytes_max = 1024UL * 1024 * 1024;
