@@ -68,6 +68,7 @@ void node_options::validate() const {
     constexpr std::size_t memory_min = 16UL * 1024 * 1024;
     expect(memory_max == 0 || memory_max >= memory_min, "memory_max", "0, or at least 16 MiB");
     expect(zone.size() <= 200, "zone", "at most 200 bytes long");
+    expect(shared_settings.size() <= 4096, "shared_settings", "at most 4,096 bytes long");
     expect(updates_kept <= 100'000, "updates_kept", "at most 100,000");
     expect(bootstrap_expect <= raft::configuration::members_max, "bootstrap_expect", "at most 32");
     expect(members.empty() || bootstrap_expect <= members.size(), "bootstrap_expect",
@@ -86,6 +87,7 @@ void node_options::validate() const {
     tracing.validate();
     detector.validate();
     presence.validate();
+    pubsub.validate();
     recording.validate();
     raft.validate();
     if (raft_members) {
@@ -327,6 +329,18 @@ bool node::remove_member(node_id node, departure kind) {
 
 std::shared_ptr<presence_registry> node::rooms() noexcept {
     return impl_->rooms();
+}
+
+pubsub& node::channels() noexcept {
+    return impl_->channels();
+}
+
+std::size_t node::publish(std::string_view channel, std::string_view payload) {
+    return channels().publish(channel, payload);
+}
+
+subscription node::subscribe(std::string_view channel, pubsub::callback handler) {
+    return channels().subscribe(topic_kind::channel, channel, std::move(handler));
 }
 
 bool node::is_suspected(node_id node) const noexcept {

@@ -9,6 +9,7 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/format_rules.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/core/options_check.hpp>
@@ -79,7 +80,7 @@ namespace {
 } // namespace
 
 node_impl::node_impl(net::loop& owner, type_registry types, const node_options& options)
-    : loop_(owner), cluster_(validated(options).cluster),
+    : loop_(owner), cluster_(validated(options).cluster), shared_settings_(options.shared_settings),
       zone_(options.zone.empty() ? 0 : crdt::bytes_hash(options.zone) | 1U), types_(std::move(types)),
       list_(options.id, options.members),
       members_(list_, options.delta.frames, options.delta.acks.nodes_max, [this] { members_changed(); }),
@@ -102,6 +103,11 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       presence_(std::make_shared<presence_service>(
           options.presence, options.delta.frames,
           [this, timeout = options.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
+      pubsub_(options.pubsub, options.delta.frames, presence_,
+              {std::bind_front(&shard::close_batch, &shard_),
+               [this](const crdt::replica_id& origin) {
+                   return shard_.delta().joined().at(origin);
+               }}),
       clients_(shard_.objects(), *this, options.delta.frames, options.session.client_bytes_max),
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.delta.frames)),
       protocols_(owner, options.id), memory_(memory_shares_of(options)),
@@ -124,6 +130,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
         add(*each);
     }
     add(*presence_);
+    add(pubsub_);
     add(clients_);
     add(*rpc_.service());
     shard_.publish_capabilities();
@@ -601,6 +608,16 @@ void node_impl::stop_writing(std::uint64_t later) {
         {{"node", self().node}, {"incarnation", later}});
 }
 
+std::vector<codec::data_format> node_impl::offered_formats() const {
+    std::vector<codec::data_format> offered = list_.formats().offers();
+    if (!shared_settings_.empty()) {
+        const std::string name(settings_format_name);
+        offered.insert(std::ranges::lower_bound(offered, name, {}, &codec::data_format::name),
+                       codec::data_format{name, 1, shared_settings_, codec::format_stage::assumed});
+    }
+    return offered;
+}
+
 bool node_impl::is_established() const noexcept {
     const ack_exchange& acks = shard_.progress();
     return has_past_ || acks.has_opened() || std::ranges::any_of(acks.links(), [](const auto& each) {
@@ -847,6 +864,7 @@ node_options with_memory_shares(node_options options) {
         lower(options.delta.window_bytes, 8);
         lower(options.delta.transfer_window_bytes, 64);
         lower(options.session.client_bytes_max, 16);
+        lower(options.pubsub.backlog_bytes_max, 16);
         // Presence entries count as objects.
         lower(options.presence.others_bytes_max, 8);
         lower(options.presence.own_bytes_max, 32);

@@ -19,6 +19,7 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/presence/presence_service.hpp>
+#include <phoenix/replication/pubsub/pubsub_service.hpp>
 #include <phoenix/replication/shard/shard.hpp>
 #include <phoenix/replication/telemetry/frame_recorder.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
@@ -84,6 +85,8 @@ public:
     [[nodiscard]] rpc& calls() noexcept { return rpc_; }
 
     [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept { return presence_; }
+
+    [[nodiscard]] pubsub& channels() noexcept { return pubsub_; }
 
     [[nodiscard]] bool is_suspected(node_id node) const noexcept {
         return detector_.is_suspected(loop_.now(), node);
@@ -162,9 +165,7 @@ private:
 
     [[nodiscard]] codec::admission_terms terms_for(node_id node, handshake::side side) const override;
 
-    [[nodiscard]] std::vector<codec::data_format> offered_formats() const override {
-        return list_.formats().offers();
-    }
+    [[nodiscard]] std::vector<codec::data_format> offered_formats() const override;
 
     /// See codec::admission_terms::is_established.
     [[nodiscard]] bool is_established() const noexcept;
@@ -246,6 +247,7 @@ private:
 
     net::loop& loop_;
     const std::string cluster_;
+    const std::string shared_settings_;
     /// See codec::member_zone::id.
     const std::uint64_t zone_;
     const type_registry types_;
@@ -266,6 +268,7 @@ private:
     failure_detector detector_;
     /// Shared with the handles of presence.hpp.
     const std::shared_ptr<presence_service> presence_;
+    pubsub_service pubsub_;
     client_server clients_;
     rpc rpc_;
     protocol_host protocols_;

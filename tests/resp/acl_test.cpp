@@ -62,6 +62,9 @@ std::string request_for(const acl_command& entry, const std::string& filler) {
     std::ranges::replace(line, '|', ' ');
     const int count = std::max(std::abs(find_command(entry.parent())->arity),
                                entry.name == entry.parent() ? 0 : std::abs(entry.arity));
+    if (const command& what = *find_command(entry.parent()); what.last_key == counted_keys) {
+        return line + (what.first_key == 3 ? " script 1 " : " 1 ") + filler;
+    }
     while (std::ssize(split(line)) < count) {
         line += " " + filler;
     }
@@ -86,10 +89,12 @@ BOOST_AUTO_TEST_CASE(every_command_has_categories_that_agree_with_its_flags_and_
         BOOST_TEST((is_in("dangerous") || !is_in("admin")));
         const bool has_keys = entry.need != acl_need::nothing && entry.need != acl_need::channel;
         BOOST_TEST(has_keys == (each.first_key != 0));
-        BOOST_TEST((entry.need == acl_need::write || entry.need == acl_need::read_write) ==
-                   (has_keys && is_in("write")));
+        BOOST_TEST((entry.need == acl_need::write || entry.later_need == acl_need::write ||
+                    entry.need == acl_need::read_write) ==
+                   (has_keys && (is_in("write") || each.name == "eval" || each.name == "evalsha")));
         // Only these commands use data without naming its keys.
-        const std::vector<std::string_view> keyless{"dbsize", "flushall", "flushdb", "keys", "scan"};
+        const std::vector<std::string_view> keyless{"dbsize", "flushall",  "flushdb",
+                                                    "keys",   "randomkey", "scan"};
         BOOST_TEST(((is_in("read") || is_in("write")) && !has_keys) ==
                    (std::ranges::count(keyless, each.name) == 1));
     }
@@ -101,7 +106,8 @@ BOOST_AUTO_TEST_CASE(every_command_has_categories_that_agree_with_its_flags_and_
 BOOST_AUTO_TEST_CASE(each_command_and_subcommand_can_be_denied_on_its_own) {
     office at("");
     for (const acl_command& each : all_acl_commands()) {
-        const bool is_container = each.name == "acl" || each.name == "client" || each.name == "config";
+        const bool is_container =
+            each.name == "acl" || each.name == "client" || each.name == "config" || each.name == "script";
         if (is_container || find_command(each.parent())->has(command_flag::no_auth)) {
             continue;
         }
@@ -138,10 +144,15 @@ BOOST_AUTO_TEST_CASE(a_user_who_may_only_write_learns_no_value) {
     BOOST_TEST(at.ann("SET w 1") == ok);
     BOOST_TEST(at.ann("SET w get") == ok);
     for (const char* const each :
-         {"GET w", "SET w 2 GET", "SET w 2 XX gEt", "GETSET w 2", "GETDEL w", "GETEX w", "INCR w",
-          "DECRBY w 0", "HINCRBY w f 0", "SET r 1", "DEL r", "EXPIRE r 1", "GETEX r"}) {
+         {"GET w",           "SET w 2 GET", "SET w 2 XX gEt", "GETSET w 2",         "GETDEL w",
+          "GETEX w",         "INCR w",      "DECRBY w 0",     "HINCRBY w f 0",      "SET r 1",
+          "DEL r",           "EXPIRE r 1",  "GETEX r",        "COPY w w2",          "COPY r r2",
+          "RENAME w w2",     "RENAME r w",  "SMOVE w w2 a",   "SUNIONSTORE w r w2", "SUNIONSTORE r r2",
+          "SINTERCARD 2 r w"}) {
         BOOST_TEST(at.ann(each) == no_key, each);
     }
+    BOOST_TEST(at.ann("COPY r w2") == ":0\r\n");
+    BOOST_TEST(at.ann("SUNIONSTORE w2 r") == ":0\r\n");
     BOOST_TEST(at.ann("EXISTS w r") == ":1\r\n");
     BOOST_TEST(at.ann("GET r") == "$-1\r\n");
 }
@@ -152,7 +163,8 @@ BOOST_AUTO_TEST_CASE(before_a_login_only_four_commands_work) {
     BOOST_TEST(at.ann("RESET") == "+RESET\r\n");
     std::string served;
     for (const acl_command& each : all_acl_commands()) {
-        const bool is_container = each.name == "acl" || each.name == "client" || each.name == "config";
+        const bool is_container =
+            each.name == "acl" || each.name == "client" || each.name == "config" || each.name == "script";
         if (!is_container && !at.ann(request_for(each, "1")).ends_with(no_login + 1)) {
             served += std::string(each.name) + " ";
         }
@@ -229,7 +241,7 @@ BOOST_AUTO_TEST_CASE(an_invalid_or_unsupported_rule_changes_nothing_and_shows_no
     office at("+get ~a");
     const std::string before = at.admin("ACL LIST");
     for (const std::string rule :
-         {"(+get", "+select|0", "+eval", "%R", "%~a", "hunter2", "<hunter2", "#hunter2", "+get>hunter2"}) {
+         {"(+get", "+select|0", "+lpush", "%R", "%~a", "hunter2", "<hunter2", "#hunter2", "+get>hunter2"}) {
         for (const std::string name : {"ann", "bob"}) {
             const std::string reply = at.admin("ACL SETUSER " + name + " +set >hunter1 " + rule);
             BOOST_TEST(reply.starts_with("-ERR Error in ACL SETUSER modifier"), rule);

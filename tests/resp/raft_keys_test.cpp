@@ -1,9 +1,10 @@
-// Tests `raft_keys`, the Raft state machine that stores the keys beginning with "raft:".
+// Tests `raft_keys`, the Raft state machine that stores the consensus keys.
 #include <peer/consensus/raft_keys.hpp>
 
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,8 +27,9 @@ public:
         return run(wanted);
     }
 
-    std::string run(const raft_request& wanted) {
-        const std::vector<std::byte> data = wanted.encode();
+    std::string run(const raft_request& wanted) { return apply(wanted.encode()); }
+
+    std::string apply(std::span<const std::byte> data) {
         keys.pass_time(now);
         const std::vector<std::byte> reply =
             keys.apply({phoenix::replication::raft::log_index(++index), now, data});
@@ -86,8 +88,7 @@ BOOST_AUTO_TEST_CASE(numbers_and_hashes_behave_as_in_redis) {
     BOOST_TEST(here.run({"HDEL", "h", "a", "b"}) == ":2\r\n");
     BOOST_TEST(here.run({"EXISTS", "h", "n"}) == ":1\r\n");
     BOOST_TEST(here.run({"HGET", "n", "a"}).starts_with("-WRONGTYPE "));
-    BOOST_TEST(here.run({"SADD", "s", "a"}) ==
-               "-ERR this request is not supported for keys that begin with raft:\r\n");
+    BOOST_TEST(here.run({"WAIT", "0", "0"}) == "-ERR this request is not supported for consensus keys\r\n");
 }
 
 BOOST_AUTO_TEST_CASE(a_block_runs_only_if_the_watched_keys_are_unchanged) {
@@ -141,15 +142,110 @@ BOOST_AUTO_TEST_CASE(bad_entries_and_huge_replies_become_errors) {
     BOOST_TEST(here.run({"MGET", "a", "a", "a"}).starts_with("-ERR the reply is larger"));
 }
 
+BOOST_AUTO_TEST_CASE(replicas_draw_the_same_members_whatever_they_have_read) {
+    lab here;
+    lab other;
+    for (int number = 0; number < 1200; ++number) {
+        here.run({"SADD", "s", std::to_string(number)});
+        other.run({"SADD", "s", std::to_string(1199 - number)});
+    }
+    for (const char* const count : {"1", "2", "700", "1"}) {
+        reply_writer ignored;
+        const std::vector<std::string_view> local_read{"SRANDMEMBER", "s", "1"};
+        run_raft({other.keys, local_read, 0, ignored});
+        BOOST_TEST(here.run({"SRANDMEMBER", "s", count}) == other.run({"SRANDMEMBER", "s", count}));
+        BOOST_TEST(here.run({"SPOP", "s", count}) == other.run({"SPOP", "s", count}));
+    }
+    BOOST_TEST(here.run({"SCARD", "s"}) == ":496\r\n");
+    // The choice is part of the format of the log: a release that chose differently would replay it wrongly.
+    BOOST_TEST(here.run({"SPOP", "s"}) == "$3\r\n425\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(an_entry_copies_a_bounded_amount) {
+    lab here;
+    BOOST_TEST(here.run({"SETRANGE", "a", "1048576", "x"}).starts_with("-ERR string exceeds"));
+    BOOST_TEST(here.run({"SETRANGE", "a", "1048575", "x"}) == ":1048576\r\n");
+    raft_request block;
+    block.is_block = true;
+    for (int number = 1; number <= 17; ++number) {
+        block.commands.push_back({"COPY", "a", std::to_string(number)});
+    }
+    BOOST_TEST(here.run(block).find("to copy at most") != std::string::npos);
+    BOOST_TEST(here.run({"COPY", "16", "17"}) == ":1\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(a_scan_returns_each_lasting_key_once_while_others_come_and_go) {
+    lab here;
+    for (int number = 0; number < 100; ++number) {
+        here.run({"SET", std::to_string(number), "1"});
+    }
+    std::multiset<std::string> seen;
+    std::uint64_t cursor = 0;
+    do {
+        const raft_keyspace::page page = here.keys.scan(cursor, 7);
+        seen.insert(page.keys.begin(), page.keys.end());
+        cursor = page.next_cursor;
+        if (!page.keys.empty()) {
+            here.run({"DEL", std::string(page.keys.back())});
+        }
+        here.run({"SET", std::to_string(here.index) + " brief", "1", "PX", "3"});
+        here.now += 1ms;
+    } while (cursor != 0);
+    for (int number = 0; number < 100; ++number) {
+        BOOST_TEST(seen.count(std::to_string(number)) == 1U);
+    }
+    BOOST_TEST(here.keys.scan(0, 1000).keys.size() == here.keys.size());
+}
+
+BOOST_AUTO_TEST_CASE(a_key_without_any_of_the_prefixes_is_found) {
+    lab here;
+    for (const char* const key : {"a1", "a2", "b\xff!", "c", "\xff!"}) {
+        here.run({"SET", key, "1"});
+    }
+    const auto outside = [&](std::vector<std::string> prefixes) {
+        const std::string* const found = here.keys.find_outside(key_prefixes(std::move(prefixes)));
+        return found != nullptr ? *found : "none";
+    };
+    BOOST_TEST(outside({""}) == "none");
+    BOOST_TEST(outside({"\xff", "c", "b\xff", "a1", "a", "0"}) == "none");
+    BOOST_TEST(outside({"a", "b\xff", "\xff"}) == "c");
+    BOOST_TEST(outside({"a1", "b", "c"}) == "a2");
+    BOOST_TEST(outside({"a", "b", "c"}) == "\xff!");
+}
+
+BOOST_AUTO_TEST_CASE(a_large_request_needs_all_of_its_parts_which_snapshots_contain) {
+    lab here;
+    raft_request large;
+    large.commands = {{"SET", "a", std::string(2 * raft_part::bytes_max, 'x')}};
+    const auto parts = raft_part::split(large.encode(), 7);
+    here.apply(parts.at(0));
+    BOOST_TEST(here.apply(parts.at(2)).starts_with("-TRYAGAIN "));
+    here.apply(parts.at(0));
+    here.apply(parts.at(1));
+
+    phoenix::crdt::byte_writer saved;
+    here.keys.snapshot(saved);
+    lab other;
+    phoenix::crdt::byte_reader in(saved.bytes());
+    other.keys.restore(in);
+    BOOST_TEST(other.apply(parts.at(2)) == ok);
+
+    here.now += 61s;
+    BOOST_TEST(here.run({"GET", "a"}) == null);
+    BOOST_TEST(here.keys.uploads().empty());
+}
+
 BOOST_AUTO_TEST_CASE(a_snapshot_contains_everything) {
     lab here;
     here.run({"SET", "a", "1", "PX", "5000"});
     here.run({"HSET", "h", "f", "v"});
+    here.run({"SADD", "s", "b", "a"});
     here.run({"SET", "gone", "1"});
     here.run({"DEL", "gone"});
     phoenix::crdt::byte_writer saved;
     here.keys.snapshot(saved);
     lab other;
+    other.run({"SET", "replaced", "1"});
     phoenix::crdt::byte_reader in(saved.bytes());
     other.keys.restore(in);
     BOOST_TEST(in.remaining() == 0U);
@@ -158,10 +254,12 @@ BOOST_AUTO_TEST_CASE(a_snapshot_contains_everything) {
     parts->write_next(part);
     phoenix::crdt::byte_reader rest(part.bytes());
     other.keys.restore_part(rest);
+    BOOST_TEST(other.keys.scan(0, 10).keys.size() == 2U);
     BOOST_TEST(other.keys.version("gone").deletions == 1U);
     BOOST_TEST(other.run({"PEXPIRETIME", "a"}) == ":1015000\r\n");
     other.now += 4s;
     BOOST_TEST(other.run({"PTTL", "a"}) == ":1000\r\n");
+    BOOST_TEST(other.run({"SMEMBERS", "s"}) == "*2\r\n$1\r\na\r\n$1\r\nb\r\n");
     BOOST_TEST(other.run({"HGET", "h", "f"}) == "$1\r\nv\r\n");
     BOOST_TEST(other.keys.version("h").revision == here.keys.version("h").revision);
 }

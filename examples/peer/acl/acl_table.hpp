@@ -38,17 +38,27 @@ enum class acl_need : std::uint8_t {
     read,
     write,
     read_write,
-    channel, ///< the room of PHOENIX.PRESENCE counts as a channel
+    channel,  ///< the room of PHOENIX.PRESENCE counts as a channel
+    channels, ///< each argument is a channel
+    patterns, ///< each argument must be one of the user's channel patterns
 };
 
 struct acl_command {
     /// In lower case, such as "get" or "client|id".
     std::string_view name;
     acl_categories categories;
-    /// Applies to the key positions of the `command`. If that has none, applies to the argument after the subcommand.
+    /// Applies to the key positions of the `command`. If that has none, applies to the argument after the name.
     acl_need need = acl_need::nothing;
     /// For a subcommand, like command::arity.
     int arity = -2;
+    /// Replaces `need` for all keys but the first.
+    acl_need later_need = need;
+
+    [[nodiscard]] constexpr acl_command and_later_keys(acl_need later) const noexcept {
+        acl_command changed = *this;
+        changed.later_need = later;
+        return changed;
+    }
 
     /// The part of the name before "|".
     [[nodiscard]] constexpr std::string_view parent() const noexcept {
@@ -61,7 +71,7 @@ struct acl_command {
 };
 
 /// An upper limit on the sizes of all_acl_commands() and all_commands().
-inline constexpr std::size_t acl_commands_max = 192;
+inline constexpr std::size_t acl_commands_max = 256;
 
 /// Each command is followed by its subcommands.
 [[nodiscard]] std::span<const acl_command> all_acl_commands() noexcept;

@@ -67,6 +67,7 @@ void acl_setuser(call& c) {
         refuse(fmt::format("ERR Error in ACL SETUSER modifier {}: {}", name_of_rule(rules[e.index], e.index),
                            e.what()));
     }
+    c.owner.disconnect_revoked(c.client);
     c.reply.ok();
 }
 
@@ -98,7 +99,7 @@ void acl_deluser(call& c) {
     for (const std::string_view each : names) {
         deleted += c.owner.access().delete_user(each) ? 1 : 0;
     }
-    c.owner.disconnect_deleted_users(c.client);
+    c.owner.disconnect_revoked(c.client);
     c.reply.integer(deleted);
 }
 
@@ -182,7 +183,7 @@ void acl_log(call& c) {
         c.reply.map(7);
         c.reply.key("count").integer(static_cast<std::int64_t>(entry.count));
         c.reply.key("reason").bulk(acl_reason_names[static_cast<std::size_t>(entry.why)]);
-        c.reply.key("context").bulk(entry.is_in_block ? "multi" : "toplevel");
+        c.reply.key("context").bulk(entry.context);
         c.reply.key("object").bulk(entry.object);
         c.reply.key("username").bulk(entry.user);
         c.reply.key("age-seconds").real(std::chrono::duration<double>(age).count());

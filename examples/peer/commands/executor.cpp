@@ -1,7 +1,10 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
+#include <peer/commands/collection_commands.hpp>
 #include <peer/commands/data_commands.hpp>
+#include <peer/commands/pubsub_commands.hpp>
+#include <peer/commands/string_commands.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
 #include <fmt/format.h>
@@ -38,13 +41,18 @@ constexpr std::array commands{
     command{"append", 3, fast_adding, 1, 1, 1, run_append, "string",
             "Appends a string to the value of a key.", run_append},
     command{"auth", -2, before_login, 0, 0, 0, run_auth, "connection", "Authenticates the connection."},
+    command{"bitcount", -2, reading, 1, 1, 1, run_bitcount, "bitmap",
+            "Counts the bits that are set in a string.", run_bitcount},
     command{"client", -2, at_any_time, 0, 0, 0, run_client, "connection",
             "A container for client connection commands."},
     command{"command", -1, at_any_time, 0, 0, 0, run_command, "server",
             "Returns detailed information about all commands."},
     command{"config", -2, at_any_time, 0, 0, 0, run_config, "server",
             "A container for configuration commands."},
-    command{"dbsize", 1, fast_reading, 0, 0, 0, run_dbsize, "server", "Returns the number of keys."},
+    command{"copy", -3, adding, 1, 2, 1, run_copy, "generic", "Copies a value and its expiry to another key.",
+            run_copy},
+    command{"dbsize", 1, fast_reading, 0, 0, 0, run_dbsize, "server", "Returns the number of keys.",
+            run_dbsize},
     command{"decr", 2, fast_adding, 1, 1, 1, run_decr, "string",
             "Subtracts one from the integer value of a key.", run_decr},
     command{"decrby", 3, fast_adding, 1, 1, 1, run_decr, "string",
@@ -53,6 +61,12 @@ constexpr std::array commands{
     command{"discard", 1, of_blocks, 0, 0, 0, run_discard, "transactions", "Discards a MULTI block."},
     command{"echo", 2, of_connections, 0, 0, 0, run_ping, "connection", "Returns the given string.",
             run_ping},
+    command{"eval", -3, none, 3, counted_keys, 1, run_eval, "scripting", "Runs a Lua script."},
+    command{"eval_ro", -3, none, 3, counted_keys, 1, run_eval, "scripting",
+            "Runs a Lua script that only reads."},
+    command{"evalsha", -3, none, 3, counted_keys, 1, run_eval, "scripting", "Runs a cached script."},
+    command{"evalsha_ro", -3, none, 3, counted_keys, 1, run_eval, "scripting",
+            "Runs a cached script that only reads."},
     command{"exec", 1, flag::loading | flag::immediate, 0, 0, 0, run_exec, "transactions",
             "Runs a MULTI block."},
     command{"exists", -2, fast_reading, 1, -1, 1, run_exists, "generic", "Counts how many of the keys exist.",
@@ -63,41 +77,63 @@ constexpr std::array commands{
             "Sets when a key expires, in seconds since 1970.", run_expire<unix_seconds>},
     command{"expiretime", 2, fast_reading, 1, 1, 1, run_ttl<unix_seconds>, "generic",
             "Returns when a key expires, in seconds since 1970.", run_ttl<unix_seconds>},
-    command{"flushall", -1, writing, 0, 0, 0, run_flushall, "server",
-            "Deletes all keys that this peer sees."},
-    command{"flushdb", -1, writing, 0, 0, 0, run_flushall, "server", "Deletes all keys that this peer sees."},
+    command{"flushall", -1, writing, 0, 0, 0, run_flushall, "server", "Deletes all keys that this peer sees.",
+            run_flushall},
+    command{"flushdb", -1, writing, 0, 0, 0, run_flushall, "server", "Deletes all keys that this peer sees.",
+            run_flushall},
     command{"get", 2, fast_reading, 1, 1, 1, run_get, "string", "Returns the string value of a key.",
             run_get},
+    command{"getbit", 3, fast_reading, 1, 1, 1, run_getbit, "bitmap", "Returns a bit of a string.",
+            run_getbit},
     command{"getdel", 2, fast_writing, 1, 1, 1, run_getdel, "string",
             "Returns the string value of a key and deletes the key.", run_getdel},
     command{"getex", -2, fast_writing, 1, 1, 1, run_getex, "string",
             "Returns the string value of a key and sets when it expires.", run_getex},
+    command{"getrange", 4, reading, 1, 1, 1, run_getrange, "string", "Returns a part of a string.",
+            run_getrange},
     command{"getset", 3, fast_adding, 1, 1, 1, run_getset, "string", "Sets a key and returns its old value.",
             run_getset},
     command{"hdel", -3, fast_writing, 1, 1, 1, run_hdel, "hash", "Deletes fields of a hash.", run_hdel},
     command{"hello", -1, before_login, 0, 0, 0, run_hello, "connection", "Handshakes with the server."},
+    command{"hexists", 3, fast_reading, 1, 1, 1, run_hexists, "hash",
+            "Returns 1 if a hash has a field, and 0 otherwise.", run_hexists},
     command{"hget", 3, fast_reading, 1, 1, 1, run_hget, "hash", "Returns the value of a field.", run_hget},
     command{"hgetall", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all fields and values of a hash.",
             run_hgetall},
     command{"hincrby", 4, fast_adding, 1, 1, 1, run_hincrby, "hash", "Adds to the integer value of a field.",
             run_hincrby},
+    command{"hincrbyfloat", 4, fast_adding, 1, 1, 1, refuse_ordinary, "hash",
+            "Adds a decimal number to a field of a consensus key.", run_hincrbyfloat},
+    command{"hkeys", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all fields of a hash.", run_hgetall},
     command{"hlen", 2, fast_reading, 1, 1, 1, run_hlen, "hash", "Returns the number of fields of a hash.",
             run_hlen},
     command{"hmget", -3, fast_reading, 1, 1, 1, run_hmget, "hash", "Returns the values of fields.",
             run_hmget},
     command{"hmset", -4, fast_adding, 1, 1, 1, run_hmset, "hash", "Sets fields of a hash.", run_hmset},
+    command{"hrandfield", -2, reading, 1, 1, 1, run_hrandfield, "hash", "Returns random fields of a hash.",
+            run_hrandfield},
     command{"hscan", -3, reading, 1, 1, 1, run_hscan, "hash", "Iterates over the fields of a hash.",
             run_hscan},
     command{"hset", -4, fast_adding, 1, 1, 1, run_hset, "hash", "Sets fields of a hash.", run_hset},
+    command{"hsetnx", 4, fast_adding, 1, 1, 1, run_hsetnx, "hash", "Sets a field that does not exist.",
+            run_hsetnx},
+    command{"hstrlen", 3, fast_reading, 1, 1, 1, run_hstrlen, "hash",
+            "Returns the length of a field's value.", run_hstrlen},
+    command{"hvals", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all values of a hash.", run_hgetall},
     command{"incr", 2, fast_adding, 1, 1, 1, run_incr, "string", "Adds one to the integer value of a key.",
             run_incr},
     command{"incrby", 3, fast_adding, 1, 1, 1, run_incr, "string",
             "Adds a number to the integer value of a key.", run_incr},
+    command{"incrbyfloat", 3, fast_adding, 1, 1, 1, refuse_ordinary, "string",
+            "Adds a decimal number to a consensus key.", run_incrbyfloat},
     command{"info", -1, at_any_time, 0, 0, 0, run_info, "server", "Returns information about this peer."},
-    command{"keys", 2, reading, 0, 0, 0, run_keys, "generic", "Returns all keys that match a pattern."},
+    command{"keys", 2, reading, 0, 0, 0, run_keys, "generic", "Returns all keys that match a pattern.",
+            run_keys},
     command{"mget", -2, fast_reading, 1, -1, 1, run_mget, "string", "Returns the string values of keys.",
             run_mget},
     command{"mset", -3, adding, 1, -1, 2, run_mset, "string", "Sets keys.", run_mset},
+    command{"msetnx", -3, adding, 1, -1, 2, run_msetnx, "string", "Sets keys if none of them exists.",
+            run_msetnx},
     command{"multi", 1, of_blocks, 0, 0, 0, run_multi, "transactions", "Begins a block of commands."},
     command{"persist", 2, fast_writing, 1, 1, 1, run_persist, "generic", "Removes the time to live of a key.",
             run_persist},
@@ -122,7 +158,7 @@ constexpr std::array commands{
     command{"phoenix.presence", -3, none, 0, 0, 0, run_phoenix_presence, "cluster",
             "Manages entries that disappear with their connection or peer: JOIN|LEAVE|LIST|COUNT room."},
     command{"phoenix.raft", -2, administrative, 0, 0, 0, run_phoenix_raft, "cluster",
-            "Manages the Raft group of the keys that begin with raft:"},
+            "Manages the Raft group of the consensus keys."},
     command{"phoenix.reach", 3, none, 0, 0, 0, run_phoenix_reach, "cluster",
             "Waits until this peer has all writes that a token names: token milliseconds."},
     command{"phoenix.repair", -1, administrative, 0, 0, 0, run_phoenix_repair, "cluster",
@@ -140,18 +176,38 @@ constexpr std::array commands{
     command{"ping", -1, quick, 0, 0, 0, run_ping, "connection", "Returns PONG, or its argument.", run_ping},
     command{"psetex", 4, adding, 1, 1, 1, run_setex<milliseconds_from_now>, "string",
             "Sets a key with a time to live in milliseconds.", run_setex<milliseconds_from_now>},
+    command{"psubscribe", -2, at_any_time, 0, 0, 0, run_subscribe, "pubsub", "Subscribes to patterns."},
     command{"pttl", 2, fast_reading, 1, 1, 1, run_ttl<milliseconds_from_now>, "generic",
             "Returns the time to live of a key, in milliseconds.", run_ttl<milliseconds_from_now>},
+    command{"publish", 3, of_connections, 0, 0, 0, run_publish, "pubsub",
+            "Sends a message to the subscribers of a channel, at all peers."},
+    command{"pubsub", -2, at_any_time, 0, 0, 0, run_pubsub, "pubsub",
+            "Lists and counts the subscriptions at all peers."},
+    command{"punsubscribe", -1, at_any_time, 0, 0, 0, run_unsubscribe, "pubsub",
+            "Ends subscriptions to patterns."},
     command{"quit", -1, before_login | flag::immediate, 0, 0, 0, run_quit, "connection",
             "Closes the connection."},
+    command{"randomkey", 1, reading, 0, 0, 0, run_randomkey, "generic", "Returns a random key.",
+            run_randomkey},
     command{"readonly", 1, of_connections, 0, 0, 0, run_readonly, "connection",
-            "Allows stale reads of keys that begin with raft:"},
+            "Allows stale reads of consensus keys."},
     command{"readwrite", 1, of_connections, 0, 0, 0, run_readwrite, "connection", "Ends READONLY."},
+    command{"rename", 3, writing, 1, 2, 1, refuse_ordinary, "generic", "Renames a consensus key.",
+            run_rename},
+    command{"renamenx", 3, fast_writing, 1, 2, 1, refuse_ordinary, "generic",
+            "Renames a consensus key if the new name is free.", run_rename},
     command{"reset", 1, before_login | flag::immediate, 0, 0, 0, run_reset, "connection",
             "Resets the connection."},
-    command{"sadd", -3, fast_adding, 1, 1, 1, run_sadd, "set", "Adds members to a set."},
-    command{"scan", -2, reading, 0, 0, 0, run_scan, "generic", "Iterates over the keys."},
-    command{"scard", 2, fast_reading, 1, 1, 1, run_scard, "set", "Returns the number of members of a set."},
+    command{"sadd", -3, fast_adding, 1, 1, 1, run_sadd, "set", "Adds members to a set.", run_sadd},
+    command{"scan", -2, reading, 0, 0, 0, run_scan, "generic", "Iterates over the keys.", run_scan},
+    command{"scard", 2, fast_reading, 1, 1, 1, run_scard, "set", "Returns the number of members of a set.",
+            run_scard},
+    command{"script", -2, at_any_time, 0, 0, 0, run_script_command, "scripting",
+            "A container for commands on the cache of scripts."},
+    command{"sdiff", -2, reading, 1, -1, 1, run_combine, "set", "Returns the difference of sets.",
+            run_combine},
+    command{"sdiffstore", -3, adding, 1, -1, 1, run_combine_and_store, "set",
+            "Stores the difference of sets.", run_combine_and_store},
     command{"select", 2, of_connections, 0, 0, 0, run_select, "connection",
             "Selects the database, which must be 0.", reply_ok},
     command{"set", -3, adding, 1, 1, 1, run_set, "string", "Sets a key to a string.", run_set},
@@ -159,17 +215,51 @@ constexpr std::array commands{
             "Sets a key with a time to live in seconds.", run_setex<seconds_from_now>},
     command{"setnx", 3, fast_adding, 1, 1, 1, run_setnx, "string", "Sets a key that does not exist.",
             run_setnx},
+    command{"setrange", 4, adding, 1, 1, 1, refuse_ordinary, "string",
+            "Overwrites a part of the string in a consensus key.", run_setrange},
+    command{"sinter", -2, reading, 1, -1, 1, run_combine, "set", "Returns the intersection of sets.",
+            run_combine},
+    command{"sintercard", -3, reading, 2, counted_keys, 1, run_sintercard, "set",
+            "Returns the size of the intersection of sets.", run_sintercard},
+    command{"sinterstore", -3, adding, 1, -1, 1, run_combine_and_store, "set",
+            "Stores the intersection of sets.", run_combine_and_store},
     command{"sismember", 3, fast_reading, 1, 1, 1, run_sismember, "set",
-            "Returns 1 if a set has a member, and 0 otherwise."},
-    command{"smembers", 2, reading, 1, 1, 1, run_smembers, "set", "Returns all members of a set."},
-    command{"srem", -3, fast_writing, 1, 1, 1, run_srem, "set", "Removes members from a set."},
-    command{"sscan", -3, reading, 1, 1, 1, run_sscan, "set", "Iterates over the members of a set."},
+            "Returns 1 if a set has a member, and 0 otherwise.", run_sismember},
+    command{"smembers", 2, reading, 1, 1, 1, run_smembers, "set", "Returns all members of a set.",
+            run_smembers},
+    command{"smismember", -3, fast_reading, 1, 1, 1, run_smismember, "set",
+            "Returns 1 for each member that a set has, and 0 for the others.", run_smismember},
+    command{"smove", 4, fast_writing, 1, 2, 1, run_smove, "set", "Moves a member to another set.", run_smove},
+    command{"spop", -2, fast_writing, 1, 1, 1, refuse_ordinary, "set",
+            "Removes and returns random members of the set in a consensus key.", run_spop},
+    command{"spublish", 3, of_connections, 0, 0, 0, run_publish, "pubsub",
+            "Sends a message to the subscribers of a shard channel, at all peers."},
+    command{"srandmember", -2, reading, 1, 1, 1, run_srandmember, "set", "Returns random members of a set.",
+            run_srandmember},
+    command{"srem", -3, fast_writing, 1, 1, 1, run_srem, "set", "Removes members from a set.", run_srem},
+    command{"sscan", -3, reading, 1, 1, 1, run_sscan, "set", "Iterates over the members of a set.",
+            run_sscan},
+    command{"ssubscribe", -2, at_any_time, 0, 0, 0, run_subscribe, "pubsub", "Subscribes to shard channels."},
     command{"strlen", 2, fast_reading, 1, 1, 1, run_strlen, "string", "Returns the length of a string value.",
             run_strlen},
+    command{"subscribe", -2, at_any_time, 0, 0, 0, run_subscribe, "pubsub", "Subscribes to channels."},
+    command{"substr", 4, reading, 1, 1, 1, run_getrange, "string", "Returns a part of a string.",
+            run_getrange},
+    command{"sunion", -2, reading, 1, -1, 1, run_combine, "set", "Returns the union of sets.", run_combine},
+    command{"sunionstore", -3, adding, 1, -1, 1, run_combine_and_store, "set", "Stores the union of sets.",
+            run_combine_and_store},
+    command{"sunsubscribe", -1, at_any_time, 0, 0, 0, run_unsubscribe, "pubsub",
+            "Ends subscriptions to shard channels."},
+    command{"time", 1, of_connections, 0, 0, 0, run_time, "server",
+            "Returns the time in seconds and microseconds.", run_time},
+    command{"touch", -2, fast_reading, 1, -1, 1, run_exists, "generic", "Counts how many of the keys exist.",
+            run_exists},
     command{"ttl", 2, fast_reading, 1, 1, 1, run_ttl<seconds_from_now>, "generic",
             "Returns the time to live of a key, in seconds.", run_ttl<seconds_from_now>},
     command{"type", 2, fast_reading, 1, 1, 1, run_type, "generic", "Returns the type of a key.", run_type},
     command{"unlink", -2, fast_writing, 1, -1, 1, run_del, "generic", "Deletes keys.", run_del},
+    command{"unsubscribe", -1, at_any_time, 0, 0, 0, run_unsubscribe, "pubsub",
+            "Ends subscriptions to channels."},
     command{"unwatch", 1, of_connections, 0, 0, 0, run_unwatch, "transactions", "Forgets the keys of WATCH.",
             reply_ok},
     command{"wait", 3, none, 0, 0, 0, run_wait, "generic",
@@ -177,8 +267,7 @@ constexpr std::array commands{
     command{"waitaof", 4, none, 0, 0, 0, run_waitaof, "generic",
             "Waits until this connection's last write is on the disks of this and other nodes."},
     command{"watch", -2, of_blocks, 1, -1, 1, run_watch, "transactions",
-            "Lets EXEC run a block only if these keys have not changed. Supported for keys that begin with "
-            "raft:"},
+            "Lets EXEC run a block only if these keys have not changed. Supported for consensus keys."},
 };
 
 static_assert(std::ranges::is_sorted(commands, {}, &command::name));
@@ -192,6 +281,13 @@ constexpr std::size_t command_name_max =
     std::ranges::max(commands, {}, [](const command& each) { return each.name.size(); }).name.size();
 /// Limit on the bytes that an error message quotes: one such limit for the command's name, one for all its arguments.
 constexpr std::size_t quoted_bytes_max = 128;
+
+std::string needs_consensus(std::string_view name) {
+    return fmt::format(
+        "ERR '{}' works only on consensus keys, since it could lose or repeat a concurrent update at "
+        "another peer: name the key's prefix in --consensus-prefix",
+        lower_case(name));
+}
 
 std::string unknown_command(std::span<const std::string_view> request) {
     std::string text = fmt::format("ERR unknown command '{}', with args beginning with: ",
@@ -231,6 +327,10 @@ void refuse(const std::string& text) {
     throw command_error(text.size() <= bytes_max ? text : text.substr(0, bytes_max) + "...");
 }
 
+void refuse_ordinary(call& c) {
+    refuse(needs_consensus(c[0]));
+}
+
 void refuse_syntax() {
     throw command_error("ERR syntax error");
 }
@@ -262,26 +362,46 @@ std::int64_t integer_argument(std::string_view text) {
 
 namespace {
 
-/// Returns the kind of keys that a request uses. Refuses the request if it mixes consensus keys (those that begin with
-/// "raft:") and ordinary keys, or if its command is not supported for consensus keys.
-[[nodiscard]] key_kind kind_of_keys(const command& what, std::span<const std::string_view> request) {
+/// True for the commands that clients send with the keys from a SCAN, and that treat each key on its own.
+[[nodiscard]] bool takes_mixed_keys(const command& what) noexcept {
+    constexpr std::array<std::string_view, 5> names{"del", "exists", "mget", "touch", "unlink"};
+    return std::ranges::find(names, what.name) != names.end();
+}
+
+/// Returns the kind of keys that a request uses. Refuses the request if it mixes consensus keys and ordinary keys, or
+/// if its command is not supported for consensus keys. With `may_span`, some commands may mix them.
+[[nodiscard]] key_kind kind_of_keys(const key_prefixes& consensus, const command& what,
+                                    std::span<const std::string_view> request, bool may_span = false) {
     if (what.first_key == 0) {
         if (is_revision_request(request)) {
+            if (!consensus.matches(request[2])) {
+                refuse(fmt::format("ERR expected a key that begins with one of {}, found {}",
+                                   consensus.to_string(), request[2]));
+            }
             return key_kind::consensus;
         }
-        return what.raft_handler != nullptr ? key_kind::none : key_kind::ordinary;
+        if (what.handler == run_publish) {
+            return key_kind::none;
+        }
+        return what.raft_handler != nullptr && !what.uses_all_keys() ? key_kind::none : key_kind::ordinary;
     }
     const auto first = static_cast<std::size_t>(what.first_key);
     const auto step = static_cast<std::size_t>(what.key_step);
-    const std::size_t end = what.last_key < 0 ? request.size() : static_cast<std::size_t>(what.last_key) + 1;
-    const bool is_consensus = request[first].starts_with(raft_prefix);
+    const std::size_t end = what.end_of_keys(request);
+    if (end == first) [[unlikely]] {
+        return what.raft_handler != nullptr ? key_kind::none : key_kind::ordinary;
+    }
+    const bool is_consensus = consensus.matches(request[first]);
     for (std::size_t at = first + step; at < end; at += step) {
-        if (request[at].starts_with(raft_prefix) != is_consensus) {
-            refuse("ERR a command can use either keys that begin with raft: or other keys");
+        if (consensus.matches(request[at]) != is_consensus) {
+            if (may_span && takes_mixed_keys(what)) {
+                return key_kind::both;
+            }
+            refuse("ERR a command can use either consensus keys or ordinary keys");
         }
     }
-    if (is_consensus && what.name != "watch" && what.raft_handler == nullptr) {
-        refuse(fmt::format("ERR '{}' is not supported for keys that begin with raft:", what.name));
+    if (is_consensus && what.name != "watch" && what.raft_handler == nullptr && what.handler != run_eval) {
+        refuse(fmt::format("ERR '{}' is not supported for consensus keys", what.name));
     }
     return is_consensus ? key_kind::consensus : key_kind::ordinary;
 }
@@ -331,10 +451,11 @@ void executor::add(client_state& client) {
     clients_.emplace(client.id, &client);
 }
 
-void executor::disconnect_deleted_users(const client_state& caller) {
+void executor::disconnect_revoked(const client_state& caller) {
     for (const auto& [id, client] : clients_) {
         client_login& login = client->login;
-        if (!login.is_revoked && access_.has_lost_user(login)) {
+        if (!login.is_revoked && (access_.has_lost_user(login) || has_forbidden_subscription(*client))) {
+            client->subscriptions = nullptr;
             login.is_revoked = login.has_changed = true;
             if (client != &caller && login.disconnect) {
                 login.disconnect();
@@ -451,22 +572,34 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         if (needs_authorization(client, *found)) [[unlikely]] {
             authorize(client, *found, request);
         }
+        if (client.is_only_listening()) [[unlikely]] {
+            expect_subscriber_command(*found);
+        }
         check_database(client, *found, request);
-        keys = kind_of_keys(*found, request);
+        keys = kind_of_keys(options_.consensus_prefixes, *found, request, client.block == nullptr);
+        if (found->first_key == 0) {
+            keys = kind_of_keyless(client, *found, request, keys);
+        }
         // Consensus keys are served even during loading, since the Raft group brings this peer up to date first.
         if (keys != key_kind::consensus) {
             refuse_if_loading(*found);
+        } else if (peers_.is_changing_prefixes()) {
+            refuse_loading(peers_);
         }
         refuse_if_full(*found);
     } catch (const command_error& refused) {
         return refuse_request(client, request, refused.what(), reply);
     }
     if (client.block != nullptr && !found->has(command_flag::immediate)) {
+        if (keys == key_kind::ordinary && found->handler == refuse_ordinary) {
+            // The rest of the block must not run without this command.
+            return refuse_request(client, request, needs_consensus(found->name), reply);
+        }
         if (!client.block->join(keys)) {
             return refuse_request(
                 client, request,
-                "ERR a block with keys that begin with raft: cannot use other keys. The only keyless "
-                "commands that it can contain are PING, ECHO, SELECT and UNWATCH",
+                "ERR a block with consensus keys cannot use ordinary keys. The only keyless "
+                "commands that it can contain are PING, ECHO, SELECT, TIME and UNWATCH",
                 reply);
         }
         client.block->add(request);
@@ -478,13 +611,39 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         client.last = found;
         return {.what = outcome::kind::agree};
     }
+    if (keys == key_kind::both) [[unlikely]] {
+        ++executed_;
+        client.last = found;
+        return {.what = outcome::kind::span};
+    }
     return run(client, *found, request, reply);
 }
 
+key_kind executor::kind_of_keyless(const client_state& client, const command& what,
+                                   std::span<const std::string_view> request, key_kind usual) const {
+    if (!what.uses_all_keys()) {
+        const bool spans = what.handler == run_exec && client.block != nullptr && client.block->is_spanning();
+        return spans ? key_kind::both : usual;
+    }
+    const key_prefixes& prefixes = options_.consensus_prefixes;
+    if (prefixes.matches_all() && client.block != nullptr) {
+        return key_kind::consensus;
+    }
+    // A cluster that does not use Raft has no group to ask.
+    const bool needs_group = prefixes.matches_all() || peers_.consensus_keys() != nullptr;
+    return needs_group && covers_consensus_keys(prefixes, what, request) ? key_kind::both : usual;
+}
+
+outcome executor::run_locally(client_state& client, std::span<const std::string_view> request,
+                              reply_writer& reply) {
+    refuse_if_loading(*client.last);
+    --executed_; // both execute() and run() count the request
+    return run(client, *client.last, request, reply);
+}
+
 std::uint64_t executor::estimate_delta(const command& what, std::span<const std::string_view> request) const {
-    // Room for the dots, timestamps and lengths of a change, and for those of each of its elements.
+    // Room for the dots, timestamps and lengths of a change.
     constexpr std::uint64_t change_overhead = 256;
-    constexpr std::uint64_t element_overhead = 32;
     if (!what.has(command_flag::deny_oom)) {
         return 0;
     }
@@ -503,7 +662,7 @@ std::uint64_t executor::estimate_delta(const command& what, std::span<const std:
     return bytes + change_overhead;
 }
 
-void executor::reserve_delta(std::uint64_t bytes, std::string_view code) {
+void executor::reserve_delta(std::uint64_t bytes, std::string_view code, bool may_send) {
     const std::uint64_t limit = keys_.delta_bytes_max();
     if (bytes > limit) [[unlikely]] {
         refuse(fmt::format(
@@ -512,7 +671,7 @@ void executor::reserve_delta(std::uint64_t bytes, std::string_view code) {
             code, limit, bytes));
     }
     reserved_bytes_ += bytes;
-    if (reserved_bytes_ > limit) [[unlikely]] {
+    if (reserved_bytes_ > limit && may_send) [[unlikely]] {
         // The unsent changes of a key are joined, so small writes could add up to one that is too large.
         static_cast<void>(peers_.mark());
         reserved_bytes_ = bytes;
@@ -579,12 +738,80 @@ outcome executor::resume(client_state& client, reply_writer& reply) {
     });
 }
 
+key_kind executor::admit_scripted(client_state& client, const command& what,
+                                  std::span<const std::string_view> request, bool allows_oom) {
+    if (needs_authorization(client, what)) [[unlikely]] {
+        const acl_user& user = *client.login.user;
+        if (const std::optional<acl_denial> denial = user.check(what, request)) {
+            access_.record(*denial, user.name(), client, peers_.uptime());
+            refuse("ERR ACL failure in script: " +
+                   (denial->why == acl_denial::reason::command
+                        ? fmt::format("User {} has no permissions to run the '{}' command", user.name(),
+                                      denial->object)
+                        : fmt::format("No permissions to access a {}",
+                                      acl_reason_names[static_cast<std::size_t>(denial->why)])));
+        }
+    }
+    check_database(client, what, request);
+    if (!allows_oom) {
+        refuse_if_full(what);
+    }
+    return kind_of_keys(options_.consensus_prefixes, what, request);
+}
+
+void executor::make_room_for_script() {
+    if (reserved_bytes_ > keys_.delta_bytes_max() / 4) {
+        static_cast<void>(peers_.mark());
+        reserved_bytes_ = 0;
+    }
+}
+
+void executor::run_scripted(client_state& client, const command& what,
+                            std::span<const std::string_view> request, reply_writer& reply) {
+    if (const std::uint64_t bytes = estimate_delta(what, request); bytes > 0) {
+        if (reserved_bytes_ + bytes > keys_.delta_bytes_max()) {
+            refuse(
+                fmt::format("ERR the script writes too much: its changes must fit into {} bytes (the lowest "
+                            "object_bytes_max of all members)",
+                            keys_.delta_bytes_max()));
+        }
+        reserved_bytes_ += bytes;
+    }
+    for (outcome step = run(client, what, request, reply); step.what == outcome::kind::pause;) {
+        step = resume(client, reply);
+    }
+    if (what.has(command_flag::write)) {
+        keys_.keep_together();
+    }
+}
+
+void executor::check_lock_attempt(std::string_view key) {
+    constexpr std::string_view risk =
+        "it may succeed at two peers at once. For a lock, add the key's prefix to "
+        "--consensus-prefix";
+    if (options_.strict_nx) {
+        refuse(fmt::format("ERR SET with NX and an expiry is refused by --strict-nx: {}", risk));
+    }
+    if (!std::exchange(has_warned_of_lock_, true)) {
+        // The rest of a key may be a secret, such as the id of a session.
+        constexpr std::size_t shown_bytes = 12;
+        peers_.log(
+            net::log_level::warning, "set_nx_is_no_lock",
+            fmt::format("SET with NX and an expiry was used on an ordinary key that begins with {}: {}. "
+                        "--strict-nx refuses such commands. This is logged only once",
+                        quote_key(key.substr(0, shown_bytes)), risk));
+    }
+}
+
 void executor::run_trusted(std::span<const std::string_view> request, reply_writer& reply) {
     client_state caller;
     try {
         const command& what = find(caller, request);
-        if (kind_of_keys(what, request) == key_kind::consensus) {
-            refuse("ERR keys that begin with raft: can be used only by Redis clients");
+        if (kind_of_keys(options_.consensus_prefixes, what, request) == key_kind::consensus) {
+            refuse("ERR consensus keys can be used only by Redis clients");
+        }
+        if (peers_.is_changing_prefixes()) {
+            refuse_loading(peers_);
         }
         refuse_if_full(what);
         for (outcome step = run(caller, what, request, reply); step.what == outcome::kind::pause;) {

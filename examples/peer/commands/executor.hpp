@@ -15,15 +15,19 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/presence.hpp>
+#include <phoenix/replication/pubsub.hpp>
 #include <phoenix/replication/update_log.hpp>
 
 #include <peer/commands/access_control.hpp>
 #include <peer/commands/steps.hpp>
+#include <peer/commands/subscriptions.hpp>
 #include <peer/commands/transaction.hpp>
+#include <peer/keyspace/key_prefixes.hpp>
 #include <peer/keyspace/keyspace.hpp>
 #include <peer/protocol/command_error.hpp>
 #include <peer/protocol/protocol.hpp>
 #include <peer/protocol/raft_request.hpp>
+#include <peer/scripts/script_cache.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -42,6 +46,7 @@ namespace net = phoenix::net;
 namespace replication = phoenix::replication;
 
 struct command;
+class raft_keyspace;
 
 /// The name and the value of an entry of PHOENIX.PRESENCE.
 using named_value = std::pair<std::string, std::string>;
@@ -82,6 +87,15 @@ public:
         return "Redis is loading the dataset in memory";
     }
 
+    /// True while a loading peer also refuses commands on consensus keys (prefix_change.hpp).
+    [[nodiscard]] virtual bool is_changing_prefixes() const noexcept { return false; }
+
+    /// Returns this peer's copy of the consensus keys, which may be stale; null unless it is a member of their group.
+    [[nodiscard]] virtual const raft_keyspace* consensus_keys() const { return nullptr; }
+
+    /// False while that copy is being restored from a snapshot.
+    [[nodiscard]] virtual bool has_all_consensus_keys() const noexcept { return true; }
+
     /// Returns the number of bytes that the process has allocated. The value may be some milliseconds old.
     [[nodiscard]] virtual std::size_t used_memory() = 0;
 
@@ -90,8 +104,14 @@ public:
     /// Calls net::loop::measure_turns() for this peer's loop. Null ends the measurement.
     virtual void measure_turns(net::histogram* /*into*/) {}
 
+    /// Calls net::loop::log(), which limits the rate of messages with the same `event`.
+    virtual void log(net::log_level /*level*/, std::string_view /*event*/, std::string_view /*message*/) {}
+
     /// Returns null if this server has no presence.
     [[nodiscard]] virtual std::shared_ptr<replication::presence_registry> rooms() { return nullptr; }
+
+    /// Returns null if this server has no channels.
+    [[nodiscard]] virtual replication::pubsub* channels() { return nullptr; }
 
     /// Returns the Raft section of the reply to INFO.
     [[nodiscard]] virtual std::string describe_group() const { return {}; }
@@ -119,20 +139,24 @@ struct client_state {
     bool has_skipped_write = false;
     /// True if `mark` stands for such a write. WAIT then waits for all data of this peer.
     bool needs_barrier = false;
+    /// The log entry of the client's last write to consensus keys; 0 if there was none.
+    replication::raft::log_index last_raft_write;
     /// True if the client has written since its last replies were sent.
     bool needs_commit = false;
     /// True if the reply to a write is still to be sent. It waits while the node is throttled (--lag-max).
     bool has_unanswered_write = false;
     /// The requests queued since MULTI; null outside a block.
     std::unique_ptr<transaction> block;
+    /// True while a block or a script runs.
     bool runs_block = false;
-    /// The keys passed to WATCH since the last EXEC. Only keys that begin with "raft:" can be watched.
+    bool runs_script = false;
+    /// The keys passed to WATCH since the last EXEC. Only consensus keys can be watched.
     watched_keys watched;
-    /// True after READONLY: reads of keys that begin with "raft:" may be stale.
+    /// True after READONLY: reads of consensus keys may be stale.
     bool allows_stale_reads = false;
     /// True from a refused SELECT until SELECT 0 or RESET. The client may believe that it uses another database.
     bool has_wrong_database = false;
-    /// A block of requests on "raft:" keys. It is kept here from EXEC until raft_connection takes it.
+    /// A block of requests on consensus keys. It is kept here from EXEC until raft_connection takes it.
     std::unique_ptr<transaction> raft_block;
     /// A command that has paused, and the offset of its reply in the reply buffer.
     steps under_way;
@@ -142,7 +166,18 @@ struct client_state {
     /// The argument of the PHOENIX.REACH that is being answered.
     replication::causal_token awaited;
     presence_entries presence;
+    /// Null until the first command on subscriptions.
+    std::unique_ptr<client_subscriptions> subscriptions;
+    /// Called after a message was added to `subscriptions`. May end them all.
+    std::function<void()> on_message;
     client_login login;
+
+    [[nodiscard]] bool has_subscriptions() const noexcept {
+        return subscriptions != nullptr && !subscriptions->empty();
+    }
+
+    /// True if only the commands on subscriptions are allowed, since messages would look like replies.
+    [[nodiscard]] bool is_only_listening() const noexcept { return has_subscriptions() && protocol < 3; }
 };
 
 /// Returns a line of CLIENT LIST, without its end. `now` is cluster::uptime().
@@ -164,6 +199,7 @@ struct outcome {
         reach,
         sync,     ///< the caller fetches all keys of `peer`, and replies with their number
         agree,    ///< the caller passes the request to raft_connection or raft_frontend
+        span,     ///< the caller passes the request to raft_frontend::span()
         visit,    ///< the caller passes the request to answer_conflicts()
         acl_file, ///< the caller passes the request to answer_acl_file()
         login,    ///< the caller waits for login_throttle::delay, then passes the request to answer_login()
@@ -179,9 +215,17 @@ struct outcome {
 
 struct executor_options {
     /// Refuses SET with NX and an expiry. Clients use that command as a lock, but it may succeed at two peers at once.
+    /// Otherwise, its first use logs a warning.
     bool strict_nx = false;
     /// Refuses commands that add data while cluster::used_memory() exceeds this number of bytes; 0 for no limit.
     std::size_t memory_max = 0;
+    /// Maximum size of a MULTI block, in bytes. All other clients wait while a block runs.
+    std::size_t multi_bytes_max = transaction::default_bytes_max;
+    /// The keys that the Raft group stores. All other keys are ordinary keys.
+    key_prefixes consensus_prefixes{std::vector<std::string>{"raft:"}};
+    script_limits scripts = {};
+    /// The ordinary keys that scripts may overwrite and delete.
+    key_prefixes script_overwrite_prefixes = {};
 };
 
 class executor {
@@ -203,6 +247,13 @@ public:
     [[nodiscard]] outcome execute(client_state& client, std::span<const std::string_view> request,
                                   reply_writer& reply);
 
+    /// Runs the part of a request with outcome::kind::span that needs no other peer. Throws like refuse_if_loading().
+    [[nodiscard]] outcome run_locally(client_state& client, std::span<const std::string_view> request,
+                                      reply_writer& reply);
+
+    /// Throws command_error if this peer is loading, unless the command is allowed then.
+    void refuse_if_loading(const command& what) const;
+
     /// Continues a request that has paused. The request must still be valid, and `reply` must be the same object.
     [[nodiscard]] outcome resume(client_state& client, reply_writer& reply);
 
@@ -215,12 +266,34 @@ public:
     /// Throws command_error if the permissions for a request of a MULTI block were lost after it was queued.
     void authorize_queued(client_state& client, std::span<const std::string_view> request);
 
-    /// Revokes the logins of deleted users, and disconnects their clients. `caller` is left to get its reply first.
-    void disconnect_deleted_users(const client_state& caller);
+    /// Returns the kind of keys that a script's request uses. Throws command_error if the client may not make it, or
+    /// if it adds data above the memory limit without `allows_oom`.
+    [[nodiscard]] key_kind admit_scripted(client_state& client, const command& what,
+                                          std::span<const std::string_view> request, bool allows_oom);
+
+    /// Sends earlier changes if they leave little room. The changes of a script cannot be sent before it ends.
+    void make_room_for_script();
+
+    /// Runs an admitted request on ordinary keys without pausing. Throws command_error if the script writes too much.
+    void run_scripted(client_state& client, const command& what, std::span<const std::string_view> request,
+                      reply_writer& reply);
+
+    [[nodiscard]] script_cache& scripts() noexcept { return scripts_; }
+
+    /// Applies executor_options::strict_nx to a SET with NX and an expiry.
+    void check_lock_attempt(std::string_view key);
+
+    /// Disconnects the clients of deleted users, and those that have lost the permission for a subscription. `caller` is
+    /// left to get its reply first.
+    void disconnect_revoked(const client_state& caller);
 
     [[nodiscard]] access_control& access() noexcept { return access_; }
 
     [[nodiscard]] bool is_loading() const noexcept { return peers_.is_loading(); }
+
+    [[nodiscard]] bool is_consensus_key(std::string_view key) const noexcept {
+        return options_.consensus_prefixes.matches(key);
+    }
 
     void prefetch(std::span<const std::span<const std::string_view>> group) { keys_.prefetch(group); }
 
@@ -254,7 +327,8 @@ public:
 
     /// Makes room for a change of this size, by sending earlier changes if necessary. Throws command_error with the
     /// error code `code` if the change is larger than a peer accepts.
-    void reserve_delta(std::uint64_t bytes, std::string_view code);
+    /// `may_send` is false in a block, whose changes must be sent together.
+    void reserve_delta(std::uint64_t bytes, std::string_view code, bool may_send = true);
 
 private:
     /// Returns the command that a request names. Throws command_error if there is none, or if the number of
@@ -263,7 +337,9 @@ private:
                                       std::span<const std::string_view> request) const;
     /// Throws command_error unless the client may make this request.
     void authorize(client_state& client, const command& what, std::span<const std::string_view> request);
-    void refuse_if_loading(const command& what) const;
+    /// Returns the kind of keys for a request without named keys. `usual` is the kind without a Raft group.
+    [[nodiscard]] key_kind kind_of_keyless(const client_state& client, const command& what,
+                                           std::span<const std::string_view> request, key_kind usual) const;
     void refuse_if_full(const command& what);
     static outcome refuse_request(client_state& client, std::span<const std::string_view> request,
                                   std::string_view why, reply_writer& reply);
@@ -288,6 +364,8 @@ private:
     /// Null unless turns are being measured.
     std::unique_ptr<net::histogram> turn_times_;
     access_control access_;
+    script_cache scripts_{options_.scripts};
+    bool has_warned_of_lock_ = false;
 };
 
 } // namespace resp

@@ -1,6 +1,8 @@
 #include <phoenix/config.hpp>
 
 #include <peer/commands/command.hpp>
+#include <peer/commands/pubsub_commands.hpp>
+#include <peer/keyspace/raft_keyspace.hpp>
 
 #include <fmt/format.h>
 
@@ -52,16 +54,21 @@ void describe(call& c, const command& of, std::span<const acl_command> family) {
     c.reply.array(10);
     c.reply.bulk(of.name);
     c.reply.integer(of.arity);
-    c.reply.set(static_cast<std::size_t>(
-        std::ranges::count_if(flag_names, [&](const auto& each) { return of.has(each.first); })));
+    const bool counts_keys = of.last_key == counted_keys;
+    const auto flags =
+        std::ranges::count_if(flag_names, [&](const auto& each) { return of.has(each.first); });
+    c.reply.set(static_cast<std::size_t>(flags + (counts_keys ? 1 : 0)));
     for (const auto& [flag, name] : flag_names) {
         if (of.has(flag)) {
             c.reply.simple(name);
         }
     }
-    c.reply.integer(of.first_key);
-    c.reply.integer(of.last_key);
-    c.reply.integer(of.key_step);
+    if (counts_keys) {
+        c.reply.simple("movablekeys");
+    }
+    for (const int position : {of.first_key, of.last_key, of.key_step}) {
+        c.reply.integer(counts_keys ? 0 : position);
+    }
     write_categories(c.reply, family.empty() ? 0 : family.front().categories);
     c.reply.array(0); // hints
     c.reply.array(0); // key specifications
@@ -94,6 +101,17 @@ std::string operating_system() {
     utsname system{};
     ::uname(&system);
     return fmt::format("{} {} {}", system.sysname, system.release, system.machine);
+}
+
+/// INFO must work without a majority, so the counts of the consensus keys may be stale.
+std::string describe_keyspace(const call& c) {
+    std::size_t keys = c.keys().size();
+    std::size_t expiring = c.keys().expiring();
+    if (const raft_keyspace* const consensus = c.owner.peers().consensus_keys()) {
+        keys += consensus->size();
+        expiring += consensus->expiring();
+    }
+    return keys > 0 ? line("db0", fmt::format("keys={},expires={},avg_ttl=0", keys, expiring)) : "";
 }
 
 /// Formats a time as seconds with six decimals, as Redis does.
@@ -209,6 +227,7 @@ void run_info(call& c) {
     if (section("Stats")) {
         text += line("total_connections_received", c.owner.connections());
         text += line("total_commands_processed", c.owner.executed());
+        text += describe_subscriptions(c.owner);
         const access_control& access = c.owner.access();
         text += line("rejected_connections", access.rejected_connections());
         text += line("acl_access_denied_auth", access.denials(acl_denial::reason::auth));
@@ -234,9 +253,8 @@ void run_info(call& c) {
         text += line("used_cpu_sys", seconds(used.ru_stime));
         text += line("used_cpu_user", seconds(used.ru_utime));
     }
-    if (section("Keyspace") && c.keys().size() > 0) {
-        text +=
-            line("db0", fmt::format("keys={},expires={},avg_ttl=0", c.keys().size(), c.keys().expiring()));
+    if (section("Keyspace")) {
+        text += describe_keyspace(c);
     }
     c.reply.text(text);
 }

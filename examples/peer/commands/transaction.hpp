@@ -19,32 +19,44 @@ namespace resp {
 enum class key_kind : std::uint8_t {
     none,      ///< a command such as PING, which is allowed in any block
     ordinary,  ///< a command on ordinary keys, or a keyless command that is not `none` or `consensus`
-    consensus, ///< a command on keys that begin with "raft:", or PHOENIX.RAFT REVISION
+    consensus, ///< a command on consensus keys, or PHOENIX.RAFT REVISION
+    both,      ///< a command such as SCAN, or a DEL of a mixed list
 };
 
 class transaction {
 public:
-    /// Maximum size of a block. It is limited because all other clients wait while a block runs.
-    static constexpr std::size_t bytes_max = 1024UL * 1024;
+    static constexpr std::size_t default_bytes_max = 16UL * 1024 * 1024;
+
+    explicit transaction(std::size_t bytes_max = default_bytes_max) noexcept : bytes_max_(bytes_max) {}
 
     /// Copies a request. A block that becomes too large drops all of its requests.
     void add(std::span<const std::string_view> request);
 
     /// Records the kind of keys that a request uses; call this before add(). Returns false if the block would then mix
-    /// ordinary and "raft:" keys.
+    /// ordinary and consensus keys.
     [[nodiscard]] bool join(key_kind added) noexcept {
+        if (added == key_kind::both) {
+            is_spanning_ = true;
+            added = key_kind::ordinary;
+        }
         keys_ = keys_ == key_kind::none ? added : keys_;
         return added == key_kind::none || added == keys_;
     }
 
     [[nodiscard]] key_kind keys() const noexcept { return keys_; }
 
+    /// True if a block on ordinary keys has a command such as DBSIZE, which also covers the consensus keys.
+    [[nodiscard]] bool is_spanning() const noexcept { return is_spanning_ && !has_failed_; }
+
     /// Called when a request of the block was refused. EXEC then refuses the whole block.
     void fail() noexcept { has_failed_ = true; }
 
     [[nodiscard]] bool has_failed() const noexcept { return has_failed_; }
 
-    [[nodiscard]] bool is_too_large() const noexcept { return bytes_ > bytes_max; }
+    [[nodiscard]] bool is_too_large() const noexcept { return bytes_ > bytes_max_; }
+
+    /// The approximate size of the requests that the block holds.
+    [[nodiscard]] std::size_t held_bytes() const noexcept { return is_too_large() ? 0 : bytes_; }
 
     [[nodiscard]] std::size_t size() const noexcept { return counts_.size(); }
 
@@ -71,7 +83,9 @@ private:
     /// Number of arguments of each request.
     std::vector<std::uint32_t> counts_;
     std::size_t bytes_ = 0;
+    std::size_t bytes_max_;
     bool has_failed_ = false;
+    bool is_spanning_ = false;
     key_kind keys_ = key_kind::none;
 };
 

@@ -15,6 +15,7 @@
 #include <peer/config/link_flags.hpp>
 #include <peer/config/number_options.hpp>
 #include <peer/config/secret_file.hpp>
+#include <peer/consensus/prefix_change.hpp>
 #include <peer/server/metrics_server.hpp>
 
 #include <fmt/format.h>
@@ -78,8 +79,10 @@ std::vector<std::string> load_secrets(const std::string& flag, const std::string
 
 /// Runs the library's checks. Their errors name a field, so this adds the flag that sets the field.
 void validate_node_flags(const peer_options& options) {
-    static const std::map<std::string, std::string> flags{
-        {"members", "--member"}, {"cluster", "--cluster"}, {"buffer_bytes_max", "--delta-buffer-bytes"}};
+    static const std::map<std::string, std::string> flags{{"members", "--member"},
+                                                          {"cluster", "--cluster"},
+                                                          {"shared_settings", "--consensus-prefix"},
+                                                          {"buffer_bytes_max", "--delta-buffer-bytes"}};
     try {
         options.to_node_options().validate();
     } catch (const std::exception& e) {
@@ -123,6 +126,7 @@ net::task<> back_up(std::string directory, std::string file, phoenix::codec::com
 net::task<> restore(std::string directory, std::string file) {
     std::filesystem::create_directories(directory);
     co_await replication::restore_backup(file, directory);
+    co_await prefix_change::require_check(directory);
     std::cout << "phoenix-peer: restored " << directory << "; start the peer with --data " << directory
               << '\n';
 }
@@ -174,6 +178,30 @@ CLI::Option* add_snapshot_compression(CLI::App& app, phoenix::codec::compression
         available);
 }
 
+void add_script_flags(CLI::App& app, peer_options& made) {
+    app.add_option_function<std::vector<std::string>>(
+        "--script-overwrite-prefix",
+        [&made](const std::vector<std::string>& list) {
+            made.script_overwrite_prefixes = key_prefixes(list);
+        },
+        "Scripts may overwrite and delete the ordinary keys that begin with this text; may be repeated. "
+        "Never use it for locks");
+    bind_number(app, "--script-steps-max", made.scripts.steps_max,
+                "Lua instructions after which a script is stopped", whole_number{1000, 1'000'000'000'000})
+        ->capture_default_str();
+    bind_number(
+        app, "--script-time-max", made.scripts.time_max,
+        "Milliseconds of CPU time after which a script is stopped. The peer does nothing else meanwhile",
+        whole_number{10, 60'000})
+        ->capture_default_str();
+    bind_number(app, "--script-memory-max", made.scripts.memory_max,
+                "Bytes that a running script may allocate", whole_number{1 << 20, 1 << 30})
+        ->capture_default_str();
+    bind_number(app, "--script-cache-bytes", made.scripts.cache_bytes_max,
+                "Limit on the memory of all cached scripts", whole_number{65'536, 1 << 30})
+        ->capture_default_str();
+}
+
 } // namespace
 
 phoenix::replication::node_options peer_options::to_node_options() const {
@@ -188,12 +216,13 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     options.raft_members = raft_members;
     options.bootstrap_expect = bootstrap_expect;
     options.raft = groups;
-    options.raft.failure_stops_node = false; // only the raft: keys and changes of the members need the groups
+    options.raft.failure_stops_node = false; // only consensus keys and changes of members need the groups
     options.listen = listen;
     options.peers = peers;
     options.members = {members.begin(), members.end()};
     options.admits_restrictive_nodes = admits_restrictive_nodes;
     options.software = "phoenix-peer " PHOENIX_VERSION_STRING;
+    options.shared_settings = "--consensus-prefix " + consensus_prefixes.to_string();
     options.session = session;
     options.repair.interval = repair_interval;
     if (repairs_by_tree_only) {
@@ -207,6 +236,10 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     options.recording = recording;
     options.delta.lag_max = lag_max;
     options.delta.transfer_after = transfer_after;
+    // With their dots and timestamps, the changes of tiny commands are several times as large as the commands.
+    options.delta.atomic_batch_bytes_max =
+        std::max(options.delta.atomic_batch_bytes_max, 8 * multi_bytes_max);
+    options.delta.buffer_bytes_max = std::max(options.delta.buffer_bytes_max, 4 * multi_bytes_max);
     if (delta_buffer_bytes > 0) {
         options.delta.buffer_bytes_max = delta_buffer_bytes;
     }
@@ -279,18 +312,19 @@ parsed_options parse_options(int argc, char** argv) {
     app.add_flag("--agreed-members", is_raft_managed,
                  "Take part in a member list on which the peers agree. PHOENIX.MEMBERS FOUND creates "
                  "the list; later peers need only one --peer");
-    bind_number(app, "--bootstrap-expect", made.bootstrap_expect,
-                "The peers with the ids 1 to this number create the member list and the group of the raft: "
-                "keys, once, when they are all linked. They need --data. Give all peers the same value. "
-                "Implies --agreed-members",
-                whole_number{1, 32});
+    bind_number(
+        app, "--bootstrap-expect", made.bootstrap_expect,
+        "The peers with the ids 1 to this number create the member list and the group of the consensus "
+        "keys, once, when they are all linked. They need --data. Give all peers the same value. "
+        "Implies --agreed-members",
+        whole_number{1, 32});
     const CLI::Option* const advertise = app.add_option(
         "--advertise", listed.address,
         "HOST:PORT at which the other members dial this peer; by default, the first --listen address");
     const CLI::Option* const voters =
         bind_number(app, "--voters", made.groups.voters_max,
                     "Maximum number of peers with --data that vote on the member list, 3 to 7; with "
-                    "--bootstrap-expect, also on the raft: keys",
+                    "--bootstrap-expect, also on the consensus keys",
                     whole_number{3, 7})
             ->capture_default_str();
     add_driver_flag(app, made.driver);
@@ -366,6 +400,10 @@ parsed_options parse_options(int argc, char** argv) {
                 "it, commands that add data are refused with -OOM. 0 for no limit",
                 byte_count{})
         ->capture_default_str();
+    bind_number(app, "--multi-bytes-max", made.multi_bytes_max,
+                "Maximum size of a MULTI block, from 1KiB to 64MiB. Other clients wait while a block runs",
+                byte_count{})
+        ->capture_default_str();
     bind_choice(app, "--on-absence", made.on_absence,
                 "If expired and deleted keys take too much memory because a peer is absent: exclude (a "
                 "majority goes "
@@ -390,9 +428,17 @@ parsed_options parse_options(int argc, char** argv) {
                 "on disk within a "
                 "second) or memory (the same, but writes are accepted even if the disk is full)",
                 durabilities);
+    std::vector<std::string> prefixes;
+    app.add_option(
+           "--consensus-prefix", prefixes,
+           "Keys that begin with this text go through Raft, as locks and exact limits require; may be "
+           "repeated, and replaces the default. An empty text stands for all keys. Give all peers the same "
+           "list")
+        ->default_str(made.consensus_prefixes.list().front());
     app.add_flag(
         "--strict-nx", made.strict_nx,
         "Refuse SET with NX and an expiry: clients use it as a lock, but two peers may both grant it");
+    add_script_flags(app, made);
     bind_number(app, "--client-keepalive", made.client_keepalive,
                 "Seconds of silence after which a client is probed. If it does not answer within the same "
                 "time, it "
@@ -406,6 +452,9 @@ parsed_options parse_options(int argc, char** argv) {
         ->capture_default_str();
     bind_number(app, "--client-backlog-bytes", made.clients.backlog_bytes_max,
                 "Limit on unread replies of one client; beyond it, the client is disconnected")
+        ->capture_default_str();
+    bind_number(app, "--subscriber-backlog-bytes", made.clients.subscriber_backlog_bytes_max,
+                "Limit on unread messages of one subscriber; beyond it, the client is disconnected")
         ->capture_default_str();
     bind_number(app, "--total-backlog-bytes", made.clients.total_backlog_bytes_max,
                 "Limit on unread replies of all clients; beyond it, the client with the most is disconnected")
@@ -425,6 +474,9 @@ parsed_options parse_options(int argc, char** argv) {
             made.ports.plain.push_back(read_address("--resp", each));
         }
         access.apply(app, made);
+        if (!prefixes.empty()) {
+            made.consensus_prefixes = key_prefixes(std::move(prefixes));
+        }
         if (app.count("--metrics") > 0) {
             made.metrics = read_address("--metrics", metrics);
             metrics_server::check(*made.metrics);
@@ -437,6 +489,10 @@ parsed_options parse_options(int argc, char** argv) {
         } else if (const CLI::Option* const given = voters->empty() ? advertise : voters; !given->empty()) {
             throw std::invalid_argument(given->get_name() +
                                         " requires --agreed-members or --bootstrap-expect");
+        }
+        if (made.multi_bytes_max < 1024 || made.multi_bytes_max > std::size_t{64} << 20) {
+            throw std::invalid_argument(
+                fmt::format("--multi-bytes-max: expected 1KiB to 64MiB, found {}", made.multi_bytes_max));
         }
         if (made.memory_max != 0) {
             if (made.memory_max < std::size_t{16} << 20 || made.memory_max > std::size_t{1} << 60) {

@@ -3,11 +3,14 @@
 #include <phoenix/replication/core/error.hpp>
 
 #include <peer/commands/command.hpp>
+#include <peer/commands/pubsub_commands.hpp>
+#include <peer/consensus/raft_draft.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <system_error>
 #include <utility>
 
@@ -25,6 +28,9 @@ constexpr std::size_t deferred_bytes_max = 16UL * 1024;
 /// A read goes through the log only if the request and its estimated reply are smaller than this.
 constexpr std::size_t logged_read_bytes_max = 128UL * 1024;
 
+/// The assumed size of the reply of a script. Most are tiny, but any can reach `raft_reply_bytes_max`.
+constexpr std::size_t script_reply_bytes = 128UL * 1024;
+
 /// A bound on the framing of a string, in a command or a reply.
 constexpr std::size_t string_overhead = 16;
 
@@ -33,23 +39,30 @@ constexpr std::size_t string_overhead = 16;
         return std::ranges::any_of(request.subspan(3),
                                    [](std::string_view each) { return equals_nocase(each, "get"); });
     }
-    return what.name.find("get") != std::string_view::npos || what.name == "hscan";
+    constexpr std::array<std::string_view, 12> others{"hkeys",       "hrandfield", "hscan",    "hvals",
+                                                      "sdiff",       "sinter",     "smembers", "spop",
+                                                      "srandmember", "sscan",      "substr",   "sunion"};
+    return (what.name.find("get") != std::string_view::npos && what.name != "getbit") ||
+           std::ranges::binary_search(others, what.name);
 }
 
-/// Returns the size of a value in a reply. A hash with many fields is not traversed, but counts as large.
+/// Returns the size of a value in a reply. A set or hash with many elements is not traversed, but counts as large.
 [[nodiscard]] std::size_t estimate_size(const raft_value& value) {
-    constexpr std::size_t fields_max = 128;
-    if (value.string().exists()) {
-        return value.string().written->size();
-    }
-    if (value.field_count() > fields_max) {
-        return raft_value_bytes_max;
-    }
-    std::size_t bytes = 0;
-    for (const auto& [name, text] : std::get<raft_hash>(value.content)) {
-        bytes += name.size() + text.size() + 2 * string_overhead;
-    }
-    return bytes;
+    constexpr std::size_t elements_max = 128;
+    return !value.string().exists() && element_count(&value) > elements_max ? raft_value_bytes_max
+                                                                            : value.bytes();
+}
+
+/// True if a reply can be larger than the value that it reads.
+[[nodiscard]] bool repeats_elements(const command& what, raft_connection::arguments request) {
+    return request.size() > 2 && request[2].starts_with('-') &&
+           (what.name == "srandmember" || what.name == "hrandfield");
+}
+
+/// True if a command can make a value much larger than its request.
+[[nodiscard]] bool copies_values(const command& what) {
+    return what.name == "copy" || what.name == "setrange" || what.name.starts_with("rename") ||
+           what.name.ends_with("store");
 }
 
 [[nodiscard]] std::string describe_raft_failure(const std::system_error& e) {
@@ -64,11 +77,18 @@ std::string cluster_down(const std::string& why) {
     return "CLUSTERDOWN " + why;
 }
 
-void reply_outcome(const replication::result<raft::receipt>& found, reply_writer& reply) {
+void reply_outcome(const replication::result<raft::receipt>& found, reply_writer& reply,
+                   executor* publisher) {
+    std::span<const std::byte> rest = found.value.reply;
     switch (found.outcome) {
     case replication::outcome::ok:
     case replication::outcome::unconfirmed:
-        reply.raw({reinterpret_cast<const char*>(found.value.reply.data()), found.value.reply.size()});
+        while (const std::optional<raft_publication> next = take_publication(rest)) {
+            if (publisher != nullptr) {
+                publish_message(*publisher, *next);
+            }
+        }
+        reply.raw({reinterpret_cast<const char*>(rest.data()), rest.size()});
         return;
     case replication::outcome::rejected:
         reply.error(cluster_down("the command was not applied: " + found.reason));
@@ -91,8 +111,14 @@ std::int64_t raft_connection::unix_milliseconds() const {
 }
 
 std::size_t raft_connection::estimate_reply(const command& what, arguments request) const {
+    if (what.handler == run_eval) {
+        return script_reply_bytes;
+    }
     if (!returns_values(what, request)) {
         return 0;
+    }
+    if (has_copied_ || repeats_elements(what, request)) {
+        return raft_value_bytes_max;
     }
     std::size_t bytes = 0;
     for (const std::string_view key : request.subspan(1, what.last_key < 0 ? request.size() - 1 : 1)) {
@@ -115,8 +141,18 @@ bool raft_connection::can_overlap(arguments request) const {
         return what->name == "exec" ? client_.block->keys() == key_kind::consensus
                                     : !what->has(command_flag::immediate);
     }
-    if (what->first_key != 1 || what->raft_handler == nullptr || !request[1].starts_with(raft_prefix)) {
+    if (what->handler == run_eval) {
+        const auto first = static_cast<std::size_t>(what->first_key);
+        return what->end_of_keys(request) > first && run_.is_consensus_key(request[first]);
+    }
+    if (what->first_key != 1 || what->raft_handler == nullptr || !run_.is_consensus_key(request[1])) {
         return what->name == "multi";
+    }
+    for (std::size_t at = 1, end = what->end_of_keys(request); at < end;
+         at += static_cast<std::size_t>(what->key_step)) {
+        if (!run_.is_consensus_key(request[at])) {
+            return false;
+        }
     }
     if (what->has(command_flag::write)) {
         return true;
@@ -134,8 +170,9 @@ net::task<> raft_connection::execute(arguments request, reply_writer& reply) {
         const command& what = *client_.last;
         if (what.name == "watch") {
             co_await watch(request, reply);
-        } else if (what.name == "exec" || what.has(command_flag::write) || owes_replies()) {
-            propose(what, request);
+        } else if (what.name == "exec" || what.handler == run_eval || what.has(command_flag::write) ||
+                   owes_replies()) {
+            co_await propose(what, request);
         } else {
             co_await read(request, reply);
         }
@@ -144,29 +181,52 @@ net::task<> raft_connection::execute(arguments request, reply_writer& reply) {
     }
 }
 
-void raft_connection::propose(const command& what, arguments request) {
+std::vector<std::byte> raft_connection::encode(const command& what, arguments request,
+                                               std::size_t& reply_bytes) {
     raft_request wanted{client_.protocol, unix_milliseconds()};
-    std::size_t reply_bytes = 0;
+    raft_request_builder builder(run_, client_, wanted);
+    const auto add = [&](const command& added, arguments each) {
+        builder.add(added, each);
+        reply_bytes += estimate_reply(added, each);
+        has_copied_ = has_copied_ || copies_values(added);
+    };
     wanted.is_block = what.name == "exec";
     if (wanted.is_block) {
         wanted.watched = std::exchange(client_.watched, {});
         const std::unique_ptr<transaction> block = std::move(client_.raft_block);
-        block->for_each([&](arguments each) {
-            wanted.add(each);
-            reply_bytes += estimate_reply(*find_command(each[0]), each);
-        });
+        block->for_each([&](arguments each) { add(*find_command(each[0]), each); });
     } else {
-        wanted.add(request);
-        reply_bytes = estimate_reply(what, request);
+        add(what, request);
     }
-    std::vector<std::byte> encoded = wanted.encode();
-    // Check the size here. If the group rejected the command, the reply would be CLUSTERDOWN, and clients would retry.
-    if (encoded.size() > raft::command_bytes_max) {
-        refuse(fmt::format(
-            "ERR expected at most {} bytes in a command or MULTI block that uses raft:* keys, found {}",
-            raft::command_bytes_max, encoded.size()));
+    return wanted.encode();
+}
+
+net::task<std::vector<std::byte>> raft_connection::upload(std::vector<std::byte> encoded) {
+    constexpr std::size_t bytes_max = raft_uploads::bytes_max / 2;
+    if (encoded.size() > bytes_max) {
+        refuse(fmt::format("ERR expected at most {} bytes in a request on consensus keys, found {}",
+                           bytes_max, encoded.size()));
     }
-    command_bytes_ += encoded.size();
+    net::loop& here = co_await net::this_loop();
+    std::vector<std::vector<std::byte>> parts = raft_part::split(std::move(encoded), here.random() | 1);
+    // One part at a time, so that the requests of other clients need not wait for all of them.
+    for (std::size_t index = 0; index + 1 < parts.size(); ++index) {
+        const replication::result<raft::receipt> found = co_await group_.propose(std::move(parts[index]));
+        if (!found.is_ok()) {
+            refuse(cluster_down("the command was not applied: " + found.reason));
+        }
+    }
+    co_return std::move(parts.back());
+}
+
+net::task<> raft_connection::propose(const command& what, arguments request) {
+    std::size_t reply_bytes = 0;
+    std::vector<std::byte> encoded = encode(what, request, reply_bytes);
+    const std::size_t bytes = encoded.size();
+    if (bytes > raft_part::bytes_max) {
+        encoded = co_await upload(std::move(encoded));
+    }
+    command_bytes_ += bytes;
     reply_bytes_ += reply_bytes;
     proposed_.push_back({deferred_.size(), what.has(command_flag::read_only)});
     pipeline_.push(std::move(encoded));
@@ -188,7 +248,10 @@ net::task<> raft_connection::reply_next(reply_writer& reply) {
             if (proposed_.front().is_read && !found.is_ok()) {
                 refuse(cluster_down(found.reason));
             }
-            reply_outcome(found, reply);
+            if (!proposed_.front().is_read) {
+                client_.last_raft_write = std::max(client_.last_raft_write, found.value.index);
+            }
+            reply_outcome(found, reply, &run_);
         } catch (...) {
             reply_failure(reply, begin, describe_raft_failure);
         }
@@ -197,6 +260,7 @@ net::task<> raft_connection::reply_next(reply_writer& reply) {
     if (proposed_.empty() && deferred_sent_ == deferred_.size()) {
         deferred_.clear();
         deferred_sent_ = command_bytes_ = reply_bytes_ = 0;
+        has_copied_ = false;
     }
 }
 
@@ -213,7 +277,7 @@ net::task<> raft_connection::read(arguments request, reply_writer& reply) {
     const bool needs_time = (what.name == "ttl" || what.name == "pttl") && !client_.allows_stale_reads;
     const raft_value* const timed = needs_time ? keys_.find(request[1]) : nullptr;
     if (timed != nullptr && timed->expiry) {
-        propose(what, request);
+        co_await propose(what, request);
     } else {
         run_raft({keys_, request, unix_milliseconds(), reply});
     }

@@ -1,4 +1,4 @@
-// The requests of one connection on keys that begin with "raft:".
+// The requests of one connection on consensus keys.
 //
 // Writes enter a raft::pipeline, so those that arrive together share commits. A read behind an unanswered write enters
 // it, too, since it must see that write and no later one. Other reads are local, and share one catch_up().
@@ -17,22 +17,25 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace resp {
 
 /// Returns the error for a request that the group has not applied.
 [[nodiscard]] std::string cluster_down(const std::string& why);
 
-/// Writes the reply of a proposed command, or the error for its outcome.
-void reply_outcome(const replication::result<raft::receipt>& found, reply_writer& reply);
+/// Writes the reply of a proposed command, or the error for its outcome. Sends its messages unless `publisher` is null.
+void reply_outcome(const replication::result<raft::receipt>& found, reply_writer& reply,
+                   executor* publisher = nullptr);
 
 class raft_connection {
 public:
     using arguments = std::span<const std::string_view>;
 
     /// All arguments must outlive this object.
-    raft_connection(const replication::node& node, raft::group group, raft_keys& keys, client_state& client)
-        : node_(node), group_(group), keys_(keys), client_(client), pipeline_(group.pipeline()) {}
+    raft_connection(const replication::node& node, raft::group group, raft_keys& keys, executor& run,
+                    client_state& client)
+        : node_(node), group_(group), keys_(keys), run_(run), client_(client), pipeline_(group.pipeline()) {}
 
     /// True while reply_next() has something to write. The caller must then write other replies to deferred().
     [[nodiscard]] bool owes_replies() const noexcept { return !proposed_.empty() || deferred_.size() > 0; }
@@ -62,7 +65,12 @@ private:
 
     [[nodiscard]] net::task<> read(arguments request, reply_writer& reply);
     [[nodiscard]] net::task<> watch(arguments request, reply_writer& reply);
-    void propose(const command& what, arguments request);
+    [[nodiscard]] net::task<> propose(const command& what, arguments request);
+    /// Encodes a command, or the client's block for EXEC. Adds the estimated size of the reply to `reply_bytes`.
+    [[nodiscard]] std::vector<std::byte> encode(const command& what, arguments request,
+                                                std::size_t& reply_bytes);
+    /// Commits all parts of a large request but the last, and returns that one.
+    [[nodiscard]] net::task<std::vector<std::byte>> upload(std::vector<std::byte> encoded);
     /// Estimates the size of the stored values that the reply to a request can contain, in bytes.
     [[nodiscard]] std::size_t estimate_reply(const command& what, arguments request) const;
     [[nodiscard]] std::int64_t unix_milliseconds() const;
@@ -70,6 +78,7 @@ private:
     const replication::node& node_;
     raft::group group_;
     raft_keys& keys_;
+    executor& run_;
     client_state& client_;
     raft::pipeline pipeline_;
     /// One element for each command in `pipeline_`.
@@ -77,6 +86,8 @@ private:
     /// The total size of the commands, and the estimated size of their replies, since no reply was owed.
     std::size_t command_bytes_ = 0;
     std::size_t reply_bytes_ = 0;
+    /// True if an unanswered command, such as COPY, may give a key a value of any size.
+    bool has_copied_ = false;
     reply_writer deferred_;
     std::size_t deferred_sent_ = 0;
     /// A state that includes this entry is recent enough for all requests that have arrived.

@@ -1,9 +1,10 @@
-// The values and deadlines of the keys that begin with "raft:". Commands read them like a keyspace and its
-// redis_values.
+// The values and deadlines of the consensus keys. Commands read them like a keyspace and its redis_values.
 #pragma once
 
 #include <phoenix/replication/raft/kv_store.hpp>
 
+#include <peer/keyspace/key_prefixes.hpp>
+#include <peer/keyspace/raft_set.hpp>
 #include <peer/keyspace/redis_value.hpp>
 #include <peer/protocol/protocol.hpp>
 #include <peer/protocol/raft_request.hpp>
@@ -11,6 +12,7 @@
 #include <array>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -44,23 +46,39 @@ struct raft_scalar {
 };
 
 struct raft_value {
-    /// A hash is never empty.
-    std::variant<std::string, raft_hash> content;
+    /// A hash or a set is never empty.
+    std::variant<std::string, raft_hash, raft_set> content;
     std::optional<raft_expiry> expiry;
 
     [[nodiscard]] redis_value::type visible() const noexcept {
-        return string().exists() ? redis_value::type::string : redis_value::type::hash;
+        return string().exists()                           ? redis_value::type::string
+               : std::holds_alternative<raft_set>(content) ? redis_value::type::set
+                                                           : redis_value::type::hash;
     }
 
     [[nodiscard]] std::uint64_t deadline() const noexcept { return expiry ? expiry->deadline : never; }
 
     [[nodiscard]] raft_scalar string() const noexcept { return {std::get_if<std::string>(&content)}; }
 
-    // The next three functions require a hash.
+    // The next four functions require a hash.
     [[nodiscard]] std::size_t field_count() const { return std::get<raft_hash>(content).size(); }
 
     [[nodiscard]] raft_scalar field(std::string_view name) const;
     [[nodiscard]] std::vector<std::pair<std::string_view, raft_scalar>> fields() const;
+    /// Returns all fields, whatever the cursor is.
+    [[nodiscard]] redis_value::page scan_fields(std::uint64_t cursor, std::size_t count) const;
+
+    // The next three functions require a set.
+    [[nodiscard]] const raft_set& set() const { return std::get<raft_set>(content); }
+
+    [[nodiscard]] std::vector<std::string_view> members() const { return set().members(); }
+
+    [[nodiscard]] redis_value::page scan_members(std::uint64_t cursor, std::size_t count) const {
+        return set().scan(cursor, count);
+    }
+
+    /// Returns the size of the content, with `element_overhead`. Visits all members or fields.
+    [[nodiscard]] std::size_t bytes() const;
 
     void write(crdt::byte_writer& out) const;
     [[nodiscard]] static raft_value read(crdt::byte_reader& in);
@@ -70,12 +88,43 @@ class raft_keyspace : public raft::kv_store<raft_value> {
 public:
     raft_keyspace() : kv_store("keys of phoenix-peer, version 2") {}
 
+    // Like the functions of kv_store, but through lookup().
+    [[nodiscard]] const raft_value* find(std::string_view key) const {
+        const record* const found = lookup(key);
+        return found != nullptr ? &found->value : nullptr;
+    }
+
+    [[nodiscard]] raft::log_index revision(std::string_view key) const {
+        const record* const found = lookup(key);
+        return found != nullptr ? found->revision : raft::log_index();
+    }
+
+    /// The revision that the last request gave to its changes; 0 if there was none since restore().
+    [[nodiscard]] raft::log_index last_entry() const noexcept { return index_; }
+
     [[nodiscard]] key_version version(std::string_view key) const;
+
+    /// All cursors are below this number. Some clients keep a cursor in a double, and print it with 14 digits.
+    static constexpr std::uint64_t cursor_limit = std::uint64_t{1} << 44;
+
+    struct page {
+        /// Valid until the next change.
+        std::vector<std::string_view> keys = {};
+        /// 0 after the last page.
+        std::uint64_t next_cursor = 0;
+    };
+
+    /// Returns `count` keys, at least 1, from `cursor` on; more if their positions collide. The first cursor is 0. A
+    /// key's position is a hash of its name, so it never changes and is the same on all peers.
+    [[nodiscard]] page scan(std::uint64_t cursor, std::size_t count) const;
+
+    /// Returns a key that has none of the prefixes, or null. Takes logarithmic time for each prefix.
+    [[nodiscard]] const std::string* find_outside(const key_prefixes& prefixes) const;
 
     // --- Changes, for the commands that apply() runs.
 
     /// Returns the key's content, for the caller to modify. A missing key is created with an empty string.
-    [[nodiscard]] auto& change(std::string_view key) { return edit(key, index_).content; }
+    [[nodiscard]] decltype(raft_value::content)& change(std::string_view key);
 
     /// Sets or removes the deadline of a key that exists.
     void set_expiry(std::string_view key, std::optional<raft_expiry> expiry);
@@ -83,24 +132,46 @@ public:
     /// Returns false if the key was missing.
     bool remove(std::string_view key) { return erase(key); }
 
+    /// Accounts for data that a command creates although its request does not contain it. Throws std::length_error
+    /// above 16 MiB in one entry. Without a bound, a small entry could exhaust the memory of all peers.
+    void reserve_copy(std::size_t bytes);
+
+    /// Numbers the random samples. Local reads do not affect the numbers that an entry gets.
+    [[nodiscard]] std::uint64_t next_sample() noexcept { return (index_.value << 32) + ++samples_; }
+
     void snapshot(crdt::byte_writer& out) const override;
     void restore(crdt::byte_reader& in) override;
 
 protected:
+    /// Returns null if the key is missing. A raft_draft also looks at the applied state.
+    [[nodiscard]] virtual const record* lookup(std::string_view key) const { return records().find(key); }
+
+    void on_erase(std::string_view key) override;
+
     /// Sets the revision of the changes that follow.
-    void begin_entry(raft::log_index index) noexcept { index_ = index; }
+    void begin_entry(raft::log_index index) noexcept {
+        index_ = index;
+        copied_bytes_ = samples_ = 0;
+    }
 
 private:
     static constexpr std::size_t buckets = 4096;
 
     [[nodiscard]] static std::size_t bucket_of(std::string_view key) noexcept;
+    [[nodiscard]] static std::uint64_t position_of(std::string_view key) noexcept;
 
-    void on_erase(std::string_view key) override { ++deletions_[bucket_of(key)]; }
+    void on_restored(const std::string& key, const raft_value& value) override;
+
+    /// The position and the name of each key. The names refer to the keys of records().
+    std::set<std::pair<std::uint64_t, std::string_view>> positions_;
 
     /// The number of deleted keys per hash bucket. Deleted keys leave no other trace, so WATCH needs these
     /// counts to notice that a missing key was created and deleted again.
     std::array<std::uint64_t, buckets> deletions_{};
     raft::log_index index_;
+    // Both count from begin_entry().
+    std::size_t copied_bytes_ = 0;
+    std::size_t samples_ = 0;
 };
 
 } // namespace resp

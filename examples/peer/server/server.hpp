@@ -30,6 +30,8 @@ struct server_options {
     std::size_t backlog_bytes_max = 256UL * 1024 * 1024;
     /// The same limit for all clients together. Beyond this, the client with the largest backlog is disconnected.
     std::size_t total_backlog_bytes_max = 1024UL * 1024 * 1024;
+    /// A subscriber is disconnected when a message makes its backlog exceed this size.
+    std::size_t subscriber_backlog_bytes_max = 32UL * 1024 * 1024;
     /// Maximum size of the incomplete requests of all clients that have logged in. Beyond this, a client whose own
     /// incomplete request exceeds 64 KiB is disconnected when it sends more of it.
     std::size_t total_request_bytes_max = 1024UL * 1024 * 1024;
@@ -65,7 +67,7 @@ struct tls_doors {
 [[nodiscard]] net::listener_options client_listener_options(std::chrono::seconds keepalive);
 
 /// Serves clients until the task is stopped or all `doors` are closed. All arguments must outlive the task. If
-/// `consensus` is null, requests on keys that begin with "raft:" are refused.
+/// `consensus` is null, requests on consensus keys are refused.
 [[nodiscard]] net::task<> serve_clients(std::span<net::listener> doors, executor& run,
                                         replication::node& node, server_options options,
                                         raft_frontend* consensus = nullptr, tls_doors secure = {});
