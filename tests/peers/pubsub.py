@@ -79,6 +79,10 @@ def check_aborted_block(here, there):
 
 def check_scripts(here, there):
     with here.client() as writer, there.client() as reader:
+        try:
+            writer("EVAL", "return 1", 0)
+        except ReplyError as refused:
+            return expect("built without Lua" in str(refused), f"expected a script to run, found {refused}")
         reader("SUBSCRIBE", "scripted")
         for key in ("counted", "raft:counted"):
             expect_equal(writer("EVAL", "return redis.call('publish', 'scripted', redis.call('incr', KEYS[1]))", 1, key), 1)

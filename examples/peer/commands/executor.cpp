@@ -599,7 +599,7 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
             return refuse_request(
                 client, request,
                 "ERR a block with consensus keys cannot use ordinary keys. The only keyless "
-                "commands that it can contain are PING, ECHO, SELECT, TIME and UNWATCH",
+                "commands that it can contain are PING, ECHO, PUBLISH, SELECT, TIME and UNWATCH",
                 reply);
         }
         client.block->add(request);
