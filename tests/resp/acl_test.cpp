@@ -87,7 +87,7 @@ BOOST_AUTO_TEST_CASE(every_command_has_categories_that_agree_with_its_flags_and_
         BOOST_TEST(is_in("admin") == each.has(command_flag::admin));
         BOOST_TEST(is_in("fast") != is_in("slow"));
         BOOST_TEST((is_in("dangerous") || !is_in("admin")));
-        const bool has_keys = entry.need != acl_need::nothing && entry.need != acl_need::channel;
+        const bool has_keys = entry.need != acl_need::nothing && !is_in("pubsub");
         BOOST_TEST(has_keys == (each.first_key != 0));
         BOOST_TEST((entry.need == acl_need::write || entry.later_need == acl_need::write ||
                     entry.need == acl_need::read_write) ==
@@ -106,8 +106,8 @@ BOOST_AUTO_TEST_CASE(every_command_has_categories_that_agree_with_its_flags_and_
 BOOST_AUTO_TEST_CASE(each_command_and_subcommand_can_be_denied_on_its_own) {
     office at("");
     for (const acl_command& each : all_acl_commands()) {
-        const bool is_container =
-            each.name == "acl" || each.name == "client" || each.name == "config" || each.name == "script";
+        const bool is_container = each.name == "acl" || each.name == "client" || each.name == "config" ||
+                                  each.name == "pubsub" || each.name == "script";
         if (is_container || find_command(each.parent())->has(command_flag::no_auth)) {
             continue;
         }
@@ -163,8 +163,8 @@ BOOST_AUTO_TEST_CASE(before_a_login_only_four_commands_work) {
     BOOST_TEST(at.ann("RESET") == "+RESET\r\n");
     std::string served;
     for (const acl_command& each : all_acl_commands()) {
-        const bool is_container =
-            each.name == "acl" || each.name == "client" || each.name == "config" || each.name == "script";
+        const bool is_container = each.name == "acl" || each.name == "client" || each.name == "config" ||
+                                  each.name == "pubsub" || each.name == "script";
         if (!is_container && !at.ann(request_for(each, "1")).ends_with(no_login + 1)) {
             served += std::string(each.name) + " ";
         }
