@@ -263,9 +263,11 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     executor run(keys, around,
                  {.strict_nx = options.strict_nx,
                   .memory_max = options.memory_max,
+                  .multi_bytes_max = options.multi_bytes_max,
                   .consensus_prefixes = options.consensus_prefixes,
                   .scripts = options.scripts,
                   .script_overwrite_prefixes = options.script_overwrite_prefixes});
+    raft_values->run_scripts_with(run);
     run.access().configure(options.access);
     node.set_client_handler(node.objects().types().at<redis_value>(),
                             [&run](const auto& write) { run_client_write(run, write); });

@@ -27,8 +27,9 @@ public:
         return run(wanted);
     }
 
-    std::string run(const raft_request& wanted) {
-        const std::vector<std::byte> data = wanted.encode();
+    std::string run(const raft_request& wanted) { return apply(wanted.encode()); }
+
+    std::string apply(std::span<const std::byte> data) {
         keys.pass_time(now);
         const std::vector<std::byte> reply =
             keys.apply({phoenix::replication::raft::log_index(++index), now, data});
@@ -212,6 +213,28 @@ BOOST_AUTO_TEST_CASE(a_key_without_any_of_the_prefixes_is_found) {
     BOOST_TEST(outside({"a", "b", "c"}) == "\xff!");
 }
 
+BOOST_AUTO_TEST_CASE(a_large_request_needs_all_of_its_parts_which_snapshots_contain) {
+    lab here;
+    raft_request large;
+    large.commands = {{"SET", "a", std::string(2 * raft_part::bytes_max, 'x')}};
+    const auto parts = raft_part::split(large.encode(), 7);
+    here.apply(parts.at(0));
+    BOOST_TEST(here.apply(parts.at(2)).starts_with("-TRYAGAIN "));
+    here.apply(parts.at(0));
+    here.apply(parts.at(1));
+
+    phoenix::crdt::byte_writer saved;
+    here.keys.snapshot(saved);
+    lab other;
+    phoenix::crdt::byte_reader in(saved.bytes());
+    other.keys.restore(in);
+    BOOST_TEST(other.apply(parts.at(2)) == ok);
+
+    here.now += 61s;
+    BOOST_TEST(here.run({"GET", "a"}) == null);
+    BOOST_TEST(here.keys.uploads().empty());
+}
+
 BOOST_AUTO_TEST_CASE(a_snapshot_contains_everything) {
     lab here;
     here.run({"SET", "a", "1", "PX", "5000"});
@@ -231,7 +254,7 @@ BOOST_AUTO_TEST_CASE(a_snapshot_contains_everything) {
     parts->write_next(part);
     phoenix::crdt::byte_reader rest(part.bytes());
     other.keys.restore_part(rest);
-    BOOST_TEST(other.keys.scan(0, 10).keys.size() == 2U);
+    BOOST_TEST(other.keys.scan(0, 10).keys.size() == 3U);
     BOOST_TEST(other.keys.version("gone").deletions == 1U);
     BOOST_TEST(other.run({"PEXPIRETIME", "a"}) == ":1015000\r\n");
     other.now += 4s;

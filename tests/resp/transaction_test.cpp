@@ -116,15 +116,16 @@ BOOST_AUTO_TEST_CASE(wait_does_not_split_a_block) {
     BOOST_TEST(run.around.marks == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(a_block_over_one_mebibyte_is_refused_as_a_whole) {
+BOOST_AUTO_TEST_CASE(a_block_over_the_limit_is_refused_as_a_whole) {
     bench run;
-    const std::string half(transaction::bytes_max / 2, 'x');
+    const std::string half(transaction::default_bytes_max / 2, 'x');
     BOOST_TEST(run({"MULTI"}) == ok);
     BOOST_TEST(run({"SET", "a", half}) == queued);
     BOOST_TEST(run({"SET", "b", half}) == queued);
     BOOST_TEST(run({"SET", "c", "small"}) == queued);
-    BOOST_TEST(run({"EXEC"}) ==
-               "-EXECABORT Transaction discarded because it is larger than 1048576 bytes\r\n");
+    BOOST_TEST(
+        run({"EXEC"}) ==
+        "-EXECABORT Transaction discarded because it is larger than 16777216 bytes (--multi-bytes-max)\r\n");
     BOOST_TEST(run({"DBSIZE"}) == ":0\r\n");
     BOOST_TEST(run({"MULTI"}) == ok);
     BOOST_TEST(run({"SET", "a", half}) == queued);

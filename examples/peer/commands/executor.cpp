@@ -381,7 +381,7 @@ namespace {
             refuse("ERR a command can use either consensus keys or ordinary keys");
         }
     }
-    if (is_consensus && what.name != "watch" && what.raft_handler == nullptr) {
+    if (is_consensus && what.name != "watch" && what.raft_handler == nullptr && what.handler != run_eval) {
         refuse(fmt::format("ERR '{}' is not supported for consensus keys", what.name));
     }
     return is_consensus ? key_kind::consensus : key_kind::ordinary;

@@ -35,6 +35,9 @@ void transaction::add(std::span<const std::string_view> request) {
 
 namespace {
 
+/// A block of this size is sent at once, since several of them could add up to more than an atomic batch holds.
+constexpr std::size_t large_block_bytes = 1024UL * 1024;
+
 /// The other peers do not know this peer's users, so the whole block is checked before it is proposed.
 void authorize_raft_block(call& c, const transaction& block) {
     const replication::scope_exit at_end([&c] { c.client.runs_block = false; });
@@ -54,7 +57,7 @@ void run_multi(call& c) {
     if (c.client.block != nullptr) {
         refuse("ERR MULTI calls can not be nested");
     }
-    c.client.block = std::make_unique<transaction>();
+    c.client.block = std::make_unique<transaction>(c.owner.options().multi_bytes_max);
     c.reply.ok();
 }
 
@@ -86,8 +89,9 @@ void run_exec(call& c) {
         refuse("EXECABORT Transaction discarded because of previous errors.");
     }
     if (block->is_too_large()) {
-        refuse(fmt::format("EXECABORT Transaction discarded because it is larger than {} bytes",
-                           transaction::bytes_max));
+        refuse(fmt::format(
+            "EXECABORT Transaction discarded because it is larger than {} bytes (--multi-bytes-max)",
+            c.owner.options().multi_bytes_max));
     }
     if (has_watched) {
         refuse("EXECABORT Transaction discarded because WATCH works only if all keys of the transaction "
@@ -111,6 +115,9 @@ void run_exec(call& c) {
         [&](std::span<const std::string_view> request) { c.owner.run_queued(c.client, request, c.reply); });
     c.client.runs_block = false;
     c.keys().keep_together();
+    if (block->held_bytes() >= large_block_bytes) {
+        static_cast<void>(c.owner.peers().mark());
+    }
 }
 
 void run_watch(call& c) {

@@ -25,8 +25,9 @@ enum class key_kind : std::uint8_t {
 
 class transaction {
 public:
-    /// Maximum size of a block. It is limited because all other clients wait while a block runs.
-    static constexpr std::size_t bytes_max = 1024UL * 1024;
+    static constexpr std::size_t default_bytes_max = 16UL * 1024 * 1024;
+
+    explicit transaction(std::size_t bytes_max = default_bytes_max) noexcept : bytes_max_(bytes_max) {}
 
     /// Copies a request. A block that becomes too large drops all of its requests.
     void add(std::span<const std::string_view> request);
@@ -52,7 +53,10 @@ public:
 
     [[nodiscard]] bool has_failed() const noexcept { return has_failed_; }
 
-    [[nodiscard]] bool is_too_large() const noexcept { return bytes_ > bytes_max; }
+    [[nodiscard]] bool is_too_large() const noexcept { return bytes_ > bytes_max_; }
+
+    /// The approximate size of the requests that the block holds.
+    [[nodiscard]] std::size_t held_bytes() const noexcept { return is_too_large() ? 0 : bytes_; }
 
     [[nodiscard]] std::size_t size() const noexcept { return counts_.size(); }
 
@@ -79,6 +83,7 @@ private:
     /// Number of arguments of each request.
     std::vector<std::uint32_t> counts_;
     std::size_t bytes_ = 0;
+    std::size_t bytes_max_;
     bool has_failed_ = false;
     bool is_spanning_ = false;
     key_kind keys_ = key_kind::none;

@@ -236,6 +236,10 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     options.recording = recording;
     options.delta.lag_max = lag_max;
     options.delta.transfer_after = transfer_after;
+    // With their dots and timestamps, the changes of tiny commands are several times as large as the commands.
+    options.delta.atomic_batch_bytes_max =
+        std::max(options.delta.atomic_batch_bytes_max, 8 * multi_bytes_max);
+    options.delta.buffer_bytes_max = std::max(options.delta.buffer_bytes_max, 4 * multi_bytes_max);
     if (delta_buffer_bytes > 0) {
         options.delta.buffer_bytes_max = delta_buffer_bytes;
     }
@@ -396,6 +400,10 @@ parsed_options parse_options(int argc, char** argv) {
                 "it, commands that add data are refused with -OOM. 0 for no limit",
                 byte_count{})
         ->capture_default_str();
+    bind_number(app, "--multi-bytes-max", made.multi_bytes_max,
+                "Maximum size of a MULTI block, from 1KiB to 64MiB. Other clients wait while a block runs",
+                byte_count{})
+        ->capture_default_str();
     bind_choice(app, "--on-absence", made.on_absence,
                 "If expired and deleted keys take too much memory because a peer is absent: exclude (a "
                 "majority goes "
@@ -478,6 +486,10 @@ parsed_options parse_options(int argc, char** argv) {
         } else if (const CLI::Option* const given = voters->empty() ? advertise : voters; !given->empty()) {
             throw std::invalid_argument(given->get_name() +
                                         " requires --agreed-members or --bootstrap-expect");
+        }
+        if (made.multi_bytes_max < 1024 || made.multi_bytes_max > std::size_t{64} << 20) {
+            throw std::invalid_argument(
+                fmt::format("--multi-bytes-max: expected 1KiB to 64MiB, found {}", made.multi_bytes_max));
         }
         if (made.memory_max != 0) {
             if (made.memory_max < std::size_t{16} << 20 || made.memory_max > std::size_t{1} << 60) {

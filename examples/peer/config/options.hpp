@@ -45,6 +45,7 @@ struct peer_options {
     phoenix::net::log_level log = phoenix::net::log_level::info;
     bool logs_json = false;
     phoenix::replication::session_options session;
+    std::size_t multi_bytes_max = transaction::default_bytes_max;
     std::size_t delta_buffer_bytes = 0;   ///< 0: the library's default
     std::size_t memory_max = 0;           ///< 0: no limit
     std::chrono::milliseconds lag_max{0}; ///< 0: no limit

@@ -3,6 +3,7 @@
 #include <phoenix/replication/core/error.hpp>
 
 #include <peer/commands/command.hpp>
+#include <peer/consensus/raft_draft.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
 #include <fmt/format.h>
@@ -25,6 +26,9 @@ constexpr std::size_t deferred_bytes_max = 16UL * 1024;
 
 /// A read goes through the log only if the request and its estimated reply are smaller than this.
 constexpr std::size_t logged_read_bytes_max = 128UL * 1024;
+
+/// The assumed size of the reply of a script. Most are tiny, but any can reach `raft_reply_bytes_max`.
+constexpr std::size_t script_reply_bytes = 128UL * 1024;
 
 /// A bound on the framing of a string, in a command or a reply.
 constexpr std::size_t string_overhead = 16;
@@ -99,6 +103,9 @@ std::int64_t raft_connection::unix_milliseconds() const {
 }
 
 std::size_t raft_connection::estimate_reply(const command& what, arguments request) const {
+    if (what.handler == run_eval) {
+        return script_reply_bytes;
+    }
     if (!returns_values(what, request)) {
         return 0;
     }
@@ -126,6 +133,10 @@ bool raft_connection::can_overlap(arguments request) const {
         return what->name == "exec" ? client_.block->keys() == key_kind::consensus
                                     : !what->has(command_flag::immediate);
     }
+    if (what->handler == run_eval) {
+        const auto first = static_cast<std::size_t>(what->first_key);
+        return what->end_of_keys(request) > first && run_.is_consensus_key(request[first]);
+    }
     if (what->first_key != 1 || what->raft_handler == nullptr || !run_.is_consensus_key(request[1])) {
         return what->name == "multi";
     }
@@ -151,8 +162,9 @@ net::task<> raft_connection::execute(arguments request, reply_writer& reply) {
         const command& what = *client_.last;
         if (what.name == "watch") {
             co_await watch(request, reply);
-        } else if (what.name == "exec" || what.has(command_flag::write) || owes_replies()) {
-            propose(what, request);
+        } else if (what.name == "exec" || what.handler == run_eval || what.has(command_flag::write) ||
+                   owes_replies()) {
+            co_await propose(what, request);
         } else {
             co_await read(request, reply);
         }
@@ -161,31 +173,52 @@ net::task<> raft_connection::execute(arguments request, reply_writer& reply) {
     }
 }
 
-void raft_connection::propose(const command& what, arguments request) {
+std::vector<std::byte> raft_connection::encode(const command& what, arguments request,
+                                               std::size_t& reply_bytes) {
     raft_request wanted{client_.protocol, unix_milliseconds()};
-    std::size_t reply_bytes = 0;
+    raft_request_builder builder(run_, client_, wanted);
+    const auto add = [&](const command& added, arguments each) {
+        builder.add(added, each);
+        reply_bytes += estimate_reply(added, each);
+        has_copied_ = has_copied_ || copies_values(added);
+    };
     wanted.is_block = what.name == "exec";
     if (wanted.is_block) {
         wanted.watched = std::exchange(client_.watched, {});
         const std::unique_ptr<transaction> block = std::move(client_.raft_block);
-        block->for_each([&](arguments each) {
-            wanted.add(each);
-            reply_bytes += estimate_reply(*find_command(each[0]), each);
-            has_copied_ = has_copied_ || copies_values(*find_command(each[0]));
-        });
+        block->for_each([&](arguments each) { add(*find_command(each[0]), each); });
     } else {
-        wanted.add(request);
-        reply_bytes = estimate_reply(what, request);
-        has_copied_ = has_copied_ || copies_values(what);
+        add(what, request);
     }
-    std::vector<std::byte> encoded = wanted.encode();
-    // Check the size here. If the group rejected the command, the reply would be CLUSTERDOWN, and clients would retry.
-    if (encoded.size() > raft::command_bytes_max) {
-        refuse(fmt::format(
-            "ERR expected at most {} bytes in a command or MULTI block that uses consensus keys, found {}",
-            raft::command_bytes_max, encoded.size()));
+    return wanted.encode();
+}
+
+net::task<std::vector<std::byte>> raft_connection::upload(std::vector<std::byte> encoded) {
+    constexpr std::size_t bytes_max = raft_uploads::bytes_max / 2;
+    if (encoded.size() > bytes_max) {
+        refuse(fmt::format("ERR expected at most {} bytes in a request on consensus keys, found {}",
+                           bytes_max, encoded.size()));
     }
-    command_bytes_ += encoded.size();
+    net::loop& here = co_await net::this_loop();
+    std::vector<std::vector<std::byte>> parts = raft_part::split(std::move(encoded), here.random() | 1);
+    // One part at a time, so that the requests of other clients need not wait for all of them.
+    for (std::size_t index = 0; index + 1 < parts.size(); ++index) {
+        const replication::result<raft::receipt> found = co_await group_.propose(std::move(parts[index]));
+        if (!found.is_ok()) {
+            refuse(cluster_down("the command was not applied: " + found.reason));
+        }
+    }
+    co_return std::move(parts.back());
+}
+
+net::task<> raft_connection::propose(const command& what, arguments request) {
+    std::size_t reply_bytes = 0;
+    std::vector<std::byte> encoded = encode(what, request, reply_bytes);
+    const std::size_t bytes = encoded.size();
+    if (bytes > raft_part::bytes_max) {
+        encoded = co_await upload(std::move(encoded));
+    }
+    command_bytes_ += bytes;
     reply_bytes_ += reply_bytes;
     proposed_.push_back({deferred_.size(), what.has(command_flag::read_only)});
     pipeline_.push(std::move(encoded));
@@ -236,7 +269,7 @@ net::task<> raft_connection::read(arguments request, reply_writer& reply) {
     const bool needs_time = (what.name == "ttl" || what.name == "pttl") && !client_.allows_stale_reads;
     const raft_value* const timed = needs_time ? keys_.find(request[1]) : nullptr;
     if (timed != nullptr && timed->expiry) {
-        propose(what, request);
+        co_await propose(what, request);
     } else {
         run_raft({keys_, request, unix_milliseconds(), reply});
     }

@@ -1,5 +1,8 @@
 #include <peer/consensus/raft_keys.hpp>
 
+#include <peer/consensus/raft_draft.hpp>
+
+#include <algorithm>
 #include <stdexcept>
 #include <tuple>
 
@@ -39,22 +42,75 @@ void run_request(raft_keys& keys, const raft_request& wanted, reply_writer& repl
 } // namespace
 
 void raft_keys::validate(std::span<const std::byte> data) const {
-    std::ignore = raft_request::decode(data);
+    if (!raft_part::decode(data)) {
+        std::ignore = raft_request::decode(data);
+    }
 }
 
 std::vector<std::byte> raft_keys::apply(const raft::command& next) {
     begin_entry(next.index);
-    // Limit the reply's size: every peer computes the reply, and keeps it until the proposing peer has received it.
-    reply_writer reply(2, 2 * raft_value_bytes_max);
+    uploads_.remove_abandoned(time());
+    std::string reply;
     try {
-        const raft_request wanted = raft_request::decode(next.data);
-        reply.set_protocol(wanted.protocol);
-        run_request(*this, wanted, reply);
+        const std::optional<raft_part> part = raft_part::decode(next.data);
+        reply = part ? apply_part(*part) : apply_request(raft_request::decode(next.data));
     } catch (const crdt::decode_error&) {
-        reply.error("ERR the entry in the Raft log is not a valid request");
+        reply = "-ERR the entry in the Raft log is not a valid request\r\n";
     }
-    const std::span<const std::byte> bytes = std::as_bytes(std::span(reply.bytes()));
+    const std::span<const std::byte> bytes = std::as_bytes(std::span(reply));
     return {bytes.begin(), bytes.end()};
+}
+
+std::string raft_keys::apply_part(const raft_part& part) {
+    if (!part.is_last) {
+        uploads_.add(part, time());
+        return "+OK\r\n";
+    }
+    const std::optional<raft_request> whole = uploads_.assemble(part);
+    uploads_.remove(part.upload);
+    return whole
+               ? apply_request(*whole)
+               : "-TRYAGAIN the request was not applied: too many large requests arrive at the same time\r\n";
+}
+
+std::string raft_keys::apply_request(const raft_request& wanted) {
+    if (wanted.scripts) {
+        return "-ERR the request was not applied: the leader could not run its script\r\n";
+    }
+    if (!wanted.evaluation) {
+        reply_writer reply(wanted.protocol, raft_reply_bytes_max);
+        run_request(*this, wanted, reply);
+        return reply.bytes();
+    }
+    uploads_.remove(wanted.evaluation->upload);
+    begin_entry(std::clamp(raft::log_index(wanted.evaluation->revision), raft::log_index(1), last_entry()));
+    for (const std::vector<std::string>& each : wanted.commands) {
+        // The writes have succeeded at the leader, so no limit on their replies may stop them here.
+        reply_writer ignored;
+        const std::vector<std::string_view> request(each.begin(), each.end());
+        const command* const what = request.empty() ? nullptr : find_command(request[0]);
+        if (what != nullptr && what->has(command_flag::write)) {
+            run_raft({*this, request, wanted.since_1970, ignored});
+        }
+    }
+    return wanted.evaluation->reply;
+}
+
+std::unique_ptr<raft::draft> raft_keys::begin_draft() const {
+    return run_ != nullptr ? std::make_unique<raft_draft>(*this, *run_) : nullptr;
+}
+
+void raft_keys::snapshot(crdt::byte_writer& out) const {
+    raft_keyspace::snapshot(out);
+    // The snapshots of earlier releases end here.
+    if (!uploads_.empty()) {
+        uploads_.write(out);
+    }
+}
+
+void raft_keys::restore(crdt::byte_reader& in) {
+    raft_keyspace::restore(in);
+    uploads_ = in.remaining() > 0 ? raft_uploads::read(in) : raft_uploads();
 }
 
 void run_raft(raft_call c) {

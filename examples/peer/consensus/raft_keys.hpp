@@ -6,17 +6,42 @@
 #pragma once
 
 #include <peer/commands/raft_call.hpp>
+#include <peer/consensus/raft_uploads.hpp>
 
 namespace resp {
+
+/// Every peer computes the reply of an entry, and keeps it until the proposing peer has received it.
+inline constexpr std::size_t raft_reply_bytes_max = 2 * raft_value_bytes_max;
 
 class raft_keys final : public raft_keyspace {
 public:
     /// Returns the reply to the client. Throws only std::bad_alloc.
     [[nodiscard]] std::vector<std::byte> apply(const raft::command& next) override;
     void validate(std::span<const std::byte> data) const override;
+
+    /// Lets this peer evaluate scripts when it leads. `run` must be alive while the group is running.
+    void run_scripts_with(executor& run) noexcept { run_ = &run; }
+
+    [[nodiscard]] bool needs_draft(std::span<const std::byte> data) const noexcept override {
+        return has_scripts(data);
+    }
+
+    [[nodiscard]] std::unique_ptr<raft::draft> begin_draft() const override;
+
+    [[nodiscard]] const raft_uploads& uploads() const noexcept { return uploads_; }
+
+    void snapshot(crdt::byte_writer& out) const override;
+    void restore(crdt::byte_reader& in) override;
+
+private:
+    [[nodiscard]] std::string apply_part(const raft_part& part);
+    [[nodiscard]] std::string apply_request(const raft_request& wanted);
+
+    raft_uploads uploads_;
+    executor* run_ = nullptr;
 };
 
-/// Runs a command. Errors become the reply. Only raft_keys::apply() may run a command that changes keys.
+/// Runs a command. Errors become the reply. Only raft_keys::apply() and a raft_draft may run a command that changes keys.
 void run_raft(raft_call c);
 
 } // namespace resp

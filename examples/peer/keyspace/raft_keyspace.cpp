@@ -146,6 +146,7 @@ void raft_keyspace::snapshot(crdt::byte_writer& out) const {
 void raft_keyspace::restore(crdt::byte_reader& in) {
     kv_store::restore(in);
     positions_.clear();
+    index_ = {};
     deletions_ = crdt::read_value<decltype(deletions_)>(in);
 }
 

@@ -88,6 +88,20 @@ class raft_keyspace : public raft::kv_store<raft_value> {
 public:
     raft_keyspace() : kv_store("keys of phoenix-peer, version 2") {}
 
+    // Like the functions of kv_store, but through lookup().
+    [[nodiscard]] const raft_value* find(std::string_view key) const {
+        const record* const found = lookup(key);
+        return found != nullptr ? &found->value : nullptr;
+    }
+
+    [[nodiscard]] raft::log_index revision(std::string_view key) const {
+        const record* const found = lookup(key);
+        return found != nullptr ? found->revision : raft::log_index();
+    }
+
+    /// The revision that the last request gave to its changes; 0 if there was none since restore().
+    [[nodiscard]] raft::log_index last_entry() const noexcept { return index_; }
+
     [[nodiscard]] key_version version(std::string_view key) const;
 
     /// All cursors are below this number. Some clients keep a cursor in a double, and print it with 14 digits.
@@ -129,6 +143,11 @@ public:
     void restore(crdt::byte_reader& in) override;
 
 protected:
+    /// Returns null if the key is missing. A raft_draft also looks at the applied state.
+    [[nodiscard]] virtual const record* lookup(std::string_view key) const { return records().find(key); }
+
+    void on_erase(std::string_view key) override;
+
     /// Sets the revision of the changes that follow.
     void begin_entry(raft::log_index index) noexcept {
         index_ = index;
@@ -141,7 +160,6 @@ private:
     [[nodiscard]] static std::size_t bucket_of(std::string_view key) noexcept;
     [[nodiscard]] static std::uint64_t position_of(std::string_view key) noexcept;
 
-    void on_erase(std::string_view key) override;
     void on_restored(const std::string& key, const raft_value& value) override;
 
     /// The position and the name of each key. The names refer to the keys of records().

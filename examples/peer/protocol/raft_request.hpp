@@ -6,6 +6,7 @@
 #include <functional>
 #include <limits>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -29,6 +30,28 @@ inline constexpr key_version unknown_version{std::numeric_limits<std::uint64_t>:
 /// The keys that a client has passed to WATCH. The client's next MULTI block runs only if no version has changed.
 using watched_keys = std::map<std::string, key_version, std::less<>>;
 
+/// The inputs for the scripts of a request. In its commands, the position in `texts` replaces the script's source.
+struct raft_scripts {
+    /// The source of each script, or the error that the client gets for it.
+    struct text {
+        std::string content;
+        bool is_error = false;
+    };
+
+    std::vector<text> texts;
+    /// The name of the user and the rules without passwords, separated by spaces. Peers do not share their users.
+    std::string user;
+};
+
+/// The result of a request that the leader has evaluated. The commands are then the writes that the request has made.
+struct raft_evaluation {
+    std::string reply;
+    /// The revision of the writes.
+    std::uint64_t revision = 0;
+    /// The upload in which the original request has arrived, or 0.
+    std::uint64_t upload = 0;
+};
+
 /// One command, or the commands of a MULTI block.
 struct raft_request {
     /// The version of RESP in which the client expects the reply.
@@ -38,6 +61,8 @@ struct raft_request {
     bool is_block = false;
     watched_keys watched = {};
     std::vector<std::vector<std::string>> commands = {};
+    std::optional<raft_scripts> scripts = {};
+    std::optional<raft_evaluation> evaluation = {};
 
     void add(std::span<const std::string_view> command) {
         commands.emplace_back(command.begin(), command.end());
@@ -47,6 +72,27 @@ struct raft_request {
     /// Throws crdt::decode_error.
     [[nodiscard]] static raft_request decode(std::span<const std::byte> from);
 };
+
+/// A part of an encoded request that is too large for one entry. The request takes effect with its last part.
+struct raft_part {
+    /// The size of all parts but the last.
+    static constexpr std::size_t bytes_max = 500UL * 1024;
+
+    /// Identifies the request; not 0.
+    std::uint64_t upload = 0;
+    std::uint64_t offset = 0;
+    bool is_last = false;
+    std::span<const std::byte> bytes = {};
+
+    /// Returns the entries for an encoded request: the request itself if it is small, and otherwise its parts.
+    [[nodiscard]] static std::vector<std::vector<std::byte>> split(std::vector<std::byte> request,
+                                                                   std::uint64_t upload);
+    /// Returns nothing if the entry is a whole request. The result points into `from`. Throws crdt::decode_error.
+    [[nodiscard]] static std::optional<raft_part> decode(std::span<const std::byte> from);
+};
+
+/// True if an entry is a request with scripts, or the last part of one.
+[[nodiscard]] bool has_scripts(std::span<const std::byte> entry) noexcept;
 
 /// True for the request `PHOENIX.RAFT REVISION key`, which runs like a command on that key.
 [[nodiscard]] bool is_revision_request(std::span<const std::string_view> request) noexcept;

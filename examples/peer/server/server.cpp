@@ -97,7 +97,7 @@ struct service {
     /// Limits the connections that PHOENIX.CONFLICTS has open, since the descriptors are needed for clients.
     net::semaphore visits{4};
     backlog_pool backlogs{options.total_backlog_bytes_max};
-    /// The size of the incomplete requests of all clients that have logged in.
+    /// The size of the incomplete requests and MULTI blocks of all clients that have logged in.
     std::size_t request_bytes = 0;
     admission entrance{run, options};
     /// Held during ACL LOAD and ACL SAVE.
@@ -347,6 +347,7 @@ net::task<> connection::talk(net::scope& senders) {
     }
     // Frees the memory of an incomplete request, since close() may wait for a long time.
     requests_ = request_parser(all_.options.requests);
+    state_.block = nullptr;
     count_request();
     co_await close();
 }
@@ -504,8 +505,9 @@ bool connection::count_request() {
     // Clients with small requests are always served.
     constexpr std::size_t small = 64UL * 1024;
     static_assert(anonymous_request_limits.request_bytes_max <= small);
+    const std::size_t queued = state_.block != nullptr ? state_.block->held_bytes() : 0;
     // Requests before a login do not count, since they could otherwise get other clients disconnected.
-    const std::size_t held = state_.login.user->is_anonymous() ? 0 : requests_.held_bytes();
+    const std::size_t held = state_.login.user->is_anonymous() ? 0 : requests_.held_bytes() + queued;
     all_.request_bytes += held - request_bytes_;
     request_bytes_ = held;
     return request_bytes_ <= small || all_.request_bytes <= all_.options.total_request_bytes_max;
