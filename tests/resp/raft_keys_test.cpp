@@ -254,7 +254,7 @@ BOOST_AUTO_TEST_CASE(a_snapshot_contains_everything) {
     parts->write_next(part);
     phoenix::crdt::byte_reader rest(part.bytes());
     other.keys.restore_part(rest);
-    BOOST_TEST(other.keys.scan(0, 10).keys.size() == 2U);
+    BOOST_TEST(other.keys.scan(0, 10).keys.size() == 3U);
     BOOST_TEST(other.keys.version("gone").deletions == 1U);
     BOOST_TEST(other.run({"PEXPIRETIME", "a"}) == ":1015000\r\n");
     other.now += 4s;
