@@ -21,8 +21,11 @@ VALUE = "x" * 8335  # with their metadata, the changes exceed 16 MiB
 
 def write_block(peer, keys, first):
     with peer.client() as client:
-        reply = client.pipeline([*first, ("MULTI",), *(("SET", key, VALUE, "EX", 300) for key in keys), ("EXEC",)])[-1]
-    if reply is None or isinstance(reply, ReplyError) and is_outage(reply):
+        try:
+            reply = client.pipeline([*first, ("MULTI",), *(("SET", key, VALUE, "EX", 300) for key in keys), ("EXEC",)])[-1]
+        except ReplyError as error:
+            reply = error
+    if isinstance(reply, ReplyError) and is_outage(reply):
         raise Delayed(f"expected the group to answer, found {reply}")
     expect(reply == ["OK"] * KEYS, f"expected EXEC to set {KEYS} keys, found {str(reply)[:200]}")
 
