@@ -92,8 +92,9 @@ def commands_see_both_kinds(peers):
             expect("outside MULTI" in str(error), f"expected advice, found {error}")
     expect_error(peers[2], "syntax", "FLUSHALL", "NOW")
     with peers[2].client() as client:
+        client("SET", "raft:" + "longer than a log entry " * 25_000, 1)
         client("WATCH", "lock.raft:job0", "lock.raft:job1")
-        expect_equal(client.pipeline([("DBSIZE",), ("FLUSHALL",), ("DBSIZE",)]), [650, "OK", 0])
+        expect_equal(client.pipeline([("DBSIZE",), ("FLUSHALL",), ("DBSIZE",)]), [651, "OK", 0])
         expect_equal(run_block(client, ("GET", "lock.raft:job0")), None)
         expect_equal(run_block(client, ("FLUSHALL",), ("SET", "a", 1)), ["OK", "OK"])
         expect_equal(client.pipeline([("HSET", "raft:h", "f", 1), ("SET", "lock.a", 2), ("MGET", "lock.a", "b", "raft:h", "a"),

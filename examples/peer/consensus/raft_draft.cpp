@@ -15,10 +15,6 @@ namespace {
     return what != nullptr && what->accepts(request.size()) ? what : nullptr;
 }
 
-[[nodiscard]] bool uses_all_keys(const command& what) noexcept {
-    return what.first_key == 0 && (what.has(command_flag::write) || what.has(command_flag::read_only));
-}
-
 void for_each_written_key(const command& what, std::span<const std::string_view> request, auto visit) {
     if (what.has(command_flag::write) && what.first_key != 0) {
         for (auto at = static_cast<std::size_t>(what.first_key); at < what.end_of_keys(request);
@@ -131,7 +127,7 @@ bool raft_draft::can_predict(const raft_request& wanted) const {
     for (const std::vector<std::string>& each : wanted.commands) {
         const std::vector<std::string_view> request(each.begin(), each.end());
         const command* const what = find_valid_command(request);
-        if (what == nullptr || uses_all_keys(*what)) {
+        if (what == nullptr || what->uses_all_keys()) {
             return false;
         }
         for_each_written_key(*what, request, [&](std::string_view key) {
@@ -214,7 +210,7 @@ void raft_draft::execute(const command& what, key_kind keys, arguments request, 
 }
 
 void raft_draft::run_command(const command* what, arguments request, reply_writer& reply) {
-    if (what == nullptr || uses_all_keys(*what)) {
+    if (what == nullptr || what->uses_all_keys()) {
         return reply.error("ERR this command cannot be used together with a script on consensus keys");
     }
     for_each_written_key(*what, request, [this](std::string_view key) { copy_key(key); });

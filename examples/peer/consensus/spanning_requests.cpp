@@ -143,7 +143,7 @@ private:
         std::int64_t count = 0;
         while (!names.empty()) {
             std::vector<std::byte> entry = take_removal(names);
-            const replication::result<raft::receipt> done = co_await group_.propose(std::move(entry));
+            const replication::result<raft::receipt> done = co_await commit(std::move(entry));
             if (done.outcome == replication::outcome::rejected && !has_removed_) {
                 refuse(cluster_down("the command was not applied: " + done.reason));
             }
@@ -158,7 +158,19 @@ private:
         co_return count;
     }
 
-    /// Returns a log entry that deletes the first keys of `names`, and drops these from the span.
+    /// A request with a very long key needs several entries.
+    [[nodiscard]] net::task<replication::result<raft::receipt>> commit(std::vector<std::byte> request) {
+        net::loop& here = co_await net::this_loop();
+        std::vector<std::vector<std::byte>> parts = raft_part::split(std::move(request), here.random() | 1);
+        for (std::size_t index = 0;; ++index) {
+            replication::result<raft::receipt> done = co_await group_.propose(std::move(parts[index]));
+            if (!done || index + 1 == parts.size()) {
+                co_return done;
+            }
+        }
+    }
+
+    /// Returns a request that deletes the first keys of `names`, and drops these from the span.
     [[nodiscard]] static std::vector<std::byte> take_removal(std::span<const std::string>& names) {
         raft_request wanted;
         std::vector<std::string>& words = wanted.commands.emplace_back();
