@@ -26,7 +26,9 @@ std::optional<packet_piece> packet_inbox::take(net::monotonic_time now, std::uin
         const codec::publication_head head = held_.begin()->second.piece.head;
         const bool has_gap = !is_next(head);
         const bool may_wait = now < due() && held_bytes_ <= options_.backlog_bytes_max;
-        if (may_wait && (head.after_batch > joined || (has_gap && head.hops > 0))) {
+        // A direct piece overtakes relayed ones when its link is new, unless the origin had no route before.
+        const bool may_have_overtaken = head.hops > 0 || head.previous != 0;
+        if (may_wait && (head.after_batch > joined || (has_gap && may_have_overtaken))) {
             break;
         }
         packet_piece piece = std::move(held_.extract(held_.begin()).mapped().piece);

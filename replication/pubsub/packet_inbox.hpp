@@ -3,8 +3,8 @@
 //   inbox.add(now, piece);
 //   while (const std::optional<packet_piece> whole = inbox.take(now, joined)) { ... }
 //
-// Pieces are never repeated, but they can be lost, and can overtake each other when their route changes. A relayed
-// piece therefore waits for those before it, and one that arrives too late is dropped. Not thread-safe.
+// Pieces are never repeated, but they can be lost, and can overtake each other when their route changes. A piece
+// therefore waits for those before it, and one that arrives too late is dropped. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/pubsub_messages.hpp>

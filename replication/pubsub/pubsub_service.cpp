@@ -190,6 +190,10 @@ bool pubsub_service::delays_stop() const noexcept {
 // --- Ticks.
 
 void pubsub_service::tick(net::monotonic_time now, protocol_output& out) {
+    if (!confirmed_.is_set() && !has_topics(presence_->own_entries())) {
+        // Nobody confirms to a node without subscriptions.
+        confirmed_.set();
+    }
     if (!has_work_ && now < next_tick_ && presence_revision_ == presence_->revision()) [[likely]] {
         return;
     }

@@ -143,6 +143,17 @@ BOOST_FIXTURE_TEST_CASE(a_confirmed_subscription_misses_nothing, line_of_three) 
     BOOST_TEST(confirmed == 2);
 }
 
+BOOST_FIXTURE_TEST_CASE(the_wait_for_a_confirmation_ends_with_the_last_subscription, line_of_three) {
+    all.pause(three.machine(), 3s);
+    reader brief(two, "a");
+    bool is_over = false;
+    once_subscribed(two, [&] { is_over = true; });
+    all.run_for(50ms);
+    brief.reading.end();
+    all.run_for(50ms);
+    BOOST_TEST(is_over);
+}
+
 BOOST_FIXTURE_TEST_CASE(a_slow_node_loses_messages_and_holds_up_nobody, line_of_three) {
     reader fast(one, "a");
     reader slow(three, "a");
@@ -214,6 +225,22 @@ BOOST_AUTO_TEST_CASE(relayed_pieces_wait_for_those_that_they_have_overtaken) {
     BOOST_TEST(inbox.take_gaps() == 1U);
     add(2, 1);
     BOOST_TEST(inbox.empty());
+}
+
+BOOST_AUTO_TEST_CASE(a_new_direct_link_does_not_lose_the_pieces_that_are_being_relayed) {
+    const net::monotonic_time now;
+    packet_inbox inbox({}, now);
+    std::string taken;
+    for (const codec::publication_head& head :
+         {codec::publication_head{.number = 1, .hops = 1},
+          codec::publication_head{.number = 3, .previous = 2},
+          codec::publication_head{.number = 2, .previous = 1, .hops = 1}}) {
+        inbox.add(now, {head, {}});
+        while (const std::optional<packet_piece> packet = inbox.take(now, 0)) {
+            taken += std::to_string(packet->head.number);
+        }
+    }
+    BOOST_TEST(taken == "123");
 }
 
 BOOST_AUTO_TEST_CASE(failing_links_never_repeat_or_reorder_messages) {
