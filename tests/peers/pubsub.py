@@ -61,6 +61,15 @@ def check_order(here, there):
         expect_equal([each[2] for each in found if each != members], payloads)
 
 
+def check_waiting_subscriber(here, there):
+    with here.client() as writer, there.client() as reader:
+        reader("HELLO", 3)
+        reader.socket.sendall(encode(("SUBSCRIBE", "waiting")) + encode(("WAIT", 9, 0)))
+        reader.reply()
+        writer("PUBLISH", "waiting", "!")
+        expect_equal(reader.reply(), ["message", "waiting", "!"])
+
+
 def check_handover(here, there, key):
     with here.client() as writer, there.client() as reader, there.client() as getter:
         reader("SUBSCRIBE", key)
@@ -111,7 +120,23 @@ def check_slow_subscriber(peer):
         within(20, lambda: "--subscriber-backlog-bytes" in peer.log_text(), "a warning")
 
 
+def check_limits(program):
+    """When all unread messages together are too many, the client with the most is disconnected."""
+    with Cluster(program) as cluster:
+        peer, = cluster.mesh(["auto"], options=("--total-backlog-bytes", "30000000", "--presence-bytes", "65536"))
+        with peer.client() as writer, peer.client() as slow, peer.client() as fast:
+            expect_error(slow, "ERR presence", "SUBSCRIBE", *range(1000))
+            slow("SUBSCRIBE", "ignored")
+            fast("SUBSCRIBE", "read")
+            for _ in range(29):
+                writer("PUBLISH", "ignored", "x" * 1_000_000)
+            writer("PUBLISH", "read", "x" * 15_000_000)
+            expect_equal(len(fast.reply()[2]), 15_000_000)
+            until_unheard(writer, "ignored")
+
+
 def judge_pubsub(given, random):
+    check_limits(given.program)
     with Cluster(given.program) as cluster:
         peers = raft_group.start_group(cluster)
         for there in peers[:2]:
@@ -119,6 +144,7 @@ def judge_pubsub(given, random):
             check_order(peers[0], there)
             check_slow_subscriber(there)
         check_permissions(peers[0])
+        check_waiting_subscriber(*peers[1:])
         check_aborted_block(*peers[1:])
         check_scripts(*peers[1:])
         for number in range(given.rounds):

@@ -208,6 +208,8 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     phoenix::replication::node_options options;
     options.id = node_id(id);
     options.cluster = cluster;
+    options.presence.own_bytes_max = presence_bytes;
+    options.presence.others_bytes_max = 16 * presence_bytes;
     if (!secrets.empty()) {
         options.secret = secrets.front();
         options.secret_fallbacks.assign(secrets.begin() + 1, secrets.end());
@@ -370,6 +372,11 @@ parsed_options parse_options(int argc, char** argv) {
     bind_number(app, "--delta-buffer-bytes", made.delta_buffer_bytes,
                 "Maximum size of the changes that are kept to be sent to peers, at least 1048576; 0 for "
                 "the library's default")
+        ->capture_default_str();
+    bind_number(app, "--presence-bytes", made.presence_bytes,
+                "Memory limit for this peer's presence entries and subscribed channels. Those of the other "
+                "peers may take 16 times as much",
+                whole_number{65'536, std::uint64_t{1} << 40})
         ->capture_default_str();
     bind_number(app, "--lag-max", made.lag_max,
                 "Milliseconds by which a linked peer may fall behind before the replies to writes wait for "

@@ -46,7 +46,9 @@ struct peer_options {
     bool logs_json = false;
     phoenix::replication::session_options session;
     std::size_t multi_bytes_max = transaction::default_bytes_max;
-    std::size_t delta_buffer_bytes = 0;   ///< 0: the library's default
+    std::size_t delta_buffer_bytes = 0; ///< 0: the library's default
+    /// Memory limit for this peer's presence entries and subscribed channels.
+    std::size_t presence_bytes = phoenix::replication::presence_options().own_bytes_max;
     std::size_t memory_max = 0;           ///< 0: no limit
     std::chrono::milliseconds lag_max{0}; ///< 0: no limit
     std::chrono::milliseconds transfer_after{1000};

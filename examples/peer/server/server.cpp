@@ -107,6 +107,10 @@ struct service {
     /// Empty if there is no TLS port.
     std::optional<client_certificates> certificates = {};
 
+    [[nodiscard]] bool has_too_much_unread() const noexcept {
+        return message_bytes + backlogs.bytes() > options.total_backlog_bytes_max;
+    }
+
     void write_metrics(replication::telemetry::metric_writer& out) const {
         auto used = out.gauge("phoenix_buffer_used_bytes", "Present size of a buffer.");
         auto limit = out.gauge("phoenix_buffer_limit_bytes", "Maximum size of a buffer.");
@@ -250,6 +254,8 @@ private:
     net::task<bool> reach(net::nanoseconds at_most);
     /// Waits for a condition until it holds, but not beyond `due`. Returns false if the client leaves first.
     net::task<bool> wait_while_connected(const timed_wait& wait, net::monotonic_time due);
+    /// Like wait_while_connected(), but sends the client's messages meanwhile. Precondition: `reply_` is empty.
+    net::task<bool> wait_idly(const timed_wait& wait, net::monotonic_time due);
     /// Waits until the client's writes are durable. Returns false if they may be lost.
     net::task<bool> commit();
     /// Returns 1 if the client's writes become durable on this node within `at_most`, else 0.
@@ -269,7 +275,7 @@ private:
     /// Appends the waiting messages to the replies. Precondition: no reply is incomplete.
     void take_messages();
     void start_forwarding();
-    /// Sends messages while talk() waits for input.
+    /// Sends messages while the connection is idle.
     net::task<> forward_messages();
 
     /// Sends the replies, or queues them if the client is not reading. Returns false if too many are queued.
@@ -314,8 +320,8 @@ private:
     net::monotonic_time sent_at_;  ///< when the sending of the backlog began, or last made progress
     net::event has_sent_;
     std::size_t message_bytes_ = 0; ///< this client's part of service::message_bytes
-    /// `reply_` belongs to forward_messages() while that runs. It begins only while talk() is reading.
-    bool is_reading_ = false;
+    /// `reply_` belongs to forward_messages() while that runs. It begins only while talk() reads, or in wait_idly().
+    bool is_idle_ = false;
     bool is_forwarding_ = false;
     net::event has_forwarded_;
     bool is_sending_ = false;
@@ -333,7 +339,7 @@ net::task<> connection::talk(net::scope& senders) {
     net::turn_budget budget(loop_, bytes_a_turn);
     for (;;) {
         std::span<const std::byte> data;
-        is_reading_ = true;
+        is_idle_ = true;
         if (message_bytes_ > 0) [[unlikely]] {
             start_forwarding();
         }
@@ -344,7 +350,7 @@ net::task<> connection::talk(net::scope& senders) {
         } else {
             data = co_await peer_.read_some();
         }
-        is_reading_ = false;
+        is_idle_ = false;
         if (is_forwarding_) [[unlikely]] {
             co_await has_forwarded_.wait();
         }
@@ -660,13 +666,13 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
         const timed_wait wait_for_group = [&](net::nanoseconds timeout) {
             return all_.consensus->copies().wait(state_.last_raft_write, asked, timeout, group_copies);
         };
-        const bool is_there = co_await wait_while_connected(wait_for_group, due);
+        const bool is_there = co_await wait_idly(wait_for_group, due);
         if (!is_there) {
             co_return false;
         }
     }
     if (!is_met) {
-        const bool is_there = co_await wait_while_connected(wait, due);
+        const bool is_there = co_await wait_idly(wait, due);
         if (!is_there) {
             co_return false;
         }
@@ -726,6 +732,19 @@ net::task<bool> connection::wait_while_connected(const timed_wait& wait, net::mo
     co_return true;
 }
 
+net::task<bool> connection::wait_idly(const timed_wait& wait, net::monotonic_time due) {
+    is_idle_ = true;
+    if (message_bytes_ > 0) {
+        start_forwarding();
+    }
+    const bool is_there = co_await wait_while_connected(wait, due);
+    is_idle_ = false;
+    if (is_forwarding_) {
+        co_await has_forwarded_.wait();
+    }
+    co_return is_there;
+}
+
 net::task<std::int64_t> connection::commit_within(net::nanoseconds at_most) {
     try {
         co_await net::with_deadline(watching_presence(replication::or_throw(all_.node.until_durable())),
@@ -762,8 +781,11 @@ void connection::message_arrived() {
     const std::size_t waiting = state_.subscriptions->messages.size();
     all_.message_bytes += waiting - std::exchange(message_bytes_, waiting);
     const std::size_t unread = waiting + bytes();
-    const bool is_pool_full =
-        all_.message_bytes + all_.backlogs.bytes() > all_.options.total_backlog_bytes_max;
+    // The clients that are further behind go first.
+    while (all_.has_too_much_unread() && is_in_pool() && all_.backlogs.largest().bytes() > unread) {
+        static_cast<connection&>(all_.backlogs.largest()).drop();
+    }
+    const bool is_pool_full = all_.has_too_much_unread();
     if (unread > all_.options.subscriber_backlog_bytes_max || (is_pool_full && unread > flush_bytes))
         [[unlikely]] {
         warn("too_many_messages",
@@ -773,7 +795,7 @@ void connection::message_arrived() {
         take_messages();
         leave_pool();
         revoke("too many unread messages");
-    } else if (is_reading_) {
+    } else if (is_idle_) {
         start_forwarding();
     }
 }
@@ -794,7 +816,7 @@ void connection::start_forwarding() {
 }
 
 net::task<> connection::forward_messages() {
-    while (message_bytes_ > 0 && is_reading_) {
+    while (message_bytes_ > 0 && is_idle_) {
         take_messages();
         const bool has_room = co_await flush();
         if (!has_room) {
