@@ -103,6 +103,7 @@ BOOST_AUTO_TEST_CASE(values_and_errors_are_converted_as_in_valkey) {
 BOOST_AUTO_TEST_CASE(patterns_match_as_in_lua) {
     scripted peer;
     for (const auto& [expression, values] : text_pairs{
+             {"('ab'):rep(3), ('ab'):rep(-1), (''):rep(9), ('c'):rep(1)", "ababab,,,c"},
              {"('a.b'):find('.', 1, true)", "2,2"},
              {"('user:42'):find('(%a+):()', -6)", "2,5,ser,6"},
              {"('  a b '):match('^%s*(.-)%s*$')", "a b"},
@@ -128,6 +129,12 @@ BOOST_AUTO_TEST_CASE(a_script_cannot_evade_its_limits) {
              {"('a'):gsub('()a', ('%1'):rep(10000))", "--script-steps-max"},
              {"table.insert({}, -10000, 1)", "--script-steps-max"},
              {"table.sort({('ba'):rep(1000):byte(1, -1)})", "--script-steps-max"},
+             {"('a'):rep(1e4):upper()", "--script-steps-max"},
+             {"('%q'):format(('a'):rep(1e4))", "--script-steps-max"},
+             {"('a'):gsub('a', ('b'):rep(1e4))", "--script-steps-max"},
+             {"table.concat({1, 2}, ('a'):rep(1e4))", "--script-steps-max"},
+             {"math.max(('0'):rep(1e4))", "--script-steps-max"},
+             {"bit.bor(('0'):rep(1e4))", "--script-steps-max"},
              {"('a'):rep(2e6)", "--script-memory-max"},
          }) {
         const std::string function = "function() " + std::string(work) + " end";
@@ -147,10 +154,30 @@ BOOST_AUTO_TEST_CASE(a_script_cannot_evade_its_limits) {
 }
 
 BOOST_AUTO_TEST_CASE(slow_steps_are_limited_by_time) {
-    executor_options options = with_limits(1'000'000);
+    executor_options options = with_limits(2'000'000'000);
     options.scripts.time_max = std::chrono::milliseconds(10);
     scripted(options).expect_error("local s = ('a'):rep(1e5) for i = 1, 1e4 do s:upper() end",
                                    "--script-time-max");
+}
+
+BOOST_AUTO_TEST_CASE(the_scripts_of_a_block_share_their_limits) {
+    executor_options timed = with_limits(2'000'000'000);
+    timed.scripts.time_max = std::chrono::milliseconds(20);
+    for (const executor_options& options : {with_limits(), timed}) {
+        scripted peer(options);
+        const std::string_view count = "return redis.call('incr', 'k')";
+        peer({"MULTI"});
+        peer.eval(count);
+        peer.eval("for i = 1, 1e9 do end");
+        peer.eval(count);
+        peer({"SCRIPT", "LOAD", "return 1"});
+        BOOST_TEST(peer({"EXEC"}).ends_with("-max)\r\n"));
+        BOOST_TEST(peer.eval(count) == ":2\r\n");
+        peer({"MULTI"});
+        peer.eval("not Lua");
+        peer.eval(count);
+        BOOST_TEST(peer({"EXEC"}).ends_with(":3\r\n"));
+    }
 }
 
 BOOST_AUTO_TEST_CASE(a_script_reaches_neither_the_machine_nor_other_scripts) {

@@ -150,6 +150,8 @@ struct client_state {
     /// True while a block or a script runs.
     bool runs_block = false;
     bool runs_script = false;
+    /// Shared by the scripts of the block that is running.
+    script_budget block_budget;
     /// The keys passed to WATCH since the last EXEC. Only consensus keys can be watched.
     watched_keys watched;
     /// True after READONLY: reads of consensus keys may be stale.

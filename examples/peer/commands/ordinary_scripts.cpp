@@ -119,12 +119,13 @@ private:
 } // namespace
 
 void run_eval(call& c) {
-    const std::shared_ptr<const script> code = find_script(c.owner, c.arguments);
+    script_budget own;
+    script_budget& budget = c.client.runs_block ? c.client.block_budget : own;
+    const std::shared_ptr<const script> code = find_script(c.owner, c.arguments, budget);
     if (!c.client.runs_block) {
         c.owner.make_room_for_script();
     }
     ordinary_host host(c.owner, c.client);
-    script_budget budget;
     run_script(c.owner, c.client, *code, c.arguments, host, c.reply, budget);
 }
 

@@ -106,11 +106,12 @@ void write_script_help(reply_writer& reply) {
 
 } // namespace
 
-std::shared_ptr<const script> find_script(executor& run, std::span<const std::string_view> request) {
+std::shared_ptr<const script> find_script(executor& run, std::span<const std::string_view> request,
+                                          script_budget& budget) {
     static_cast<void>(declared_keys(request));
     const bool is_hash = equals_nocase(request[0].substr(0, 7), "evalsha");
     std::shared_ptr<const script> code =
-        is_hash ? run.scripts().find(request[1]) : run.scripts().add(request[1]);
+        is_hash ? run.scripts().find(request[1]) : run.scripts().add(request[1], budget);
     if (code == nullptr) {
         refuse("NOSCRIPT No matching script.");
     }
@@ -145,7 +146,8 @@ void run_script_command(call& c) {
     const std::string_view name = check_subcommand(c);
     script_cache& cache = c.owner.scripts();
     if (name == "script|load") {
-        c.reply.bulk(cache.pin(c[2]).sha);
+        script_budget own;
+        c.reply.bulk(cache.pin(c[2], c.client.runs_block ? c.client.block_budget : own).sha);
     } else if (name == "script|exists") {
         c.reply.array(c.count() - 2);
         for (const std::string_view sha : c.arguments.subspan(2)) {

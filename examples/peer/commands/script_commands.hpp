@@ -1,6 +1,6 @@
 // EVAL and its variants: the parts that are the same for ordinary keys and consensus keys.
 //
-//   const std::shared_ptr<const script> code = find_script(run, request);
+//   const std::shared_ptr<const script> code = find_script(run, request, budget);
 //   run_script(run, client, *code, request, host, reply, budget);
 //
 // `request` is a whole EVAL, EVALSHA, EVAL_RO or EVALSHA_RO.
@@ -30,8 +30,8 @@ protected:
 
 /// Checks the number of keys, and compiles or looks up the script. It stays usable even if it leaves the cache. Throws
 /// command_error.
-[[nodiscard]] std::shared_ptr<const script> find_script(executor& run,
-                                                        std::span<const std::string_view> request);
+[[nodiscard]] std::shared_ptr<const script>
+find_script(executor& run, std::span<const std::string_view> request, script_budget& budget);
 
 /// Runs a script to its end, and appends its result or its error to `reply`.
 void run_script(executor& run, client_state& client, const script& code,

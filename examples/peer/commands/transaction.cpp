@@ -110,6 +110,7 @@ void run_exec(call& c) {
     });
     c.owner.reserve_delta(bytes, "EXECABORT");
     c.reply.array(block->size());
+    c.client.block_budget = {};
     c.client.runs_block = true;
     block->for_each(
         [&](std::span<const std::string_view> request) { c.owner.run_queued(c.client, request, c.reply); });

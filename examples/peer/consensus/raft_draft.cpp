@@ -192,7 +192,7 @@ void raft_draft::run_eval_command(const raft_scripts& scripts, std::vector<std::
             client_.login.user = parse_script_user(scripts.user);
             user_ = scripts.user;
         }
-        const std::shared_ptr<const script> code = find_script(run_, request);
+        const std::shared_ptr<const script> code = find_script(run_, request, budget);
         run_script(run_, client_, *code, request, *this, reply, budget);
     } catch (const command_error& refused) {
         reply.error(refused.what());
@@ -264,7 +264,7 @@ void raft_request_builder::add(const command& what, std::span<const std::string_
     std::vector<raft_scripts::text>& texts = into_.scripts->texts;
     std::size_t position = texts.size();
     try {
-        const std::shared_ptr<const script> code = find_script(run_, request);
+        const std::shared_ptr<const script> code = find_script(run_, request, compilations_);
         position = positions_.try_emplace(code->sha, position).first->second;
         if (position == texts.size()) {
             texts.push_back({code->source});

@@ -79,6 +79,7 @@ private:
     raft_request& into_;
     /// The positions in raft_scripts::texts, by hash.
     std::map<std::string, std::size_t> positions_;
+    script_budget compilations_;
 };
 
 } // namespace resp

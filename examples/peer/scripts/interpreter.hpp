@@ -1,7 +1,7 @@
 // Compiles and runs scripts. It knows neither commands nor keys.
 //
 //   const std::unique_ptr<interpreter> lua = make_interpreter({});
-//   const std::shared_ptr<const script> code = lua->compile("return redis.call('GET', KEYS[1])");
+//   const std::shared_ptr<const script> code = lua->compile("return redis.call('GET', KEYS[1])", budget);
 //   lua->run(*code, keys, {}, context, reply, budget);
 //
 // A run leaves nothing behind that a later one could see. Not thread-safe, and not reentrant.
@@ -33,7 +33,8 @@ public:
     virtual ~interpreter() = default;
 
     /// Throws command_error. The result may outlive the interpreter.
-    [[nodiscard]] virtual std::shared_ptr<const script> compile(std::string_view source) = 0;
+    [[nodiscard]] virtual std::shared_ptr<const script> compile(std::string_view source,
+                                                                script_budget& budget) = 0;
 
     /// Runs a result of compile(), and appends its value to `reply`. Throws command_error if the script fails or
     /// exceeds a limit, and the exceptions of `context` and `reply`. A partial reply may then remain.

@@ -11,9 +11,9 @@
 namespace resp {
 
 struct script_limits {
-    /// Steps of one run. A step is an instruction of Lua, or a similar amount of work in a library function.
+    /// Steps of one request or block. A step is an instruction of Lua, or a similar amount of work in a library function.
     std::uint64_t steps_max = 5'000'000;
-    /// CPU time of one run or compilation. Steps alone cannot bound it, since one instruction may read a huge string.
+    /// CPU time of one request or block. Steps alone cannot bound it, since one instruction may read a huge string.
     /// The default is below the election timeout of Raft.
     std::chrono::milliseconds time_max{100};
     /// Bytes that one run or compilation may allocate. Also the maximum size of a reply to or from a script.
@@ -22,11 +22,13 @@ struct script_limits {
     std::size_t cache_bytes_max = 16UL * 1024 * 1024;
 };
 
-/// The work done so far by the runs that share the limits on steps and time.
+/// The work done so far by the runs and compilations that share the limits on steps and time.
 struct script_budget {
     std::uint64_t steps = 0;
     /// The thread's CPU time, a few milliseconds at most after the first run began.
     std::optional<std::chrono::nanoseconds> started;
+    /// True once the limit on time was exceeded.
+    bool is_overdue = false;
     /// True if the last run was stopped by a limit, or by an exception of the peer.
     bool was_stopped = false;
 };

@@ -37,11 +37,11 @@ const std::shared_ptr<const script>& script_cache::touch(entries::iterator used)
     return used->code;
 }
 
-std::shared_ptr<const script> script_cache::add(std::string_view source) {
+std::shared_ptr<const script> script_cache::add(std::string_view source, script_budget& budget) {
     if (const auto found = by_source_.find(source); found != by_source_.end()) {
         return touch(found->second);
     }
-    std::shared_ptr<const script> code = engine().compile(source);
+    std::shared_ptr<const script> code = engine().compile(source, budget);
     if (by_sha_.contains(code->sha)) {
         refuse("ERR another script has the same SHA-1 hash");
     }
@@ -62,8 +62,8 @@ std::shared_ptr<const script> script_cache::add(std::string_view source) {
     return code;
 }
 
-const script& script_cache::pin(std::string_view source) {
-    const std::shared_ptr<const script> code = add(source);
+const script& script_cache::pin(std::string_view source, script_budget& budget) {
+    const std::shared_ptr<const script> code = add(source, budget);
     const auto found = by_sha_.find(code->sha);
     if (found == by_sha_.end()) {
         refuse(fmt::format(

@@ -1,6 +1,6 @@
 // The compiled scripts of a peer, and their interpreter.
 //
-//   const std::shared_ptr<const script> code = cache.add("return 1");
+//   const std::shared_ptr<const script> code = cache.add("return 1", budget);
 //   cache.find(code->sha);
 //
 // A full cache evicts the least recently used scripts, except pinned ones. Not thread-safe.
@@ -24,10 +24,10 @@ public:
     [[nodiscard]] interpreter& engine();
 
     /// Compiles the source unless it is cached. Throws command_error.
-    [[nodiscard]] std::shared_ptr<const script> add(std::string_view source);
+    [[nodiscard]] std::shared_ptr<const script> add(std::string_view source, script_budget& budget);
 
     /// Like add(), but keeps the script until clear(). Also throws if the pinned scripts would exceed the limit.
-    [[nodiscard]] const script& pin(std::string_view source);
+    [[nodiscard]] const script& pin(std::string_view source, script_budget& budget);
 
     /// Ignores case. Returns null for an unknown script.
     [[nodiscard]] std::shared_ptr<const script> find(std::string_view sha);

@@ -85,14 +85,49 @@ int guard_sort(lua_State* state) {
     return call_original(state);
 }
 
-/// The limit on memory bounds all repetitions but those of an empty string.
-int guard_rep(lua_State* state) {
-    if (text_argument(state, 1).empty()) {
-        lua_settop(state, 1);
-        return 1;
+/// Charges a step for each byte of the arguments. This comes first, since a function of Lua cannot be interrupted.
+void charge_strings(lua_State* state) {
+    for (int index = lua_gettop(state); index > 0; --index) {
+        if (lua_type(state, index) == LUA_TSTRING) {
+            sandbox::of(state).charge(lua_objlen(state, index));
+        }
     }
-    index_argument(state, 2, 0);
+}
+
+int guard_bytes(lua_State* state) {
+    charge_strings(state);
     return call_original(state);
+}
+
+int guard_concat(lua_State* state) {
+    constexpr std::size_t steps_per_number = 32;
+    luaL_checktype(state, 1, LUA_TTABLE);
+    const std::size_t separator = to_view(state, 2).size();
+    const std::int64_t last = index_argument(state, 4, lua_objlen(state, 1));
+    int type = LUA_TSTRING;
+    for (std::int64_t index = index_argument(state, 3, 1); index <= last && type != LUA_TNIL; ++index) {
+        lua_rawgeti(state, 1, static_cast<int>(index));
+        type = lua_type(state, -1);
+        sandbox::of(state).charge(1 + separator +
+                                  (type == LUA_TSTRING ? lua_objlen(state, -1) : steps_per_number));
+        lua_pop(state, 1);
+    }
+    return call_original(state);
+}
+
+/// Lua's own function copies each byte separately, and loops even for an empty string.
+int string_rep(lua_State* state) {
+    const std::string_view text = text_argument(state, 1);
+    luaL_checknumber(state, 2);
+    const std::int64_t count = text.empty() ? 0 : std::max<std::int64_t>(index_argument(state, 2, 0), 0);
+    const std::size_t size = text.size() * static_cast<std::size_t>(count);
+    // This buffer counts as the script's memory, but the script never sees it.
+    char* const bytes = static_cast<char*>(lua_newuserdata(state, size));
+    for (std::size_t filled = text.copy(bytes, size); filled < size; filled *= 2) {
+        std::copy_n(bytes, std::min(filled, size - filled), bytes + filled);
+    }
+    push_text(state, {bytes, size});
+    return 1;
 }
 
 // --- Errors.
@@ -187,6 +222,7 @@ int return_bits(lua_State* state, auto bits) {
 
 template <class Operation>
 int fold_bits(lua_State* state) {
+    charge_strings(state);
     std::uint32_t bits = bits_at(state, 1);
     for (int index = 2; index <= lua_gettop(state); ++index) {
         bits = Operation()(bits, bits_at(state, index));
@@ -305,24 +341,31 @@ void push_standard_globals(lua_State* state, std::uint64_t& random_state) {
                    {{"rawset", guard_change}, {"setmetatable", guard_change}, {"unpack", guard_unpack}});
     set_functions(state, {{"pcall", base_pcall}, {"xpcall", base_xpcall}});
 
-    push_selection(state, luaopen_table, {"concat", "foreach", "foreachi", "getn", "maxn"},
-                   {{"insert", guard_shift<3>}, {"remove", guard_shift<2>}, {"sort", guard_sort}});
+    push_selection(state, luaopen_table, {"foreach", "foreachi", "getn", "maxn"},
+                   {{"concat", guard_concat},
+                    {"insert", guard_shift<3>},
+                    {"remove", guard_shift<2>},
+                    {"sort", guard_sort}});
     make_read_only(state);
     lua_setfield(state, -2, "table");
 
-    push_selection(state, luaopen_string,
-                   {"byte", "char", "format", "len", "lower", "reverse", "sub", "upper"},
-                   {{"rep", guard_rep}});
+    push_selection(state, luaopen_string, {"byte", "len", "sub"},
+                   {{"char", guard_bytes},
+                    {"format", guard_bytes},
+                    {"lower", guard_bytes},
+                    {"reverse", guard_bytes},
+                    {"upper", guard_bytes}});
+    set_functions(state, {{"rep", string_rep}});
     add_pattern_functions(state);
     make_read_only(state);
     set_string_methods(state);
     lua_setfield(state, -2, "string");
 
     push_selection(state, luaopen_math,
-                   {"abs",   "acos", "asin",  "atan", "atan2", "ceil", "cos",   "cosh", "deg", "exp",
-                    "floor", "fmod", "frexp", "huge", "ldexp", "log",  "log10", "max",  "min", "mod",
-                    "modf",  "pi",   "pow",   "rad",  "sin",   "sinh", "sqrt",  "tan",  "tanh"},
-                   {});
+                   {"abs",  "acos",  "asin", "atan",  "atan2", "ceil",  "cos",  "cosh",  "deg",
+                    "exp",  "floor", "fmod", "frexp", "huge",  "ldexp", "log",  "log10", "mod",
+                    "modf", "pi",    "pow",  "rad",   "sin",   "sinh",  "sqrt", "tan",   "tanh"},
+                   {{"max", guard_bytes}, {"min", guard_bytes}});
     set_functions(state, {{"random", math_random}, {"randomseed", math_randomseed}}, &random_state);
     make_read_only(state);
     lua_setfield(state, -2, "math");

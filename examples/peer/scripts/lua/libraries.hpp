@@ -1,7 +1,7 @@
 // The parts of Lua's standard library that scripts may use.
 //
 // A function is offered only if it reaches nothing outside the script, and if one call takes about as long as a pass
-// over the script's memory at most. Nothing creates userdata (and so finalizers) or coroutines, or loads code.
+// over the script's memory at most. Nothing returns userdata (and so finalizers) or coroutines, or loads code.
 #pragma once
 
 #include <cstdint>

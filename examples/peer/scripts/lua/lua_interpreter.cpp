@@ -87,13 +87,12 @@ public:
         box_->protect(budget, [this](lua_State* state) { set_up(state); });
     }
 
-    std::shared_ptr<const script> compile(std::string_view source) override {
+    std::shared_ptr<const script> compile(std::string_view source, script_budget& budget) override {
         auto code = std::make_shared<compiled_script>(source, box_);
         std::string_view body = code->body();
         if (body.starts_with(LUA_SIGNATURE[0])) {
             refuse("ERR Error compiling script (new function): expected source text, found bytecode");
         }
-        script_budget budget;
         box_->protect(budget, [&](lua_State* state) {
             // Lua 5.1.5 can collect the chunk's name while it parses (CVE-2025-49844). So the name is kept on the
             // stack. The collector pauses, too, which makes the size of the result known.
@@ -124,6 +123,7 @@ public:
         box_->protect(budget, [&](lua_State* state) {
             constexpr int globals = 1;
             constexpr int handler = 2;
+            box_->prepare_for_string(code.source.size());
             lua_rawgeti(state, LUA_REGISTRYINDEX, globals_);
             lua_rawgeti(state, LUA_REGISTRYINDEX, error_handler_);
             lua_rawgeti(state, LUA_REGISTRYINDEX, static_cast<const compiled_script&>(code).function);

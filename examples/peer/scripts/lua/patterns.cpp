@@ -352,6 +352,7 @@ int string_gmatch(lua_State* state) {
 }
 
 void append_text(luaL_Buffer& result, std::string_view text) {
+    sandbox::of(result.L).charge(text.size());
     luaL_addlstring(&result, text.data(), text.size());
 }
 

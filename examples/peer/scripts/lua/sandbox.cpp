@@ -14,6 +14,7 @@ namespace resp::lua {
 namespace {
 
 constexpr int steps_per_check = 32;
+constexpr std::size_t slow_string_bytes = 256UL * 1024;
 /// Garbage that may remain after a script, beyond the size of the live data, in bytes.
 constexpr std::size_t tolerated_garbage = 4UL * 1024 * 1024;
 
@@ -60,12 +61,21 @@ void* sandbox::allocate(void* owner, void* block, std::size_t old_size, std::siz
         return nullptr;
     }
     box.used_bytes_ = box.used_bytes_ - old_size + new_size;
+    if (block == nullptr) {
+        box.prepare_for_string(new_size);
+    }
     return moved;
+}
+
+void sandbox::prepare_for_string(std::size_t bytes) noexcept {
+    if (bytes >= slow_string_bytes && lua_gethookcount(state_) > 1) {
+        lua_sethook(state_, on_hook, lua_gethookmask(state_), 1);
+    }
 }
 
 void sandbox::on_hook(lua_State* state, lua_Debug* event) {
     sandbox& box = of(state);
-    box.budget_.steps += event->event == LUA_HOOKCOUNT ? steps_per_check : 1;
+    box.budget_.steps += event->event == LUA_HOOKCOUNT ? static_cast<unsigned>(lua_gethookcount(state)) : 1U;
     box.check_limits();
     if (box.used_bytes_ > box.collect_above_) {
         // Lua 5.1 does not collect when an allocation fails, so garbage must go before it reaches the limit.
@@ -87,9 +97,11 @@ void sandbox::check_limits() {
         const auto cpu_time = read_clock(CLOCK_THREAD_CPUTIME_ID);
         if (!budget_.started) {
             budget_.started = cpu_time;
-        } else if (cpu_time - *budget_.started > limits_.time_max) {
-            stop(limit_error(limits_.time_max.count(), "ms", "--script-time-max"));
         }
+        budget_.is_overdue = cpu_time - *budget_.started > limits_.time_max;
+    }
+    if (budget_.is_overdue) {
+        stop(limit_error(limits_.time_max.count(), "ms", "--script-time-max"));
     }
 }
 
@@ -113,6 +125,8 @@ void sandbox::call_protected(script_budget& budget, lua_CFunction function, void
     // Calls are hooked, too, since a library function can call others in a loop without running an instruction.
     lua_sethook(state_, on_hook, LUA_MASKCOUNT | LUA_MASKCALL, steps_per_check);
     const int status = lua_cpcall(state_, function, argument);
+    // A later run could get such a string back from the garbage, without an allocation.
+    const bool had_slow_string = lua_gethookcount(state_) == 1;
     lua_sethook(state_, nullptr, 0, 0);
     bytes_max_ = unlimited;
     budget = budget_;
@@ -124,7 +138,7 @@ void sandbox::call_protected(script_budget& budget, lua_CFunction function, void
                       ? limit_error(limits_.memory_max, "bytes", "--script-memory-max")
                       : std::make_exception_ptr(command_error(fmt::format("ERR {}", to_view(state_, -1))));
     }
-    if (used_bytes_ > 2 * live_bytes_ + tolerated_garbage) {
+    if (had_slow_string || used_bytes_ > 2 * live_bytes_ + tolerated_garbage) {
         lua_cpcall(state_, collect_garbage, nullptr);
         live_bytes_ = used_bytes_;
     }

@@ -46,6 +46,9 @@ public:
         }
     }
 
+    /// If a string of this size can make an instruction slow, checks the limits after each one until protect() ends.
+    void prepare_for_string(std::size_t bytes) noexcept;
+
     /// Ends protect() with an exception. A script cannot catch it.
     [[noreturn]] void stop(std::exception_ptr reason);
 
