@@ -106,8 +106,8 @@ BOOST_AUTO_TEST_CASE(every_command_has_categories_that_agree_with_its_flags_and_
 BOOST_AUTO_TEST_CASE(each_command_and_subcommand_can_be_denied_on_its_own) {
     office at("");
     for (const acl_command& each : all_acl_commands()) {
-        const bool is_container =
-            each.name == "acl" || each.name == "client" || each.name == "config" || each.name == "script";
+        const bool is_container = each.name == "acl" || each.name == "client" || each.name == "config" ||
+                                  each.name == "script" || each.name == "latency" || each.name == "slowlog";
         if (is_container || find_command(each.parent())->has(command_flag::no_auth)) {
             continue;
         }
@@ -163,8 +163,8 @@ BOOST_AUTO_TEST_CASE(before_a_login_only_four_commands_work) {
     BOOST_TEST(at.ann("RESET") == "+RESET\r\n");
     std::string served;
     for (const acl_command& each : all_acl_commands()) {
-        const bool is_container =
-            each.name == "acl" || each.name == "client" || each.name == "config" || each.name == "script";
+        const bool is_container = each.name == "acl" || each.name == "client" || each.name == "config" ||
+                                  each.name == "script" || each.name == "latency" || each.name == "slowlog";
         if (!is_container && !at.ann(request_for(each, "1")).ends_with(no_login + 1)) {
             served += std::string(each.name) + " ";
         }

@@ -288,7 +288,7 @@ net::task<> costs_the_one_with_the_most(bench& here) {
     // Only the combined limit for all clients is exceeded. `greedy` has more unread replies, so it is disconnected.
     co_await greedy.write("SET a " + std::string(60'000, 'v') + "\r\n");
     co_await greedy.write(repeated("GET a\r\n", 1000));
-    while (here.run.executed() < 1001) {
+    while (here.run.stats().calls() < 1001) {
         co_await net::sleep_for(1ms);
     }
     BOOST_TEST(here.run.clients().size() == 2U);
@@ -311,7 +311,7 @@ net::task<> many_ask_at_once(bench& here) {
         co_await each.write("MGET" + repeated(" a", 200) + "\r\n");
     }
     // Each reply has 12 MB, of which the kernel takes a part. Only one client beyond the limit may linger.
-    while (here.run.executed() < 9) {
+    while (here.run.stats().calls() < 9) {
         co_await net::sleep_for(1ms);
     }
     const net::loop& on = co_await net::this_loop();

@@ -13,7 +13,7 @@ namespace resp {
 
 namespace {
 
-constexpr std::array acl_help_lines{
+constexpr auto acl_help_lines = std::to_array<std::string_view>({
     "ACL <subcommand> [<argument> ...]. Users are not replicated: each peer has its own. Subcommands are:",
     "CAT [<category>]",
     "    Lists the categories, or the commands in one of them.",
@@ -41,7 +41,7 @@ constexpr std::array acl_help_lines{
     "    Returns the name of this connection's user.",
     "HELP",
     "    Returns this text.",
-};
+});
 
 void expect_one_argument_at_most(const call& c) {
     if (c.count() > 3) {
@@ -206,10 +206,7 @@ void acl_whoami(call& c) {
 }
 
 void acl_help(call& c) {
-    c.reply.array(acl_help_lines.size());
-    for (const char* const each : acl_help_lines) {
-        c.reply.simple(each);
-    }
+    reply_lines(c.reply, acl_help_lines);
 }
 
 struct acl_handler {

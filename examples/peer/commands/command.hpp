@@ -25,6 +25,14 @@ inline void write_scalar(reply_writer& reply, const scalar& value) {
     reply.bulk(value.text(room));
 }
 
+/// Writes the reply to a HELP subcommand.
+inline void reply_lines(reply_writer& reply, std::span<const std::string_view> lines) {
+    reply.array(lines.size());
+    for (const std::string_view each : lines) {
+        reply.simple(each);
+    }
+}
+
 /// Returns the type of a value that a keyspace has found, which may be null.
 [[nodiscard]] redis_value::type type_of(const auto* value) noexcept {
     return value != nullptr ? value->visible() : redis_value::type::none;
@@ -115,7 +123,7 @@ struct call : basic_call {
     [[nodiscard]] auto permit_to_pause() const noexcept { return owner.paused_copies().try_acquire(); }
 
     /// Returns a number that differs for each command, as a seed for random choices.
-    [[nodiscard]] std::uint64_t next_sample() const noexcept { return owner.executed(); }
+    [[nodiscard]] std::uint64_t next_sample() const noexcept { return owner.next_sample(); }
 
     /// Makes room for a write whose size cannot be told from the request, or refuses it.
     void reserve_copy(std::size_t bytes) const { owner.reserve_delta(bytes, "ERR", !client.runs_block); }
@@ -267,6 +275,8 @@ void run_phoenix_presence(call& c);
 void run_command(call& c);
 void run_config(call& c);
 void run_info(call& c);
+/// Runs LATENCY and SLOWLOG like a Redis server on which both are switched off.
+void run_latency(call& c);
 void run_phoenix_forget(call& c);
 void run_phoenix_lag(call& c);
 void run_phoenix_link(call& c);

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstdint>
 #include <string>
@@ -13,6 +14,20 @@ namespace resp {
 namespace {
 
 constexpr std::size_t client_name_max = 64UL * 1024;
+
+constexpr auto client_help_lines = std::to_array<std::string_view>({
+    "CLIENT <subcommand> [<argument> ...]. Subcommands are:",
+    "GETNAME | SETNAME <name>",
+    "    Returns or sets the name of this connection.",
+    "ID",
+    "    Returns the id of this connection.",
+    "INFO | LIST",
+    "    Describes this connection, or all connections to this peer.",
+    "SETINFO LIB-NAME|LIB-VER <value>",
+    "    Records the name or version of the client's library.",
+    "HELP",
+    "    Returns this text.",
+});
 
 std::string printable_argument(std::string_view text, std::string_view what) {
     const bool is_good = std::ranges::all_of(text, [](char c) { return c >= '!' && c <= '~'; });
@@ -218,7 +233,7 @@ void run_client(call& c) {
         }
         c.reply.text(text);
     } else {
-        refuse_subcommand("CLIENT", c[1]);
+        reply_lines(c.reply, client_help_lines);
     }
 }
 

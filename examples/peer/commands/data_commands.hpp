@@ -20,9 +20,12 @@ void reply_string_of(const Call& c, std::string_view key, auto as_string) {
     if constexpr (Call::is_ordinary) {
         const auto found = c.keys().find_or_peek(key);
         if (const auto* const text = std::get_if<std::string_view>(&found)) {
+            c.owner.stats().count_lookup(true);
             return c.reply.bulk(*text);
         }
-        reply_string(c, as_string(std::get<const redis_value*>(found)));
+        const redis_value* const value = as_string(std::get<const redis_value*>(found));
+        c.owner.stats().count_lookup(value != nullptr);
+        reply_string(c, value);
     } else {
         reply_string(c, as_string(c.keys().find(key)));
     }

@@ -128,6 +128,8 @@ constexpr std::array commands{
     command{"info", -1, at_any_time, 0, 0, 0, run_info, "server", "Returns information about this peer."},
     command{"keys", 2, reading, 0, 0, 0, run_keys, "generic", "Returns all keys that match a pattern.",
             run_keys},
+    command{"latency", -2, at_any_time, 0, 0, 0, run_latency, "server",
+            "Reports no events, since a peer has no latency monitor."},
     command{"mget", -2, fast_reading, 1, -1, 1, run_mget, "string", "Returns the string values of keys.",
             run_mget},
     command{"mset", -3, adding, 1, -1, 2, run_mset, "string", "Sets keys.", run_mset},
@@ -217,6 +219,8 @@ constexpr std::array commands{
             "Stores the intersection of sets.", run_combine_and_store},
     command{"sismember", 3, fast_reading, 1, 1, 1, run_sismember, "set",
             "Returns 1 if a set has a member, and 0 otherwise.", run_sismember},
+    command{"slowlog", -2, at_any_time, 0, 0, 0, run_latency, "server",
+            "Reports no entries, since a peer keeps no slow log."},
     command{"smembers", 2, reading, 1, 1, 1, run_smembers, "set", "Returns all members of a set.",
             run_smembers},
     command{"smismember", -3, fast_reading, 1, 1, 1, run_smismember, "set",
@@ -505,6 +509,7 @@ outcome executor::refuse_request(client_state& client, std::span<const std::stri
     if (equals_nocase(request[0], "post") || equals_nocase(request[0], "host:")) {
         return {.what = outcome::kind::foreign};
     }
+    stats_.count_rejection(request, why);
     if (equals_nocase(request[0], "select") && request.size() > 1 && request[1] != "0") {
         client.has_wrong_database = true;
     }
@@ -583,13 +588,12 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         reply.simple("QUEUED");
         return {};
     }
+    stats_.count_call(*found);
     if (keys == key_kind::consensus && client.block == nullptr) {
-        ++executed_;
         client.last = found;
         return {.what = outcome::kind::agree};
     }
     if (keys == key_kind::both) [[unlikely]] {
-        ++executed_;
         client.last = found;
         return {.what = outcome::kind::span};
     }
@@ -614,7 +618,6 @@ key_kind executor::kind_of_keyless(const client_state& client, const command& wh
 outcome executor::run_locally(client_state& client, std::span<const std::string_view> request,
                               reply_writer& reply) {
     refuse_if_loading(*client.last);
-    --executed_; // both execute() and run() count the request
     return run(client, *client.last, request, reply);
 }
 
@@ -656,7 +659,7 @@ void executor::reserve_delta(std::uint64_t bytes, std::string_view code, bool ma
 }
 
 template <class Act>
-outcome executor::reply_from(std::size_t begin, reply_writer& reply, Act&& act) {
+outcome executor::reply_from(const command& what, std::size_t begin, reply_writer& reply, Act&& act) {
     try {
         return std::forward<Act>(act)();
     } catch (...) {
@@ -670,6 +673,7 @@ outcome executor::reply_from(std::size_t begin, reply_writer& reply, Act&& act) 
                                                                         : "ERR ";
             return code + e.what();
         });
+        stats_.count_reply(what, reply.since(begin));
     }
     return {};
 }
@@ -677,8 +681,7 @@ outcome executor::reply_from(std::size_t begin, reply_writer& reply, Act&& act) 
 outcome executor::run(client_state& client, const command& what, std::span<const std::string_view> request,
                       reply_writer& reply) {
     const std::size_t begin = reply.size();
-    return reply_from(begin, reply, [&] {
-        ++executed_;
+    return reply_from(what, begin, reply, [&] {
         client.last = &what;
         if (what.has(command_flag::deny_oom) && !client.runs_block) {
             reserve_delta(estimate_delta(what, request), "ERR");
@@ -690,7 +693,7 @@ outcome executor::run(client_state& client, const command& what, std::span<const
         client.has_written = client.has_written || what.has(command_flag::write);
         call under_way{{request, reply}, *this, client};
         const replication::operation_label label(updates_, what.name);
-        what.handler(under_way);
+        stats_.run_timed(what, under_way);
         // A refused command needs no commit, since its handler throws before changing anything. It does not get here.
         client.has_unanswered_write = client.has_unanswered_write || what.has(command_flag::write);
         client.needs_commit = client.needs_commit || what.has(command_flag::write);
@@ -703,11 +706,14 @@ outcome executor::run(client_state& client, const command& what, std::span<const
 
 outcome executor::resume(client_state& client, reply_writer& reply) {
     steps work = std::move(client.under_way);
-    return reply_from(client.reply_begin, reply, [&] {
+    return reply_from(*client.last, client.reply_begin, reply, [&] {
         refuse_if_loading(*client.last);
         const replication::operation_label label(updates_, client.last->name);
         outcome then;
-        if (work.resume()) {
+        const auto begin = std::chrono::steady_clock::now();
+        const bool has_paused = work.resume();
+        stats_.add_time(*client.last, std::chrono::steady_clock::now() - begin);
+        if (has_paused) {
             client.under_way = std::move(work);
             then.what = outcome::kind::pause;
         }
@@ -754,6 +760,7 @@ void executor::run_scripted(client_state& client, const command& what,
         }
         reserved_bytes_ += bytes;
     }
+    stats_.count_call(what);
     for (outcome step = run(client, what, request, reply); step.what == outcome::kind::pause;) {
         step = resume(client, reply);
     }
@@ -791,10 +798,12 @@ void executor::run_trusted(std::span<const std::string_view> request, reply_writ
             refuse_loading(peers_);
         }
         refuse_if_full(what);
+        stats_.count_call(what);
         for (outcome step = run(caller, what, request, reply); step.what == outcome::kind::pause;) {
             step = resume(caller, reply);
         }
     } catch (const command_error& refused) {
+        stats_.count_rejection(request, refused.what());
         reply.error(refused.what());
     }
 }
@@ -806,10 +815,12 @@ void executor::run_queued(client_state& client, std::span<const std::string_view
         try {
             authorize_queued(client, request);
         } catch (const command_error& refused) {
+            stats_.count_rejection(request, refused.what());
             reply.error(refused.what());
             return;
         }
     }
+    stats_.count_call(what);
     outcome done = run(client, what, request, reply);
     while (done.what == outcome::kind::pause) {
         done = resume(client, reply);

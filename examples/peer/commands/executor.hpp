@@ -18,6 +18,7 @@
 #include <phoenix/replication/update_log.hpp>
 
 #include <peer/commands/access_control.hpp>
+#include <peer/commands/command_stats.hpp>
 #include <peer/commands/steps.hpp>
 #include <peer/commands/transaction.hpp>
 #include <peer/keyspace/key_prefixes.hpp>
@@ -302,7 +303,12 @@ public:
     /// Ends the measurement, and returns the CPU times of the turns in nanoseconds; none if there was no measurement.
     net::histogram_snapshot stop_measuring();
 
-    [[nodiscard]] std::uint64_t executed() const noexcept { return executed_; }
+    [[nodiscard]] command_stats& stats() noexcept { return stats_; }
+
+    [[nodiscard]] connection_stats& traffic() noexcept { return traffic_; }
+
+    /// Returns another number at each call.
+    [[nodiscard]] std::uint64_t next_sample() noexcept { return ++samples_; }
 
     /// Estimates, from above, the number of bytes that a request adds to the unsent change of any one key.
     [[nodiscard]] std::uint64_t estimate_delta(const command& what,
@@ -324,14 +330,14 @@ private:
     [[nodiscard]] key_kind kind_of_keyless(const client_state& client, const command& what,
                                            std::span<const std::string_view> request, key_kind usual) const;
     void refuse_if_full(const command& what);
-    static outcome refuse_request(client_state& client, std::span<const std::string_view> request,
-                                  std::string_view why, reply_writer& reply);
+    outcome refuse_request(client_state& client, std::span<const std::string_view> request,
+                           std::string_view why, reply_writer& reply);
     /// Calls the command's handler; an error becomes the reply.
     outcome run(client_state& client, const command& what, std::span<const std::string_view> request,
                 reply_writer& reply);
     /// Calls act(), which writes a reply. If act() throws, the error replaces all of `reply` from offset `begin` on.
     template <class Act>
-    static outcome reply_from(std::size_t begin, reply_writer& reply, Act&& act);
+    outcome reply_from(const command& what, std::size_t begin, reply_writer& reply, Act&& act);
 
     keyspace& keys_;
     cluster& peers_;
@@ -341,12 +347,14 @@ private:
     std::uint64_t reserved_bytes_ = 0;
     std::map<std::uint64_t, client_state*> clients_;
     std::uint64_t connections_ = 0;
-    std::uint64_t executed_ = 0;
+    std::uint64_t samples_ = 0;
     net::semaphore paused_copies_{4};
     presence_entries presence_;
     /// Null unless turns are being measured.
     std::unique_ptr<net::histogram> turn_times_;
     access_control access_;
+    command_stats stats_{peers_};
+    connection_stats traffic_;
     script_cache scripts_{options_.scripts};
     bool has_warned_of_lock_ = false;
 };

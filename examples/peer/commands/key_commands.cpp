@@ -187,7 +187,7 @@ template <class Call>
 void run_randomkey(Call& c) {
     const raft_keyspace* const consensus = consensus_keys_of(c);
     if constexpr (Call::is_ordinary) {
-        const std::uint64_t random = crdt::bytes_hash(c.now() + c.owner.executed());
+        const std::uint64_t random = crdt::bytes_hash(c.now() + c.next_sample());
         const std::size_t ordinary = c.keys().size();
         const std::size_t all = ordinary + (consensus != nullptr ? consensus->size() : 0);
         if (ordinary > 0 && crdt::bytes_hash(random) % all < ordinary) {

@@ -125,7 +125,9 @@ void run_eval(call& c) {
     }
     ordinary_host host(c.owner, c.client);
     script_budget budget;
+    const std::size_t begin = c.reply.size();
     run_script(c.owner, c.client, *code, c.arguments, host, c.reply, budget);
+    c.owner.stats().count_reply(*c.client.last, c.reply.since(begin));
 }
 
 } // namespace resp

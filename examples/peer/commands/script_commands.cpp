@@ -66,6 +66,7 @@ public:
             // As in Valkey, the memory limit does not interrupt a script that has begun to write.
             allows_oom_ = allows_oom_ || (writes && !reply.bytes().starts_with('-'));
         } catch (const command_error& refused) {
+            run_.stats().count_rejection(request, refused.what());
             reply.clear();
             reply.error(refused.what());
         }
@@ -98,10 +99,7 @@ void write_script_help(reply_writer& reply) {
         "HELP",
         "    Returns this text.",
     });
-    reply.array(lines.size());
-    for (const std::string_view each : lines) {
-        reply.simple(each);
-    }
+    reply_lines(reply, lines);
 }
 
 } // namespace

@@ -1,6 +1,7 @@
 #include <phoenix/config.hpp>
 
 #include <peer/commands/command.hpp>
+#include <peer/commands/heap.hpp>
 #include <peer/keyspace/raft_keyspace.hpp>
 
 #include <fmt/format.h>
@@ -8,12 +9,14 @@
 #include <algorithm>
 #include <array>
 #include <bit>
+#include <numeric>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include <sys/resource.h>
 #include <sys/utsname.h>
+#include <unistd.h>
 
 namespace resp {
 
@@ -25,6 +28,42 @@ constexpr std::array flag_names{
     std::pair{command_flag::deny_oom, "denyoom"}, std::pair{command_flag::no_auth, "no_auth"},
     std::pair{command_flag::loading, "loading"},
 };
+
+constexpr auto command_help_lines = std::to_array<std::string_view>({
+    "COMMAND <subcommand> [<argument> ...]. Subcommands are:",
+    "(no subcommand) | INFO [<name> ...]",
+    "    Returns the arity, flags and key positions of commands.",
+    "COUNT",
+    "    Returns the number of commands.",
+    "DOCS [<name> ...]",
+    "    Returns the summaries of commands.",
+    "HELP",
+    "    Returns this text.",
+});
+
+constexpr auto config_help_lines = std::to_array<std::string_view>({
+    "CONFIG <subcommand> [<argument> ...]. Settings change only at a restart. Subcommands are:",
+    "GET <pattern> [<pattern> ...]",
+    "    Returns the settings that match.",
+    "HELP",
+    "    Returns this text.",
+});
+
+constexpr auto latency_help_lines = std::to_array<std::string_view>({
+    "LATENCY <subcommand> [<argument> ...]. A peer has PHOENIX.TURNS instead. Subcommands are:",
+    "HISTOGRAM [<command> ...] | LATEST",
+    "    Returns no entries.",
+    "HELP",
+    "    Returns this text.",
+});
+
+constexpr auto slowlog_help_lines = std::to_array<std::string_view>({
+    "SLOWLOG <subcommand> [<argument> ...]. A peer has PHOENIX.TURNS instead. Subcommands are:",
+    "GET [<count>] | LEN",
+    "    Returns no entries, or 0.",
+    "HELP",
+    "    Returns this text.",
+});
 
 void write_categories(reply_writer& reply, acl_categories categories) {
     reply.set(static_cast<std::size_t>(std::popcount(categories)));
@@ -86,9 +125,11 @@ void document(call& c, const command& of) {
 }
 
 bool wants(const call& c, std::string_view section) {
-    return c.count() == 1 || std::ranges::any_of(c.arguments.subspan(1), [&](std::string_view each) {
+    const bool is_default = section != "Commandstats" && section != "Refusals";
+    return (c.count() == 1 && is_default) ||
+           std::ranges::any_of(c.arguments.subspan(1), [&](std::string_view each) {
                return equals_nocase(each, section) || equals_nocase(each, "all") ||
-                      equals_nocase(each, "everything") || equals_nocase(each, "default");
+                      equals_nocase(each, "everything") || (is_default && equals_nocase(each, "default"));
            });
 }
 
@@ -113,6 +154,77 @@ std::string describe_keyspace(const call& c) {
     return keys > 0 ? line("db0", fmt::format("keys={},expires={},avg_ttl=0", keys, expiring)) : "";
 }
 
+std::string describe_persistence(const call& c, const replication::node_status& status) {
+    std::string text;
+    text += line("loading", c.owner.is_loading() ? 1U : 0U);
+    if (c.owner.is_loading()) {
+        // A client that is waiting for loading to finish sends INFO again after this many seconds.
+        text += line("loading_eta_seconds", 1U);
+    }
+    text += line("aof_enabled", status.durability ? 1U : 0U);
+    if (status.durability) {
+        text += line("aof_last_write_status", status.durability->accepts_changes ? "ok" : "err");
+        text += line("phoenix_journal_bytes", status.durability->journal_bytes);
+        text += line("phoenix_snapshot_bytes", status.durability->snapshot_bytes);
+        text += line("phoenix_journal_interruptions", status.durability->interruptions);
+        text += line("phoenix_data_damaged", status.durability->is_damaged ? 1U : 0U);
+    }
+    // A peer never forks. redis-cli --stat reads these lines.
+    text += line("rdb_bgsave_in_progress", 0U);
+    text += line("aof_rewrite_in_progress", 0U);
+    return text;
+}
+
+std::string describe_stats(const call& c) {
+    const command_stats& stats = c.owner.stats();
+    std::string text;
+    text += line("total_connections_received", c.owner.connections());
+    text += line("total_commands_processed", stats.calls());
+    const access_control& access = c.owner.access();
+    text += line("rejected_connections", access.rejected_connections());
+    text += line("acl_access_denied_auth", access.denials(acl_denial::reason::auth));
+    text += line("acl_access_denied_cmd", access.denials(acl_denial::reason::command));
+    text += line("acl_access_denied_key", access.denials(acl_denial::reason::key));
+    text += line("acl_access_denied_channel", access.denials(acl_denial::reason::channel));
+    text += line("total_error_replies", std::reduce(stats.errors().begin(), stats.errors().end()));
+    text += line("total_net_input_bytes", c.owner.traffic().received_bytes);
+    text += line("total_net_output_bytes", c.owner.traffic().sent_bytes);
+    text += line("keyspace_hits", stats.hits());
+    text += line("keyspace_misses", stats.misses());
+    text += line("expired_keys", c.keys().expirations());
+    text += line("evicted_keys", 0U);
+    return text;
+}
+
+std::string client_port(const call& c) {
+    for (const auto& [name, value] : c.owner.access().settings()) {
+        if (name == "port") {
+            return value;
+        }
+    }
+    return "0";
+}
+
+std::string describe_server(const call& c, const replication::node_status& status) {
+    const auto uptime = std::chrono::duration_cast<std::chrono::seconds>(c.owner.peers().uptime()).count();
+    std::string text;
+    text += line("redis_version", "7.0.15");
+    text += line("redis_mode", "standalone");
+    text += line("os", operating_system());
+    text += line("process_id", ::getpid());
+    text += line("tcp_port", client_port(c));
+    text += line("phoenix_version", PHOENIX_VERSION_STRING);
+    text += line("phoenix_id", status.self.node);
+    text += line("phoenix_cluster", field_value(status.cluster));
+    text += line("phoenix_incarnation", status.self.incarnation);
+    text += line("phoenix_overtaken", status.is_fenced ? 1U : 0U);
+    text += line("phoenix_clients", status.clients.linked);
+    text += line("phoenix_time_provisional", status.is_time_provisional ? 1U : 0U);
+    text += line("phoenix_driver", status.driver);
+    text += line("uptime_in_seconds", static_cast<std::uint64_t>(uptime));
+    return text;
+}
+
 /// Formats a time as seconds with six decimals, as Redis does.
 std::string seconds(const timeval& time) {
     return fmt::format("{}.{:06}", time.tv_sec, time.tv_usec);
@@ -122,6 +234,9 @@ std::string seconds(const timeval& time) {
 
 void run_command(call& c) {
     const std::string_view name = check_subcommand(c);
+    if (name == "command|help") {
+        return reply_lines(c.reply, command_help_lines);
+    }
     if (name == "command|count") {
         return c.reply.integer(std::ssize(all_commands()));
     }
@@ -148,15 +263,36 @@ void run_command(call& c) {
     }
 }
 
+void run_latency(call& c) {
+    const std::string_view name = check_subcommand(c);
+    if (name == "latency|help") {
+        reply_lines(c.reply, latency_help_lines);
+    } else if (name == "slowlog|help") {
+        reply_lines(c.reply, slowlog_help_lines);
+    } else if (name == "slowlog|len") {
+        c.reply.integer(0);
+    } else if (name == "latency|histogram") {
+        c.reply.map(0);
+    } else {
+        c.reply.array(0);
+    }
+}
+
 void run_config(call& c) {
-    check_subcommand(c);
+    if (check_subcommand(c) == "config|help") {
+        return reply_lines(c.reply, config_help_lines);
+    }
     std::vector<std::pair<std::string, std::string>> settings{
         {"appendonly", c.owner.peers().status().durability ? "yes" : "no"},
         {"databases", "1"},
+        {"latency-monitor-threshold", "0"},
+        {"latency-tracking", "no"},
+        {"maxclients", std::to_string(c.owner.traffic().clients_max)},
         {"maxmemory", std::to_string(c.owner.options().memory_max)},
         {"maxmemory-policy", "noeviction"},
         {"proto-max-bulk-len", "16777216"},
         {"save", ""},
+        {"slowlog-log-slower-than", "-1"},
     };
     std::ranges::move(c.owner.access().settings(), std::back_inserter(settings));
     std::erase_if(settings, [&](const auto& each) {
@@ -172,7 +308,6 @@ void run_config(call& c) {
 
 void run_info(call& c) {
     const replication::node_status status = c.owner.peers().brief_status();
-    const auto uptime = std::chrono::duration_cast<std::chrono::seconds>(c.owner.peers().uptime()).count();
     std::string text;
     const auto section = [&](std::string_view name) {
         if (!wants(c, name)) {
@@ -182,25 +317,17 @@ void run_info(call& c) {
         return true;
     };
     if (section("Server")) {
-        text += line("redis_version", "7.0.15");
-        text += line("redis_mode", "standalone");
-        text += line("os", operating_system());
-        text += line("phoenix_version", PHOENIX_VERSION_STRING);
-        text += line("phoenix_id", status.self.node);
-        text += line("phoenix_cluster", field_value(status.cluster));
-        text += line("phoenix_incarnation", status.self.incarnation);
-        text += line("phoenix_overtaken", status.is_fenced ? 1U : 0U);
-        text += line("phoenix_clients", status.clients.linked);
-        text += line("phoenix_time_provisional", status.is_time_provisional ? 1U : 0U);
-        text += line("phoenix_driver", status.driver);
-        text += line("uptime_in_seconds", static_cast<std::uint64_t>(uptime));
+        text += describe_server(c, status);
     }
     if (section("Clients")) {
         text += line("connected_clients", c.owner.clients().size());
+        text += line("blocked_clients", c.owner.traffic().blocked_clients);
+        text += line("maxclients", c.owner.traffic().clients_max);
     }
     if (section("Memory")) {
         // Programs that use Redis as a cache read these lines to check whether keys can be evicted.
         text += line("used_memory", c.owner.peers().used_memory());
+        text += line("used_memory_rss", resident_bytes());
         text += line("used_memory_dataset", status.memory.objects_used);
         text += line("maxmemory", c.owner.options().memory_max);
         text += line("maxmemory_policy", "noeviction");
@@ -209,29 +336,10 @@ void run_info(call& c) {
         text += line("phoenix_forgetting_blocked_by", status.gc.blocked_by);
     }
     if (section("Persistence")) {
-        text += line("loading", c.owner.is_loading() ? 1U : 0U);
-        if (c.owner.is_loading()) {
-            // A client that is waiting for loading to finish sends INFO again after this many seconds.
-            text += line("loading_eta_seconds", 1U);
-        }
-        text += line("aof_enabled", status.durability ? 1U : 0U);
-        if (status.durability) {
-            text += line("aof_last_write_status", status.durability->accepts_changes ? "ok" : "err");
-            text += line("phoenix_journal_bytes", status.durability->journal_bytes);
-            text += line("phoenix_snapshot_bytes", status.durability->snapshot_bytes);
-            text += line("phoenix_journal_interruptions", status.durability->interruptions);
-            text += line("phoenix_data_damaged", status.durability->is_damaged ? 1U : 0U);
-        }
+        text += describe_persistence(c, status);
     }
     if (section("Stats")) {
-        text += line("total_connections_received", c.owner.connections());
-        text += line("total_commands_processed", c.owner.executed());
-        const access_control& access = c.owner.access();
-        text += line("rejected_connections", access.rejected_connections());
-        text += line("acl_access_denied_auth", access.denials(acl_denial::reason::auth));
-        text += line("acl_access_denied_cmd", access.denials(acl_denial::reason::command));
-        text += line("acl_access_denied_key", access.denials(acl_denial::reason::key));
-        text += line("acl_access_denied_channel", access.denials(acl_denial::reason::channel));
+        text += describe_stats(c);
     }
     if (section("Replication")) {
         text += line("role", "master");
@@ -250,6 +358,18 @@ void run_info(call& c) {
         ::getrusage(RUSAGE_SELF, &used);
         text += line("used_cpu_sys", seconds(used.ru_stime));
         text += line("used_cpu_user", seconds(used.ru_utime));
+    }
+    if (section("Commandstats")) {
+        text += c.owner.stats().describe_commands();
+    }
+    if (section("Errorstats")) {
+        text += c.owner.stats().describe_errors();
+    }
+    if (section("Refusals")) {
+        text += c.owner.stats().describe_refusals();
+    }
+    if (section("Cluster")) {
+        text += line("cluster_enabled", 0U);
     }
     if (section("Keyspace")) {
         text += describe_keyspace(c);

@@ -212,6 +212,10 @@ net::task<std::vector<std::byte>> raft_connection::upload(std::vector<std::byte>
 }
 
 net::task<> raft_connection::propose(const command& what, arguments request) {
+    std::vector<const command*> block;
+    if (client_.raft_block != nullptr) {
+        client_.raft_block->for_each([&block](arguments each) { block.push_back(find_command(each[0])); });
+    }
     std::size_t reply_bytes = 0;
     std::vector<std::byte> encoded = encode(what, request, reply_bytes);
     const std::size_t bytes = encoded.size();
@@ -220,7 +224,7 @@ net::task<> raft_connection::propose(const command& what, arguments request) {
     }
     command_bytes_ += bytes;
     reply_bytes_ += reply_bytes;
-    proposed_.push_back({deferred_.size(), what.has(command_flag::read_only)});
+    proposed_.push_back({deferred_.size(), what.has(command_flag::read_only), &what, std::move(block)});
     pipeline_.push(std::move(encoded));
     require_catch_up();
 }
@@ -247,6 +251,7 @@ net::task<> raft_connection::reply_next(reply_writer& reply) {
         } catch (...) {
             reply_failure(reply, begin, describe_raft_failure);
         }
+        run_.stats().count_reply(*proposed_.front().what, reply.since(begin), proposed_.front().block);
         proposed_.pop_front();
     }
     if (proposed_.empty() && deferred_sent_ == deferred_.size()) {

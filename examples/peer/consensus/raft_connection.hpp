@@ -60,6 +60,9 @@ private:
         /// The size of `deferred_` when the request was proposed.
         std::size_t deferred_before;
         bool is_read;
+        const command* what;
+        /// For EXEC, the queued commands.
+        std::vector<const command*> block;
     };
 
     [[nodiscard]] net::task<> read(arguments request, reply_writer& reply);

@@ -207,6 +207,8 @@ void raft_draft::execute(const command& what, key_kind keys, arguments request, 
         }
     }
     run_command(&what, request, reply);
+    run_.stats().count_call(what);
+    run_.stats().count_reply(what, reply.bytes());
 }
 
 void raft_draft::run_command(const command* what, arguments request, reply_writer& reply) {

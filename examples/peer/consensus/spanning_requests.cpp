@@ -84,6 +84,7 @@ private:
     }
 
     void write_string(const auto* value) {
+        call_.owner.stats().count_lookup(type_of(value) == redis_value::type::string);
         type_of(value) == redis_value::type::string ? write_scalar(call_.reply, value->string())
                                                     : call_.reply.null();
     }
@@ -202,6 +203,7 @@ net::task<> answer_spanning(raft::group group, const raft_keyspace& keys, call r
         reply_failure(request.reply, begin, [](const std::system_error& e) {
             return cluster_down(std::string("this request also covers consensus keys: ") + e.what());
         });
+        request.owner.stats().count_reply(*request.client.last, request.reply.since(begin));
     }
 }
 

@@ -191,6 +191,7 @@ std::size_t keyspace::hide_expired(std::size_t most) {
         if (!index) {
             break;
         }
+        ++expirations_;
         note_object(objects_.at(*index));
     }
     return hidden;

@@ -125,6 +125,12 @@ public:
         return waiting_.size();
     }
 
+    /// Number of keys that were found expired since the start. A key that is written again at once may be missed.
+    [[nodiscard]] std::uint64_t expirations() {
+        hide_expired(hidden_at_once);
+        return expirations_;
+    }
+
     /// Number of keys that have expired and are not deleted yet.
     [[nodiscard]] std::size_t expired() {
         hide_expired(hidden_at_once);
@@ -255,6 +261,7 @@ private:
     /// Keys that count as expired, since their deadline is at most `hidden_until_`. Ordered by the time from which
     /// sweep() may delete them: the deadline, or a later time after a failed attempt.
     phoenix::replication::deadline_index expired_;
+    std::uint64_t expirations_ = 0;
     unix_milliseconds hidden_until_ = 0;
     /// After the time was set back: the keys below this index may be in `expired_` although they have not expired.
     std::size_t unchecked_ = 0;

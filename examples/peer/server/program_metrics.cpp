@@ -13,7 +13,16 @@ namespace {
 using replication::telemetry::metric_writer;
 
 void write_server_metrics(metric_writer& out, executor& run) {
-    out.counter("phoenix_resp_commands_total", "Commands that were executed.").add(run.executed());
+    out.counter("phoenix_resp_commands_total", "Commands that were executed.").add(run.stats().calls());
+    auto errors = out.counter("phoenix_resp_errors_total", "Error replies, also inside blocks and scripts.");
+    for (std::size_t index = 0; index < error_codes.size(); ++index) {
+        errors.add({{"code", std::string(error_codes[index])}}, run.stats().errors()[index]);
+    }
+    auto refusals =
+        out.counter("phoenix_resp_refused_commands_total", "Error replies except LOADING and NOSCRIPT.");
+    for (const auto& [kind, count] : run.stats().refusals()) {
+        refusals.add({{"command", kind.first}, {"reason", kind.second}}, count);
+    }
     out.counter("phoenix_resp_connections_total", "Connections of clients that were served.")
         .add(run.connections());
     out.gauge("phoenix_resp_clients", "Connected clients.").add(run.clients().size());

@@ -215,6 +215,7 @@ private:
     /// Answers a request that has to wait, after sending earlier replies. Returns false if the connection must be
     /// closed.
     net::task<bool> answer(const outcome& asked);
+    net::task<bool> await_reply(const outcome& asked);
     /// Adds this client's incomplete request to the memory total. Returns false if the total exceeds its limit.
     bool count_request();
     /// Answers or proposes a request that needs the Raft group.
@@ -283,6 +284,8 @@ private:
     void abort(const char* why);
     /// Like abort(), but also keeps further requests from being executed until then.
     void revoke(const char* why);
+    /// Writes and counts the error with which the connection is closed.
+    void reply_last_error(std::string_view text);
     void warn(std::string_view key, const std::string& text) const;
 
     service& all_;
@@ -353,6 +356,7 @@ net::task<> connection::talk(net::scope& senders) {
 }
 
 void connection::feed(std::span<const std::byte> data) {
+    all_.run.traffic().received_bytes += data.size();
     state_.heard = all_.run.peers().uptime();
     requests_.feed({reinterpret_cast<const char*>(data.data()), data.size()});
     if (raft_ != nullptr) {
@@ -403,7 +407,8 @@ net::task<bool> connection::execute() {
         }
         if (next == request_parser::outcome::more) {
             if (!count_request()) [[unlikely]] {
-                reply_.error("ERR closing the connection: too many large requests arrive at the same time");
+                reply_last_error(
+                    "ERR closing the connection: too many large requests arrive at the same time");
                 co_return false;
             }
             met_loading_ = all_.run.is_loading();
@@ -413,7 +418,7 @@ net::task<bool> connection::execute() {
             co_return co_await flush();
         }
         if (next == request_parser::outcome::error) {
-            reply_.error("ERR " + requests_.error());
+            reply_last_error("ERR " + requests_.error());
             co_return false;
         }
         if (is_ahead()) [[unlikely]] {
@@ -472,6 +477,17 @@ net::task<bool> connection::answer(const outcome& asked) {
     if (!has_room) {
         co_return false;
     }
+    const reply_writer& reply = next_reply();
+    const std::size_t begin = reply.size();
+    const bool goes_on = co_await await_reply(asked);
+    // A spanning request runs partly in the executor, and so counts its own reply.
+    if (goes_on && asked.what != outcome::kind::span) {
+        all_.run.stats().count_reply(*state_.last, reply.since(begin));
+    }
+    co_return goes_on;
+}
+
+net::task<bool> connection::await_reply(const outcome& asked) {
     switch (asked.what) {
     case outcome::kind::agree:
     case outcome::kind::span:
@@ -679,6 +695,8 @@ net::task<bool> connection::reach(net::nanoseconds at_most) {
 
 net::task<bool> connection::wait_while_connected(const timed_wait& wait, net::monotonic_time due) {
     requests_.hold();
+    ++all_.run.traffic().blocked_clients;
+    const replication::scope_exit at_end([this] { --all_.run.traffic().blocked_clients; });
     const auto first = co_await net::when_any(wait(due - loop_.now()), has_left());
     if (first.index() == 0) {
         co_return true;
@@ -724,7 +742,8 @@ net::task<bool> connection::commit() {
         co_return true;
     }
     reply_.clear();
-    reply_.error("ERR closing the connection: it is unknown whether its last writes are on disk: " + failure);
+    reply_last_error("ERR closing the connection: it is unknown whether its last writes are on disk: " +
+                     failure);
     co_return false;
 }
 
@@ -753,6 +772,7 @@ net::task<bool> connection::flush() {
             } else {
                 co_await peer_.write(part);
             }
+            all_.run.traffic().sent_bytes += part.size();
             rest.remove_prefix(part.size());
         }
         reply_.clear();
@@ -767,7 +787,7 @@ bool connection::let_replies_wait() {
         warn("anonymous_replies", "disconnecting client " + state_.address +
                                       ": it has not authenticated, and leaves its replies unread");
         reply_.clear();
-        reply_.error("NOAUTH Authentication required.");
+        reply_last_error("NOAUTH Authentication required.");
         return false;
     }
     push(reply_.bytes(), reply_.insertions());
@@ -787,7 +807,7 @@ bool connection::let_replies_wait() {
     if (is_full() || all.is_full()) {
         const std::string why = fmt::format("{} bytes of replies are unread", bytes());
         warn("too_many_replies", fmt::format("disconnecting client {}: {}", state_.address, why));
-        reply_.error("ERR closing the connection: " + why);
+        reply_last_error("ERR closing the connection: " + why);
         return false;
     }
     return true;
@@ -801,6 +821,11 @@ net::task<> connection::wait_for_reader() {
         timeout.set(sent_at_ + pause_max);
         co_await has_sent_.wait();
     }
+}
+
+void connection::reply_last_error(std::string_view text) {
+    all_.run.stats().count_rejection({}, text);
+    reply_.error(text);
 }
 
 void connection::warn(std::string_view key, const std::string& text) const {
@@ -840,6 +865,7 @@ net::task<> connection::send_backlog() {
         const std::string_view part = front();
         co_await peer_.write(part);
         sent_bytes_ += part.size();
+        all_.run.traffic().sent_bytes += part.size();
         sent_at_ = loop_.now();
         pop(part.size());
         has_sent_.set();
@@ -928,6 +954,7 @@ net::listener_options client_listener_options(std::chrono::seconds keepalive) {
 net::task<> serve_clients(std::span<net::listener> doors, executor& run, replication::node& node,
                           server_options options, raft_frontend* consensus, tls_doors secure) {
     net::loop& here = co_await net::this_loop();
+    run.traffic().clients_max = options.clients_max;
     service all{run,
                 node,
                 consensus,

@@ -26,7 +26,6 @@ namespace {
 
 namespace net = phoenix::net;
 
-constexpr std::size_t reply_bytes_max = 1024UL * 1024;
 constexpr std::size_t depth_max = 4;
 /// A parser that only counts truncates longer lines. Only the text of an error can be that long.
 constexpr std::size_t line_max = 256;
@@ -226,7 +225,7 @@ void reply_parser::read_line() {
     const bool is_array = line_.starts_with('*') && line_ != "*-1";
     const std::optional<std::uint64_t> length =
         is_string || is_array ? net::try_parse_number<std::uint64_t>(std::string_view(line_).substr(1)) : 0;
-    if (!starts_value(line_) || !length || *length > (kept_ != nullptr ? reply_bytes_max : length_max)) {
+    if (!starts_value(line_) || !length || *length > (kept_ != nullptr ? kept_length_max_ : length_max)) {
         throw refusal("expected a reply of a Redis server, found '" + printable(line_.substr(0, line_max)) +
                       "'");
     }
@@ -259,6 +258,7 @@ void reply_parser::keep_value(std::uint64_t elements) {
     if (!open_arrays_.empty()) {
         kept_ = &open_arrays_.back().first->elements.emplace_back();
     }
+    kept_->is_null = line_ == "$-1" || line_ == "*-1";
     if (elements > 0) {
         open_arrays_.emplace_back(kept_, elements);
     } else if (line_.starts_with('+') || line_.starts_with(':')) {
@@ -274,7 +274,8 @@ void reply_parser::end_value() {
 
 net::task<reply> connection::ask(std::vector<std::string> command) {
     try {
-        co_return co_await exchange(encode_request(command));
+        const std::string no_header;
+        co_return co_await exchange(encode_request(command), no_header, reply_bytes_max);
     } catch (const std::system_error& e) {
         if (has_replied_) {
             throw;
@@ -283,12 +284,22 @@ net::task<reply> connection::ask(std::vector<std::string> command) {
     }
 }
 
-net::task<reply> connection::exchange(std::string request) {
+net::task<reply> connection::ask_all(const std::vector<std::vector<std::string>>& commands,
+                                     std::size_t bytes_max) {
+    std::string requests;
+    for (const std::vector<std::string>& each : commands) {
+        requests += encode_request(each);
+    }
+    return exchange(std::move(requests), '*' + std::to_string(commands.size()) + "\r\n", bytes_max);
+}
+
+net::task<reply> connection::exchange(std::string request, std::string header, std::size_t bytes_max) {
     co_await server_.write(request);
     reply found;
-    reply_parser parser(&found);
+    reply_parser parser(&found, bytes_max);
     parser.expect(1);
-    for (std::size_t received = 0; received <= reply_bytes_max;) {
+    static_cast<void>(parser.count(std::as_bytes(std::span(header))));
+    for (std::size_t received = 0; received <= bytes_max;) {
         const std::span<const std::byte> data = co_await server_.read_some();
         if (data.empty() && has_replied_) {
             throw std::runtime_error("the server has closed the connection");
@@ -301,6 +312,9 @@ net::task<reply> connection::exchange(std::string request) {
         if (parser.count(data) == 1) {
             co_return found;
         }
+    }
+    if (!header.empty()) {
+        throw refusal("expected at most " + std::to_string(bytes_max) + " bytes of replies");
     }
     refuse_reply();
 }

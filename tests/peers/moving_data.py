@@ -1,0 +1,84 @@
+#!/usr/bin/env python3
+"""The commands of docs/operating/moving-data.md move all keys from redis-server to a cluster and back."""
+
+import re
+import subprocess
+import time
+from pathlib import Path
+
+import judge
+from judge import expect
+from peers.processes import HOST, Cluster, Process, free_ports
+from raft_group import ask, start_group
+
+PAGE = Path(__file__).resolve().parents[2] / "docs/operating/moving-data.md"
+BINARY = bytes(range(256)) + b"\r\n"
+
+
+def fill(server, random):
+    with server.client() as client:
+        for prefix in b"", b"raft:":
+            client.pipeline(("SET", prefix + b"n%d" % number, number) for number in range(100 if prefix else 1100))
+            client("MSET", prefix, "", prefix + BINARY, BINARY, prefix + b"large", random.randbytes(1_100_000))
+            client("SADD", prefix + b"set", "", BINARY, *range(700))
+            client("HSET", prefix + b"hash", BINARY, "", *range(1400))
+            client("HSET", prefix + b"wide", *(word for name in "abc" for word in (name, name * 200_000)))
+            for key in b"n1", b"set", b"hash":
+                client("PEXPIREAT", prefix + key, int(time.time() * 1000) + 3_600_000)
+
+
+def contents(server):
+    readers = {"string": "GET", "set": "SMEMBERS", "hash": "HGETALL"}
+    with server.client() as client:
+        client("HELLO", 3)
+        keys = [key.encode(errors="surrogateescape") for key in client("KEYS", "*")]
+        types = client.pipeline(("TYPE", key) for key in keys)
+        values = client.pipeline((readers[kind], key) for kind, key in zip(types, keys))
+        return dict(zip(keys, zip(values, client.pipeline(("PEXPIRETIME", key) for key in keys))))
+
+
+def check(given, random):
+    judge.tool("redis-cli")
+    program, admin = judge.tool("redis-server", "redis-server"), judge.program_beside(given.program, "admin").resolve()
+    way_in, by_rewrite, way_out = re.findall(r"(?:^    .*\n)+", PAGE.read_text(), re.M)
+    with Cluster(given.program) as cluster:
+        _, peer = start_group(cluster, 2)
+        port = free_ports(1)[0]
+        redis = Process("redis-server", [program, "--port", port, "--bind", HOST, "--save", "", "--dir", cluster.folder],
+                        port, cluster.folder / "redis.log")
+        cluster.others.append(redis)
+        fill(redis.start().ready(), random)
+        wanted = contents(redis)
+
+        def shell(script, status=0):
+            words = {"6379": port, "6401": peer.port, "phoenix-admin": f"'{admin}'"}
+            script = re.sub("|".join(words), lambda found: str(words[found[0]]), script)
+            done = subprocess.run(["sh", "-ec", script], cwd=cluster.folder, capture_output=True, timeout=120)
+            expect(done.returncode == status, f"expected status {status} from {script}, found {done.returncode}: {done.stderr[-500:]}")
+            return done
+
+        def expect_all(server):
+            found = contents(server)
+            wrong = [key for key in wanted.keys() | found.keys() if wanted.get(key) != found.get(key)]
+            expect(not wrong, f"expected the original keys at {server.name}, but these differ: {wrong[:10]}")
+
+        ask(peer, "SADD", "set", "replaced")
+        shell(way_in)
+        expect_all(peer)
+        ask(redis, "FLUSHALL")
+        shell(way_out)
+        expect_all(redis)
+        wide = shell("phoenix-admin export 127.0.0.1:6401 --pattern '*wid[e]'")
+        expect(wide.stdout.count(b"HSET") == 6 and b"exported: 2," in wide.stderr, "expected two keys in three pieces each")
+        shell("phoenix-admin export 127.0.0.1:6401 --pattern n1 > /dev/full", 2)
+
+        with redis.client() as client:
+            client.pipeline([("LPUSH", "jobs", 1), ("SELECT", 1), ("SET", "n2", "of another database")])
+        expect(b"list 'jobs'" in shell(way_in, 1).stderr, "expected the export to name the list")
+        ask(peer, "FLUSHALL")
+        expect(b"errors: 3," in shell(by_rewrite, 1).stdout, "expected errors for the list and the other database")
+        expect_all(peer)
+
+
+if __name__ == "__main__":
+    judge.run(check, __doc__, 1, 1)
