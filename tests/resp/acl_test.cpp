@@ -56,6 +56,12 @@ struct office {
     outcome last;
 };
 
+bool is_container(const acl_command& entry) {
+    constexpr auto all = std::to_array<std::string_view>(
+        {"acl", "client", "config", "latency", "pubsub", "script", "slowlog"});
+    return std::ranges::count(all, entry.name) == 1;
+}
+
 /// Returns a request with enough arguments for a command or subcommand. Each argument is `filler`.
 std::string request_for(const acl_command& entry, const std::string& filler) {
     std::string line(entry.name);
@@ -106,9 +112,7 @@ BOOST_AUTO_TEST_CASE(every_command_has_categories_that_agree_with_its_flags_and_
 BOOST_AUTO_TEST_CASE(each_command_and_subcommand_can_be_denied_on_its_own) {
     office at("");
     for (const acl_command& each : all_acl_commands()) {
-        const bool is_container = each.name == "acl" || each.name == "client" || each.name == "config" ||
-                                  each.name == "pubsub" || each.name == "script";
-        if (is_container || find_command(each.parent())->has(command_flag::no_auth)) {
+        if (is_container(each) || find_command(each.parent())->has(command_flag::no_auth)) {
             continue;
         }
         const std::string name(each.name);
@@ -163,9 +167,7 @@ BOOST_AUTO_TEST_CASE(before_a_login_only_four_commands_work) {
     BOOST_TEST(at.ann("RESET") == "+RESET\r\n");
     std::string served;
     for (const acl_command& each : all_acl_commands()) {
-        const bool is_container = each.name == "acl" || each.name == "client" || each.name == "config" ||
-                                  each.name == "pubsub" || each.name == "script";
-        if (!is_container && !at.ann(request_for(each, "1")).ends_with(no_login + 1)) {
+        if (!is_container(each) && !at.ann(request_for(each, "1")).ends_with(no_login + 1)) {
             served += std::string(each.name) + " ";
         }
     }

@@ -126,7 +126,9 @@ void run_eval(call& c) {
         c.owner.make_room_for_script();
     }
     ordinary_host host(c.owner, c.client);
+    const std::size_t begin = c.reply.size();
     run_script(c.owner, c.client, *code, c.arguments, host, c.reply, budget);
+    c.owner.stats().count_reply(*c.client.last, c.reply.since(begin));
 }
 
 } // namespace resp
