@@ -3,16 +3,19 @@
 The measured server runs on one core; the clients, the other peer and the replica run on another. phoenix-peer and Valkey
 take turns several times within a measurement, so that a change in the speed of the machine affects both alike.
 SET and INCR choose among 100,000 keys. SADD and HSET use one key, and choose among 100,000 elements or fields.
+"limiter" is a rate limiter's script on one of 100,000 ordinary keys. PUBLISH has one subscriber: at the measured server for
+"publish-local", and at the other peer or the replica for "publish-remote".
 
-valkey-benchmark repeats one value, which the peers' link could compress, so phoenix-bench sends SET and HSET instead. The
-scene "default list" runs valkey-benchmark without options: each command uses a single key and a single value."""
+valkey-benchmark repeats one value, which the peers' link could compress, so phoenix-bench sends SET, HSET and PUBLISH instead.
+The scene "default list" runs valkey-benchmark without options: each command uses a single key and a single value."""
 
 import json
 import os
 import re
 import subprocess
 import time
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -23,12 +26,18 @@ from benchmarks.valkey import Valkey
 from peers.processes import HOST, Cluster, Failed, Process, free_ports, within
 
 WRITES = ("set", "incr", "sadd", "hset")
+PUBLISHES = ("publish-local", "publish-remote")
+OTHERS = ("limiter", *PUBLISHES)
 # The tests that valkey-benchmark runs by default, without those on lists and sorted sets, and without SPOP.
 DEFAULT_LIST = ("ping_inline", "ping_mbulk", "set", "get", "incr", "sadd", "hset", "mset")
 KEYS = 100_000
 CONNECTIONS = 50
 VALUE_BYTES = 64
-WITH_VALUES = {"set": "SET key:__rand_int__ __data__", "hset": "HSET myhash element:__rand_int__ __data__"}
+WITH_VALUES = {"set": "SET key:__rand_int__ __data__", "hset": "HSET myhash element:__rand_int__ __data__",
+               **dict.fromkeys(PUBLISHES, "PUBLISH news __data__")}
+# Calls the same commands as the script of rate-limiter-flexible.
+LIMITER = """redis.call('SET', KEYS[1], 0, 'EX', ARGV[2], 'NX')
+return {redis.call('INCRBY', KEYS[1], ARGV[1]), redis.call('PTTL', KEYS[1])}"""
 
 
 @dataclass(frozen=True)
@@ -40,8 +49,8 @@ class Scene:
     quick_requests: int
 
 
-ONE_BY_ONE = Scene("-P 1", WRITES, 1, 60_000, 10_000)
-PIPELINED = Scene("-P 32", WRITES, 32, 640_000, 64_000)
+ONE_BY_ONE = Scene("-P 1", WRITES + OTHERS, 1, 60_000, 10_000)
+PIPELINED = Scene("-P 32", WRITES + OTHERS, 32, 640_000, 64_000)
 DEFAULT = Scene("default list", DEFAULT_LIST, 1, 30_000, 5_000)
 
 RATE = ("", "requests/s")
@@ -83,6 +92,29 @@ def commands_processed(server):
         return int(re.search(r"total_commands_processed:(\d+)", client("INFO", "stats"))[1])
 
 
+@contextmanager
+def subscriber(server, publisher):
+    """Receives the channel "news" at `server`. At the end, waits for a last message through `publisher`."""
+    last = b"the last message"
+
+    def drain(connection):
+        os.sched_setaffinity(0, {OTHER_CPU}) # of this thread only
+        tail = b""
+        while last not in tail:
+            data = connection.recv(1 << 16)
+            if not data:
+                raise ProgramFailed(f"{server.name} disconnected the subscriber")
+            tail = (tail + data)[-2 * len(last):]
+
+    with server.client() as client, ThreadPoolExecutor(1) as pool:
+        client("SUBSCRIBE", "news")
+        drained = pool.submit(drain, client.socket)
+        yield
+        with publisher.client() as sender:
+            sender("PUBLISH", "news", last)
+        drained.result()
+
+
 @dataclass(frozen=True)
 class Load:
     """The programs that send the requests."""
@@ -98,8 +130,12 @@ class Load:
                                        "-t", requests / scene.requests)
             return commands_processed(server) - before, rate
         options = () if scene is DEFAULT else ("-r", KEYS, "-c", CONNECTIONS, "-P", scene.pipeline)
-        output = output_of(pinned(OTHER_CPU, [self.valkey_benchmark, "-p", server.port, "-t", command, "-n", requests, *options, "--csv"]))
-        found = re.search(rf'^"{command}[^"]*","([\d.]+)"', output, re.MULTILINE | re.IGNORECASE)
+        test = ("-t", command)
+        if command == "limiter":
+            with server.client() as client:
+                test = ("EVALSHA", client("SCRIPT", "LOAD", LIMITER), 1, "hits:__rand_int__", 1, 3600)
+        output = output_of(pinned(OTHER_CPU, [self.valkey_benchmark, "-p", server.port, "-n", requests, *options, "--csv", *test]))
+        found = re.search(r'^"[^"]*","([\d.]+)"', output, re.MULTILINE)
         if not found:
             raise ProgramFailed(f"valkey-benchmark: expected the rate of {command}, found: {output.strip()[-300:]}")
         return requests, float(found[1])
@@ -184,7 +220,9 @@ class Run:
                 SENT: self.pair.sent_bytes()}
 
     def send(self, load, requests):
-        requests, rate = load.send(self.pair.server, self.scene, self.command, requests)
+        subscribed = dict(zip(PUBLISHES, (self.pair.server, self.pair.other))).get(self.command)
+        with subscriber(subscribed, self.pair.server) if subscribed else nullcontext():
+            requests, rate = load.send(self.pair.server, self.scene, self.command, requests)
         with self.pair.server.client() as client:
             # WAIT covers only writes on its own connection, so write something first. It is acknowledged after all earlier writes.
             client("SET", "last", "")
@@ -236,6 +274,8 @@ def steps(given):
 
 
 def aim_of(scene, command, measure):
+    if command in OTHERS:
+        return "<= 1.0" if measure == SERVER_TIME else ""
     if measure == SENT:
         return "<= 1.0"
     if scene is PIPELINED:
@@ -259,7 +299,7 @@ def measure(_, given, find_programs):
     measured = Measured(rounds=f"{given.repeat}, with {KEYS:,} keys, elements or fields, and {CONNECTIONS} connections",
                         note="The measured server has one core, and all other processes share another. "
                              "-P is the number of commands in flight on each connection. Nothing is written to disk.\n"
-                             f"SET and HSET write {VALUE_BYTES} new random bytes. Keys, fields and elements are numbered names. "
+                             f"SET, HSET and PUBLISH send {VALUE_BYTES} new random bytes. Keys, fields and elements are numbered names. "
                              "The default list repeats one key and one value.")
     found = {}
     try:
