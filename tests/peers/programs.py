@@ -54,10 +54,6 @@ class Program(Process):
         super().__init__(self.name, self.line(port), port, folder / "program.log")
         self.content = {}
 
-    def is_missing(self):
-        return [package for package in self.packages if not is_installed(package)] + [
-            module for module in self.modules if not (MODULES / "node_modules" / module).is_dir()]
-
     def answers(self):
         expect(self.is_running(), f"{self.name} ended: {self.log_text()[-1000:]}")
         try:
@@ -143,8 +139,7 @@ class Node(Pages):
     script = None
 
     def line(self, port):
-        MODULES.mkdir(exist_ok=True)
-        return ["node", shutil.copy(APPS / self.script, MODULES), port, self.store] # Node looks for modules in the script's folder
+        return [*node_command(self.script), port, self.store]
 
 
 class ConnectRedis(Node):
@@ -232,8 +227,21 @@ def is_installed(package):
     return asked.stdout == "installed"
 
 
-def install():
-    packages = [package for kind in PROGRAMS for package in kind.packages if not is_installed(package)]
+def is_available(kind):
+    """Returns True if the `packages` and `modules` of a program are installed. Otherwise prints the missing ones."""
+    missing = [package for package in kind.packages if not is_installed(package)] + [
+        module for module in kind.modules if not (MODULES / "node_modules" / module).is_dir()]
+    if missing:
+        say(f"skipped  {kind.name}: {', '.join(missing)} not installed (use --install)")
+    return not missing
+
+
+def node_command(script):
+    return ["node", shutil.copy(APPS / script, MODULES)] # Node looks for modules in the script's folder
+
+
+def install(kinds):
+    packages = [package for kind in kinds for package in kind.packages if not is_installed(package)]
     if packages:
         subprocess.run(["apt-get", "install", "--yes", "--no-install-recommends", *packages], check=True, stdout=sys.stderr)
     MODULES.mkdir(exist_ok=True)
@@ -243,13 +251,12 @@ def install():
 
 def judge_program(given, random, kind, drivers):
     """Returns True if the program kept its data, False if not, and None if it is not installed."""
+    if not is_available(kind):
+        return None
     with Cluster(given.program, "programs") as cluster:
         first, second = cluster.mesh(drivers)
         with Front([first, second]) as front:
             program = kind(front.port, cluster.folder, random)
-            if missing := program.is_missing():
-                say(f"skipped  {kind.name}: {', '.join(missing)} not installed (use --install)")
-                return None
             cluster.others.append(program)
             try:
                 program.start().ready(30)
@@ -283,7 +290,7 @@ def equal(cluster):
 
 def judge_programs(given, random):
     if given.install:
-        install()
+        install(PROGRAMS)
     chosen = [kind for kind in PROGRAMS if given.only in (None, kind.__name__.lower())]
     expect(chosen, f"expected --only to name one of {', '.join(kind.__name__.lower() for kind in PROGRAMS)}")
     results = [judge_program(given, random, kind, DRIVERS[number % len(DRIVERS)])

@@ -8,12 +8,12 @@ from peers.processes import free_ports, within
 from peers.resp import ReplyError
 
 
-def start_group(cluster, size=3):
+def start_group(cluster, size=3, options=()):
     """Starts peers with data on disk, and makes them all voters. Each peer gets the attribute `data`, its directory."""
     ports = free_ports(size)
     for number, port in enumerate(ports, 1):
         data = cluster.folder / f"data{number}"
-        cluster.add(number, port, [other for other in ports if other != port], options=("--data", data)).data = data
+        cluster.add(number, port, [other for other in ports if other != port], options=("--data", data, *options)).data = data
     peers = cluster.start()
     ask(peers[0], "PHOENIX.RAFT", "FOUND")
     for last, added in zip(peers, peers[1:]):
