@@ -303,7 +303,7 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::client_result) == 191);
     BOOST_TEST(static_cast<int>(frame_kind::rpc_request) == 163);
     BOOST_TEST(static_cast<int>(frame_kind::rpc_value) == 175);
-    BOOST_TEST(named == 80);
+    BOOST_TEST(named == 81);
 }
 
 BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {

@@ -447,6 +447,8 @@ BOOST_AUTO_TEST_CASE(listings_deletions_deadlines_and_tokens_hold_while_shards_m
     }
     BOOST_TEST(lab.value_of(user, lab.on(user).number.expire_after(4s)));
     const net::nanoseconds deadline = lab.world.elapsed() + 4s;
+    // Otherwise, the first token could also name a batch that arrives after the write.
+    lab.world.run_for(50ms);
     lab.apply(leaver, lab.on(leaver).number.set(2, all));
     const causal_token written = lab.on(leaver).token();
 
