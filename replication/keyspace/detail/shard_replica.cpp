@@ -464,7 +464,8 @@ std::optional<departure> shard_replica::find_departure(const codec::member& row)
         // No member knew this node when it announced its view. It has joined since, or a faulty peer has made it up.
         return departure::for_now;
     }
-    if (known->second.listing % 2 == 0) {
+    // A Raft-managed list never removes a node that it has not admitted, but a node without the list may have met it.
+    if (known->second.listing % 2 == 0 && cluster.is_listed(node)) {
         return std::nullopt;
     }
     return known->second.is_dismissed ? departure::for_good : departure::for_now;
