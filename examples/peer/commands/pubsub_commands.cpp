@@ -188,12 +188,18 @@ void run_pubsub(call& c) {
     } else if (c.is(1, "NUMPAT")) {
         c.reply.integer(std::ssize(channels_of(c.owner).topics(topic_kind::pattern)));
     } else {
-        c.reply.array(3);
-        c.reply.simple("PUBSUB CHANNELS|SHARDCHANNELS [pattern]: lists the channels that have a subscriber "
-                       "at any peer.");
-        c.reply.simple(
-            "PUBSUB NUMSUB|SHARDNUMSUB [channel ...]: counts the subscribers of channels at all peers.");
-        c.reply.simple("PUBSUB NUMPAT: counts the distinct patterns at all peers.");
+        constexpr auto help = std::to_array<std::string_view>({
+            "PUBSUB <subcommand> [<arg> ...]. The replies cover all peers. Subcommands are:",
+            "CHANNELS|SHARDCHANNELS [<pattern>]",
+            "    Lists the channels that have a subscriber.",
+            "NUMSUB|SHARDNUMSUB [<channel> ...]",
+            "    Counts the subscribers of each channel.",
+            "NUMPAT",
+            "    Counts the distinct patterns.",
+            "HELP",
+            "    Returns this text.",
+        });
+        reply_lines(c.reply, help);
     }
 }
 
