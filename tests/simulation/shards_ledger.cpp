@@ -216,13 +216,12 @@ std::string shards_ledger::find_unfinished(const std::vector<placement::keyspace
     return {};
 }
 
-std::string shards_ledger::judge(placement::keyspace& space, const std::set<std::uint32_t>& excused) const {
+std::string shards_ledger::judge(placement::keyspace& space) const {
     for (const object& each : objects_) {
         const replication::object_store* const objects = served_objects(space, each.key);
         if (objects == nullptr) {
             continue;
         }
-        const bool is_exact = !excused.contains(space.shard_of(each.key));
         content found = read(*objects, each);
         for (std::size_t index = 0; index < each.items.size(); ++index) {
             const item& promised = each.items[index];
@@ -236,10 +235,10 @@ std::string shards_ledger::judge(placement::keyspace& space, const std::set<std:
             if (found[index] > 0 && promised.is_rejected) {
                 return describe("was rejected, but is applied");
             }
-            if (found[index] > 0 && promised.must_be_gone && is_exact) {
+            if (found[index] > 0 && promised.must_be_gone) {
                 return describe("was removed, and has returned");
             }
-            if (found[index] > 1 && is_exact) {
+            if (found[index] > 1) {
                 return describe("counts twice");
             }
         }

@@ -14,7 +14,6 @@
 #include <deque>
 #include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -44,9 +43,8 @@ public:
     /// Returns the first difference between the copies, or the first garbage in them; empty if there is none.
     [[nodiscard]] std::string find_unfinished(const std::vector<placement::keyspace*>& members) const;
 
-    /// Returns the first broken promise in the copies of a node; empty if there is none. In the shards
-    /// that are `excused`, only lost writes and rejected ones are judged.
-    [[nodiscard]] std::string judge(placement::keyspace& space, const std::set<std::uint32_t>& excused) const;
+    /// Returns the first broken promise in the copies of a node; empty if there is none.
+    [[nodiscard]] std::string judge(placement::keyspace& space) const;
 
 private:
     enum class object_kind : std::uint8_t { set, counter, lease };

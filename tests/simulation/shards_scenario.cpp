@@ -19,7 +19,6 @@
 #include <chrono>
 #include <deque>
 #include <map>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -83,7 +82,6 @@ public:
             wrong = converge();
         }
         std::ranges::for_each(machines_, [this](const shard_machine& each) { count_events(each); });
-        tallies_["excused_shards"] = excused_.size();
         net::sim::outcome found = net::sim::conclude(world_, wrong);
         found.about = fmt::format("{} nodes in a {} list, {} shards with factor {}", machines_.size(),
                                   list_ == list_kind::raft       ? "Raft-managed"
@@ -130,16 +128,7 @@ private:
             count_events(made);
         };
         net::loop_options loop;
-        loop.log.level = world_.keeps_journal() ? net::log_level::trace : net::log_level::warning;
-        loop.log.messages_per_window = 10'000;
-        loop.log.sink = [this](const net::log_record& record) {
-            for (std::uint32_t shard = 0; record.event == "transfer_stale" && shard < layout_.shards;
-                 ++shard) {
-                if (record.message.starts_with(fmt::format("shard {} of", shard))) {
-                    excused_.insert(shard);
-                }
-            }
-        };
+        loop.log.sink = nullptr;
         made.start_in(world_, loop);
     }
 
@@ -338,8 +327,7 @@ private:
     [[nodiscard]] static bool needs_restart(const shard_machine& own) {
         const replication::node_status status = own.running->brief_status();
         return status.is_fenced || (status.durability && status.durability->needs_restart) ||
-               own.running->options().members != own.options.members ||
-               own.running->options().repair.interval != own.options.repair.interval;
+               own.running->options().members != own.options.members;
     }
 
     // --- The judge.
@@ -349,9 +337,6 @@ private:
         const net::nanoseconds deadline = world_.elapsed() + shards_healing_max;
         std::string wrong = "not judged yet";
         while (!wrong.empty() && world_.elapsed() < deadline) {
-            for (shard_machine& each : machines_) {
-                each.options.repair.interval = excused_.empty() ? 0s : 1s;
-            }
             attend();
             world_.run_for(250ms);
             if (const std::string before = std::exchange(wrong, find_unfinished()); wrong != before) {
@@ -360,9 +345,7 @@ private:
         }
         for (const shard_machine& each : machines_) {
             if (wrong.empty() && each.is_wanted()) {
-                wrong = ledger_.judge(each.placed->space, excused_);
-                tallies_["runs_that_needed_the_excuse"] |=
-                    wrong.empty() && !ledger_.judge(each.placed->space, {}).empty() ? 1U : 0U;
+                wrong = ledger_.judge(each.placed->space);
             }
         }
         std::ranges::for_each(machines_, [this](const shard_machine& each) { note_copies(each); });
@@ -408,9 +391,6 @@ private:
     /// If true, all requests wait for a majority.
     const bool may_lose_disk_;
     const bool has_short_logs_;
-    /// The shards in which a stale copy had to send or accept whole objects. Removed data may then return, and the
-    /// replicas may differ until they compare their objects (docs/reference/guarantees.md).
-    std::set<std::uint32_t> excused_;
     shards_ledger ledger_;
     std::uint64_t durable_requests_ = 0;
     std::map<std::string, std::uint64_t> tallies_;

@@ -32,6 +32,14 @@ std::size_t unsent_changes::deltas() const noexcept {
     return count;
 }
 
+std::size_t unsent_changes::bytes() const noexcept {
+    std::size_t sum = batches_.bytes();
+    for (const delta_interval& each : intervals_) {
+        sum += each.batch_bytes;
+    }
+    return sum;
+}
+
 void unsent_changes::add(const crdt::replica_id& origin, logged_batch batch) noexcept {
     try {
         if (batch.last > held_.at(origin)) {
@@ -77,6 +85,7 @@ void unsent_changes::join(const crdt::replica_id& origin, const logged_batch& ba
                         [](std::uint64_t /*type*/) { return true; });
     joiner.join(batch);
     interval.last = batch.last;
+    interval.batch_bytes += batch.bytes;
 }
 
 void unsent_changes::split_after(const batch_vector& batches) {
@@ -99,7 +108,7 @@ void unsent_changes::update_held(const crdt::replica_id& origin) {
     if (held_.at(origin) >= acks.joined().at(origin)) {
         return;
     }
-    const std::uint64_t held = held_in_every_majority(acks.peers(), acks.members(), origin);
+    const std::uint64_t held = held_by_survivors(acks.peers(), acks.members(), origin);
     held_.advance(origin, std::min(held, acks.joined().at(origin)));
 }
 

@@ -6,7 +6,7 @@
 //
 // Such a majority can go on without this node (shard/gc/absence_monitor.hpp), and forget removals. On its return, the
 // node must then send exactly the changes that the others have never joined. Whole objects could bring removed data
-// back.
+// back. A placed shard can go on without a majority of its copies, so it keeps the changes that any of them may lack.
 //
 // The oldest batches are kept as they are, up to about one send window. They may have been in flight when the links
 // failed, so the others may have any number of them. Later batches are joined into intervals, with one delta for each
@@ -41,6 +41,8 @@ struct delta_interval {
     std::uint64_t last = 0;
     /// One object for each delta.
     std::shared_ptr<object_store> deltas;
+    /// The total size of the batches that this process has joined into the deltas.
+    std::size_t batch_bytes = 0;
 };
 
 /// A part of the unsent changes, as snapshots contain it.
@@ -55,7 +57,10 @@ public:
     /// The number of joined deltas.
     [[nodiscard]] std::size_t deltas() const noexcept;
 
-    /// Keeps the changes of an evicted batch, unless every majority of the members has a node that holds the batch.
+    /// The total size of the batches whose changes are kept. Joined deltas can be much smaller.
+    [[nodiscard]] std::size_t bytes() const noexcept;
+
+    /// Keeps the changes of an evicted batch, unless held_by_survivors() covers it.
     void add(const crdt::replica_id& origin, logged_batch batch) noexcept;
 
     /// Ends the intervals at these batches, since a peer is about to get everything up to them.
@@ -77,7 +82,7 @@ public:
     /// True if `has` covers all kept changes.
     [[nodiscard]] bool is_covered_by(const batch_vector& has) const;
 
-    /// Updates and returns the batches of which every majority has a holder. May omit origins without kept batches.
+    /// Updates and returns the batches that held_by_survivors() covers. May omit origins without kept batches.
     const batch_vector& update_held();
 
     // --- Restarts.

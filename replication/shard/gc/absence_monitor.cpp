@@ -110,7 +110,15 @@ bool absence_monitor::measure_excess(net::monotonic_time now) {
 }
 
 bool absence_monitor::is_above_bound() {
-    const std::size_t pinned = census_.pinned_bytes() > 0 ? census_.pinned_bytes_of_node() : 0;
+    return is_above_bound(census_.pinned_bytes() > 0 ? census_.pinned_bytes_of_node() : 0);
+}
+
+bool absence_monitor::keeps_too_many_changes() {
+    return !context_.delta.acks().members().is_cluster() && !context_.delta.unsent().empty() &&
+           is_above_bound(census_.pinned_bytes_of_node() + census_.unsent_bytes_of_node());
+}
+
+bool absence_monitor::is_above_bound(std::size_t pinned) {
     if (context_.options.pinned_bytes_max != 0) {
         return pinned > context_.options.pinned_bytes_max;
     }
@@ -138,7 +146,8 @@ void absence_monitor::judge(net::monotonic_time now, protocol_output& out) {
     const bool may_exclude = options.on_absence == absence_policy::exclude;
     const bool is_majority =
         !is_in_minority_ && context_.delta.acks().members().is_majority_without(absent());
-    needs_exclusion_ = may_exclude && is_majority && ((is_exceeded && has_waited) || is_short_of_memory());
+    needs_exclusion_ = may_exclude && is_majority &&
+                       ((has_waited && (is_exceeded || keeps_too_many_changes())) || is_short_of_memory());
     // A provisional time may be ahead, and make live objects look expired.
     if (!needs_exclusion_ || context_.objects.is_time_provisional()) {
         request_ = 0;
@@ -166,17 +175,19 @@ void absence_monitor::count_answers(net::monotonic_time now, protocol_output& ou
         return;
     }
     const bool is_urgent = is_short_of_memory() && census_.used_bytes() > context_.memory_max / 8 * 7;
+    const std::size_t bytes = census_.pinned_bytes() + context_.delta.unsent().bytes();
     for (const node_id node : *unreachable) {
         // A member that has only just gone may merely be restarting.
         const auto found = absent_.find(node);
         if (found == absent_.end() || (now - found->second < context_.options.absence_min && !is_urgent)) {
             continue;
         }
-        out.log(net::log_level::info, "excluding_member",
-                fmt::format("node {} pins {} bytes of expired and removed data, and a majority of the "
-                            "members cannot reach it",
-                            node, census_.pinned_bytes()),
-                {{"peer", node}, {"bytes", census_.pinned_bytes()}});
+        out.log(
+            net::log_level::info, "excluding_member",
+            fmt::format("node {} pins {} bytes of expired, removed and unsent data, and a majority of the "
+                        "members cannot reach it",
+                        node, bytes),
+            {{"peer", node}, {"bytes", bytes}});
         context_.members.exclude(node);
     }
 }

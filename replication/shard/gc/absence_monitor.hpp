@@ -65,6 +65,9 @@ private:
     void find_absent(net::monotonic_time now);
     void judge(net::monotonic_time now, protocol_output& out);
     [[nodiscard]] bool is_above_bound();
+    [[nodiscard]] bool is_above_bound(std::size_t pinned);
+    /// True if the changes that placed shards keep for absent copies take the pinned data above its bound.
+    [[nodiscard]] bool keeps_too_many_changes();
     [[nodiscard]] bool is_short_of_memory() const;
     void count_answers(net::monotonic_time now, protocol_output& out);
     void refuse_writes(protocol_output& out);

@@ -319,6 +319,14 @@ std::size_t memory_census::pinned_bytes_of_node() const noexcept {
     return bytes;
 }
 
+std::size_t memory_census::unsent_bytes_of_node() const noexcept {
+    std::size_t bytes = 0;
+    for (const memory_census* const each : root_->shards_) {
+        bytes += each->context_.delta.unsent().bytes();
+    }
+    return bytes;
+}
+
 std::optional<std::size_t> memory_census::live_bytes() const noexcept {
     if (!pinned_.live_bytes || root_->shards_.size() == 1) {
         return pinned_.live_bytes;

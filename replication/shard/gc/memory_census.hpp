@@ -104,6 +104,9 @@ public:
     /// The same, for all shards of the node that count pinned data. They share one bound.
     [[nodiscard]] std::size_t pinned_bytes_of_node() const noexcept;
 
+    /// The sum of unsent_changes::bytes() over all shards of the node.
+    [[nodiscard]] std::size_t unsent_bytes_of_node() const noexcept;
+
     /// The size of all other data of the node; nothing before the first full pass.
     [[nodiscard]] std::optional<std::size_t> live_bytes() const noexcept;
 

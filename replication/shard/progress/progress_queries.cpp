@@ -75,8 +75,12 @@ std::vector<node_id> awaited_members(const peer_table& peers, const member_list&
     return all;
 }
 
-std::uint64_t held_in_every_majority(const peer_table& peers, const member_list& members,
-                                     const crdt::replica_id& origin) {
+std::uint64_t held_by_survivors(const peer_table& peers, const member_list& members,
+                                const crdt::replica_id& origin) {
+    if (!members.is_cluster()) {
+        return lowest_of(peers, members, &member_list::is_awaited,
+                         [&](const known_peer& each) { return each.has.at(origin); });
+    }
     std::vector<std::uint64_t> numbers;
     for (const node_id node : members.electorate()) {
         if (const known_peer* const known = peers.find(node); node != members.self()) {
@@ -86,10 +90,6 @@ std::uint64_t held_in_every_majority(const peer_table& peers, const member_list&
     // The worst majority consists of the nodes that have the least.
     std::ranges::sort(numbers);
     const std::size_t best = members.electorate().size() / 2;
-    if (!members.is_cluster() && numbers.size() == 1) {
-        // One of two replicas is no majority, but goes on alone if the cluster removes the other.
-        return numbers.front();
-    }
     return best < numbers.size() ? numbers[best] : std::numeric_limits<std::uint64_t>::max();
 }
 

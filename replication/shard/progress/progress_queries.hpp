@@ -29,10 +29,11 @@ namespace phoenix::replication {
 /// Like other_members(), without the excluded members.
 [[nodiscard]] std::vector<node_id> awaited_members(const peer_table& peers, const member_list& members);
 
-/// Returns the highest batch number of `origin` that each majority without the local node is known to have on one of
-/// its nodes. Returns `2^64 - 1` if the other members cannot form a majority.
-[[nodiscard]] std::uint64_t held_in_every_majority(const peer_table& peers, const member_list& members,
-                                                   const crdt::replica_id& origin);
+/// Returns the highest batch number of `origin` that every group which can go on without the local node is known to have
+/// on one of its nodes; `2^64 - 1` if there is no such group. In a cluster, these groups are the majorities. A placed
+/// shard can go on with any single copy that is not excluded, since the cluster may remove the nodes of all others.
+[[nodiscard]] std::uint64_t held_by_survivors(const peer_table& peers, const member_list& members,
+                                              const crdt::replica_id& origin);
 
 /// Returns the minimum of the field `time` over awaited_members(), or `2^64 - 1` if there are none. Returns 0 if this
 /// process has no ack of one of them, since that member may have changes that no other node knows of.

@@ -478,6 +478,54 @@ BOOST_AUTO_TEST_CASE(a_removed_replica_of_two_returns_with_its_changes_but_witho
     BOOST_TEST(lab.held(1) == 1U);
 }
 
+BOOST_AUTO_TEST_CASE(two_removed_replicas_of_three_return_with_their_changes_but_without_removed_data) {
+    disk_lab lab(3, 3, 1);
+    lab.settle();
+    lab.assign(2, "removed", "tea");
+    lab.world().run_for(1s);
+    lab.world().isolate(lab.peer(1).machine());
+    lab.assign(2, "kept", "rum");
+    lab.world().run_for(1s);
+    for (const node_id id : {2, 3}) {
+        lab.churn(id);
+    }
+    for (const node_id id : {2, 3}) {
+        lab.world().kill(lab.peer(id).machine());
+        lab.wait_until([&] { return static_cast<bool>(lab.peer(1)->remove_member(id)); });
+    }
+    BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
+    lab.wait_until([&] { return lab.space(1).status().counters.collected_objects > 0; });
+    lab.world().rejoin(lab.peer(1).machine());
+    lab.start(2);
+    lab.start(3);
+    lab.settle();
+    lab.wait_until([&] { return lab.held(1) > 0; });
+    BOOST_TEST(lab.space(1).find_here<text_set>("removed") == nullptr);
+    BOOST_TEST(lab.held(1) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(the_changes_that_are_kept_for_an_absent_replica_have_a_bound) {
+    disk_lab lab(3, 3, 1);
+    for (const node_id id : {1, 2, 3}) {
+        lab.peer(id).options.gc.pinned_bytes_max = 8UL * 1024 * 1024;
+    }
+    lab.restart_all();
+    lab.world().kill(lab.peer(3).machine());
+    lab.world().run_for(10s);
+    const auto write_until = [&](std::size_t keys) {
+        while (lab.written.size() < keys) {
+            lab.assign(1, std::to_string(lab.written.size()), std::string(100'000, 'x'));
+        }
+        lab.world().run_for(10s);
+    };
+    write_until(70);
+    BOOST_TEST(lab.space(1).status(0).gc.unsent_deltas > 0U);
+    write_until(120);
+    BOOST_TEST(lab.space(1).status(0).gc.unsent_deltas == 0U);
+    lab.start(3);
+    lab.wait_until([&] { return lab.held(3) == 120; });
+}
+
 BOOST_AUTO_TEST_CASE(snapshots_make_room_on_a_full_disk) {
     disk_lab lab(2, 2);
     lab.settle();
