@@ -49,8 +49,9 @@ using namespace resp;
 class node_cluster final : public cluster {
 public:
     node_cluster(net::loop& here, replication::node& node, const raft_frontend& consensus,
-                 prefix_change& prefixes)
-        : loop_(here), node_(node), consensus_(consensus), prefixes_(prefixes), started_(here.now()) {
+                 const placed_keys* placed, prefix_change& prefixes)
+        : loop_(here), node_(node), consensus_(consensus), placed_(placed), prefixes_(prefixes),
+          started_(here.now()) {
         node_.set_memory_gauge([this] { return used_memory(); });
     }
 
@@ -128,6 +129,11 @@ public:
 
     [[nodiscard]] std::string describe_group() const override { return consensus_.describe(); }
 
+    [[nodiscard]] std::string describe_placement() const override { return placed_->describe(); }
+
+    /// Returns null if the keyspace of the placed keys is not open.
+    [[nodiscard]] const placed_keys* placed() const noexcept { return placed_; }
+
     /// Keeps this peer loading until it has its votes, and its prefixes hide no key. Operators replace the next peer
     /// once this one answers PING.
     [[nodiscard]] net::task<> rejoin(const keyspace& keys) {
@@ -140,7 +146,7 @@ public:
             co_return;
         }
         co_await node_.until_rejoined();
-        co_await prefixes_.settle(keys, consensus_);
+        co_await prefixes_.settle(keys, consensus_, placed_);
         has_rejoined_ = true;
     }
 
@@ -148,6 +154,7 @@ private:
     net::loop& loop_;
     replication::node& node_;
     const raft_frontend& consensus_;
+    const placed_keys* placed_;
     prefix_change& prefixes_;
     net::monotonic_time started_;
     bool has_rejoined_ = false;
@@ -187,7 +194,7 @@ net::task<> sweep_expired(keyspace* keys) {
 
 /// Serves clients until the task is stopped. Then closes the listeners, so that new clients go to another peer.
 net::task<> serve_until_stopped(client_ports* doors, executor* run, replication::node* node,
-                                raft_frontend* consensus, server_options clients) {
+                                raft_frontend* consensus, const placed_keys* placed, server_options clients) {
     struct closed_at_end {
         client_ports& doors;
 
@@ -196,7 +203,7 @@ net::task<> serve_until_stopped(client_ports* doors, executor* run, replication:
 
     const closed_at_end closing{*doors};
     const tls_doors secure = doors->secure();
-    co_await serve_clients(doors->plain(), *run, *node, clients, consensus, secure);
+    co_await serve_clients(doors->plain(), *run, *node, clients, consensus, secure, placed);
 }
 
 net::task<> run_all(net::scope& children, replication::node* node, client_ports* doors, executor* run,
@@ -206,7 +213,7 @@ net::task<> run_all(net::scope& children, replication::node* node, client_ports*
     children.spawn(release_free_memory(here, &node->objects(), &node->buffers()));
     children.spawn(sweep_expired(&run->keys()));
     children.spawn(doors->watch_certificates());
-    children.spawn(serve_until_stopped(doors, run, node, consensus, clients));
+    children.spawn(serve_until_stopped(doors, run, node, consensus, around->placed(), clients));
     co_await children.join();
 }
 
@@ -258,8 +265,12 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     }
     raft_frontend consensus(node, group, *raft_values, options.consensus_prefixes, options.data,
                             node.members());
-    prefix_change prefixes(options.consensus_prefixes, options.data);
-    node_cluster around(here, node, consensus, prefixes);
+    prefix_change prefixes(options.consensus_prefixes, options.placed, options.data);
+    std::optional<placed_keys> placed;
+    if (const std::optional<placed_layout> layout = prefixes.layout()) {
+        placed.emplace(here, node, *layout);
+    }
+    node_cluster around(here, node, consensus, placed ? &*placed : nullptr, prefixes);
     const node_clock clock(here, node);
     keyspace keys(node.objects(), clock);
     executor run(keys, around,
@@ -268,8 +279,12 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
                   .multi_bytes_max = options.multi_bytes_max,
                   .consensus_prefixes = options.consensus_prefixes,
                   .scripts = options.scripts,
-                  .script_overwrite_prefixes = options.script_overwrite_prefixes});
+                  .script_overwrite_prefixes = options.script_overwrite_prefixes,
+                  .placed_prefixes = options.placed.prefixes});
     raft_values->run_scripts_with(run);
+    if (placed) {
+        placed->run_requests_with(run);
+    }
     run.access().configure(options.access);
     node.set_client_handler(node.objects().types().at<redis_value>(),
                             [&run](const auto& write) { run_client_write(run, write); });

@@ -328,6 +328,10 @@ std::uint64_t keyspace::define_raw(const std::string& name, operation_body body)
     return id;
 }
 
+void keyspace::set_companions(companion_factory factory) {
+    space_.set_companions(std::move(factory));
+}
+
 void keyspace::add_deadline_setter(detail::deadline_setter setter) {
     if (std::ranges::count(shared_.deadline_setters, setter) == 0) {
         shared_.deadline_setters.push_back(setter);

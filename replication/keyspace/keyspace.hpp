@@ -29,6 +29,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -58,6 +59,21 @@ struct request_options {
     const trace_context* trace = nullptr;
 };
 
+/// State that a program keeps beside one copy of a shard, such as an index of the objects. See
+/// keyspace::set_companions().
+class shard_companion {
+public:
+    virtual ~shard_companion() = default;
+
+    /// Removes expired data, for a type that implements expiry by itself. All copies have every change that was made
+    /// before `stable_time`. Called within a second of each change, and repeatedly while a deadline has passed, even if
+    /// the shard was idle. Returns the earliest remaining deadline, nothing if there is none, or 0 to be called again
+    /// in the next turn of the loop. All times are cluster times in microseconds.
+    [[nodiscard]] virtual std::optional<std::uint64_t> sweep(std::uint64_t stable_time) = 0;
+};
+
+using companion_factory = std::function<std::unique_ptr<shard_companion>(object_store&)>;
+
 /// The input of an operation on the replica that carries it out.
 struct operation_call {
     /// The shard. An operation may use all keys that have the same tag as `key`.
@@ -66,6 +82,8 @@ struct operation_call {
     std::string_view key;
     std::span<const std::byte> argument;
     std::optional<std::chrono::microseconds> lifetime;
+    /// Null unless keyspace::set_companions() was called.
+    shard_companion* companion = nullptr;
 };
 
 struct operation_effect {
@@ -236,7 +254,8 @@ public:
 
     /// Like node::list(), but a cursor is valid on all nodes and at any time. The level and the timeout apply to each
     /// shard. After a failure, try the same cursor again. A page examines all objects of the shards that it reaches, so
-    /// prefer large pages. A listing waits for a token, but does not extend it.
+    /// prefer large pages. A listing waits for a token, but does not extend it. The cursors of a listing ascend, and
+    /// one that was rounded down skips no key.
     template <crdt::delta_crdt T>
     [[nodiscard]] net::task<result<key_page>> list(std::string prefix, std::uint64_t cursor,
                                                    std::size_t limit, consistency_level wanted,
@@ -298,6 +317,11 @@ public:
 
     /// Returns the id of the operation. If `body` throws before it has changed an object, the call is rejected.
     [[nodiscard]] std::uint64_t define_raw(const std::string& name, operation_body body);
+
+    /// Gives each copy on this node a companion, whether the copy is new, has moved here or was restored from disk. The
+    /// store may have objects already. A companion is destroyed before its store, at the latest with the node. Call
+    /// this once, right after the keyspace was opened.
+    void set_companions(companion_factory factory);
 
     [[nodiscard]] net::task<result<operation_reply>>
     call_raw(std::uint64_t id, operation_kind kind, std::string key, bytes argument, consistency_level wanted,

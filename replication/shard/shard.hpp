@@ -122,6 +122,9 @@ public:
     /// Must be called when the member list has changed.
     void members_changed();
 
+    /// See ack_exchange::request_times().
+    void request_times(net::monotonic_time now) { delta_.acks().request_times(now); }
+
     // --- Loading and stopping.
 
     [[nodiscard]] life_cycle& life() noexcept { return life_; }

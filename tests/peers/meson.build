@@ -3,7 +3,8 @@ if is_variable('phoenix_peer')
   foreach judge : ['counters', 'partitions', 'overflow', 'throttle', 'hostile', 'operation', 'rolling', 'blocks', 'replies',
       'moving_data', 'refused_commands_leave_no_trace',
       'differences', 'traffic', 'kills', 'agreement', 'locks', 'prefixes', 'recovery', 'forgetting', 'metrics', 'top', 'large', 'members',
-      'access', 'config_file_is_not_toml', 'arguments', 'library_block_too_large', 'raft_pipeline_one_by_one']
+      'access', 'config_file_is_not_toml', 'arguments', 'library_block_too_large', 'raft_pipeline_one_by_one',
+      'placed_keys']
     test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
       suite: 'peers', is_parallel: false)
   endforeach

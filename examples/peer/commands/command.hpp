@@ -228,9 +228,9 @@ std::string_view check_subcommand(const call& c);
 /// Returns the name that the TYPE command reports for this type.
 [[nodiscard]] std::string_view name_of(redis_value::type type) noexcept;
 
-/// For a command on all keys: false if the request is invalid, or if its pattern rules out all consensus keys.
-[[nodiscard]] bool covers_consensus_keys(const key_prefixes& consensus, const command& what,
-                                         std::span<const std::string_view> request);
+/// For a command on all keys: false if the request is invalid, or if its pattern rules out all of these keys.
+[[nodiscard]] bool covers_prefixes(const key_prefixes& prefixes, const command& what,
+                                   std::span<const std::string_view> request);
 
 /// These are defined for `call` and `raft_call`.
 template <class Call>

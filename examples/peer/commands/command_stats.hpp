@@ -25,8 +25,9 @@ class cluster;
 
 /// The last entry stands for the codes that scripts invent.
 inline constexpr auto error_codes = std::to_array<std::string_view>(
-    {"CLUSTERDOWN", "ERR", "EXECABORT", "LOADING", "MISCONF", "NOAUTH", "NOPERM", "NOPROTO", "NOSCRIPT",
-     "NOTBUSY", "OOM", "TIMEOUT", "TRYAGAIN", "UNCONFIRMED", "UNKNOWN", "WRONGPASS", "WRONGTYPE", "OTHER"});
+    {"CLUSTERDOWN", "CROSSSLOT", "ERR", "EXECABORT", "LOADING", "MISCONF", "NOAUTH", "NOPERM", "NOPROTO",
+     "NOSCRIPT", "NOTBUSY", "OOM", "TIMEOUT", "TRYAGAIN", "UNCONFIRMED", "UNKNOWN", "WRONGPASS", "WRONGTYPE",
+     "OTHER"});
 
 /// Figures that the server maintains for INFO.
 struct connection_stats {

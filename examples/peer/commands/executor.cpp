@@ -1,9 +1,11 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 
 #include <peer/commands/collection_commands.hpp>
 #include <peer/commands/data_commands.hpp>
 #include <peer/commands/pubsub_commands.hpp>
+#include <peer/commands/script_commands.hpp>
 #include <peer/commands/string_commands.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
@@ -11,6 +13,7 @@
 
 #include <algorithm>
 #include <array>
+#include <limits>
 #include <string>
 #include <system_error>
 
@@ -372,11 +375,16 @@ namespace {
     return std::ranges::find(names, what.name) != names.end();
 }
 
-/// Returns the kind of keys that a request uses. Refuses the request if it mixes consensus keys and ordinary keys, or
-/// if its command is not supported for consensus keys. With `may_span`, some commands may mix them.
-[[nodiscard]] key_kind kind_of_keys(const key_prefixes& consensus, const command& what,
+constexpr std::string_view cross_slot_error = "CROSSSLOT Keys in request don't hash to the same slot: a "
+                                              "command, block or script that uses a placed key "
+                                              "can use only placed keys with the same {tag}";
+
+/// Returns the kind of keys that a request uses. Refuses the request if it mixes kinds of keys or the hash tags of placed
+/// keys, or if its command is not supported for consensus keys. With `may_span`, some commands may mix them.
+[[nodiscard]] key_kind kind_of_keys(const executor_options& options, const command& what,
                                     std::span<const std::string_view> request, bool may_span = false) {
     if (what.first_key == 0) {
+        const key_prefixes& consensus = options.consensus_prefixes;
         if (is_revision_request(request)) {
             if (!consensus.matches(request[2])) {
                 refuse(fmt::format("ERR expected a key that begins with one of {}, found {}",
@@ -395,19 +403,29 @@ namespace {
     if (end == first) [[unlikely]] {
         return what.raft_handler != nullptr ? key_kind::none : key_kind::ordinary;
     }
-    const bool is_consensus = consensus.matches(request[first]);
+    const key_kind kind = options.kind_of(request[first]);
+    bool is_split = false;
     for (std::size_t at = first + step; at < end; at += step) {
-        if (consensus.matches(request[at]) != is_consensus) {
+        const key_kind other = options.kind_of(request[at]);
+        if (other != kind ||
+            (kind == key_kind::placed && hash_tag(request[at]) != hash_tag(request[first]))) {
             if (may_span && takes_mixed_keys(what)) {
                 return key_kind::both;
             }
-            refuse("ERR a command can use either consensus keys or ordinary keys");
+            if (kind == key_kind::consensus || other == key_kind::consensus) {
+                refuse("ERR a command can use either consensus keys or ordinary keys");
+            }
+            if (!may_span || what.name != "mset") {
+                refuse(std::string(cross_slot_error));
+            }
+            is_split = true;
         }
     }
-    if (is_consensus && what.name != "watch" && what.raft_handler == nullptr && what.handler != run_eval) {
+    if (kind == key_kind::consensus && what.name != "watch" && what.raft_handler == nullptr &&
+        what.handler != run_eval) {
         refuse(fmt::format("ERR '{}' is not supported for consensus keys", what.name));
     }
-    return is_consensus ? key_kind::consensus : key_kind::ordinary;
+    return is_split ? key_kind::both : kind;
 }
 
 /// Refuses SELECT of another database than 0, and the commands on keys that follow it. SELECT is refused before it is
@@ -423,6 +441,11 @@ void check_database(const client_state& client, const command& what,
             "ERR this connection's last SELECT was refused, since the only database is 0: send SELECT 0 to "
             "use its keys");
     }
+}
+
+[[noreturn]] void refuse_all_placed_keys(const command& what) {
+    refuse(
+        fmt::format("ERR '{}' would cover placed keys, which it cannot in a block or a script", what.name));
 }
 
 [[noreturn, gnu::noinline]] void refuse_loading(const cluster& peers) {
@@ -581,7 +604,7 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
             expect_subscriber_command(*found);
         }
         check_database(client, *found, request);
-        keys = kind_of_keys(options_.consensus_prefixes, *found, request, client.block == nullptr);
+        keys = kind_of_keys(options_, *found, request, client.block == nullptr);
         if (found->first_key == 0) {
             keys = kind_of_keyless(client, *found, request, keys);
         }
@@ -596,20 +619,7 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         return refuse_request(client, request, refused.what(), reply);
     }
     if (client.block != nullptr && !found->has(command_flag::immediate)) {
-        if (keys == key_kind::ordinary && found->handler == refuse_ordinary) {
-            // The rest of the block must not run without this command.
-            return refuse_request(client, request, needs_consensus(found->name), reply);
-        }
-        if (!client.block->join(keys)) {
-            return refuse_request(
-                client, request,
-                "ERR a block with consensus keys cannot use ordinary keys. The only keyless "
-                "commands that it can contain are PING, ECHO, PUBLISH, SELECT, TIME and UNWATCH",
-                reply);
-        }
-        client.block->add(request);
-        reply.simple("QUEUED");
-        return {};
+        return queue(client, *found, keys, request, reply);
     }
     stats_.count_call(*found);
     if (keys == key_kind::consensus && client.block == nullptr) {
@@ -620,7 +630,32 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         client.last = found;
         return {.what = outcome::kind::span};
     }
+    if (keys == key_kind::placed && found->handler != run_watch && found->handler != refuse_ordinary) {
+        client.last = found;
+        return {.what = outcome::kind::place};
+    }
     return run(client, *found, request, reply);
+}
+
+outcome executor::queue(client_state& client, const command& what, key_kind keys,
+                        std::span<const std::string_view> request, reply_writer& reply) {
+    transaction& block = *client.block;
+    if (keys != key_kind::consensus && what.handler == refuse_ordinary) {
+        // The rest of the block must not run without this command.
+        return refuse_request(client, request, needs_consensus(what.name), reply);
+    }
+    const bool is_placed = keys == key_kind::placed;
+    if (is_placed ? !block.join_placed(request[static_cast<std::size_t>(what.first_key)])
+                  : !block.join(keys)) {
+        constexpr std::string_view mixed_error =
+            "ERR a block with consensus keys cannot use ordinary keys. The only keyless "
+            "commands that it can contain are PING, ECHO, PUBLISH, SELECT, TIME and UNWATCH";
+        const bool has_placed = is_placed || block.keys() == key_kind::placed;
+        return refuse_request(client, request, has_placed ? cross_slot_error : mixed_error, reply);
+    }
+    block.add(request);
+    reply.simple("QUEUED");
+    return {};
 }
 
 key_kind executor::kind_of_keyless(const client_state& client, const command& what,
@@ -629,13 +664,25 @@ key_kind executor::kind_of_keyless(const client_state& client, const command& wh
         const bool spans = what.handler == run_exec && client.block != nullptr && client.block->is_spanning();
         return spans ? key_kind::both : usual;
     }
-    const key_prefixes& prefixes = options_.consensus_prefixes;
-    if (prefixes.matches_all() && client.block != nullptr) {
+    if (options_.consensus_prefixes.matches_all() && client.block != nullptr) {
         return key_kind::consensus;
     }
+    const bool spans_placed = spans_placed_keys(what, request);
+    if (spans_placed && client.block != nullptr) {
+        refuse_all_placed_keys(what);
+    }
+    return spans_placed || spans_consensus_keys(what, request) ? key_kind::both : usual;
+}
+
+bool executor::spans_consensus_keys(const command& what, std::span<const std::string_view> request) const {
+    const key_prefixes& prefixes = options_.consensus_prefixes;
     // A cluster that does not use Raft has no group to ask.
     const bool needs_group = prefixes.matches_all() || peers_.consensus_keys() != nullptr;
-    return needs_group && covers_consensus_keys(prefixes, what, request) ? key_kind::both : usual;
+    return needs_group && covers_prefixes(prefixes, what, request);
+}
+
+bool executor::spans_placed_keys(const command& what, std::span<const std::string_view> request) const {
+    return !options_.placed_prefixes.empty() && covers_prefixes(options_.placed_prefixes, what, request);
 }
 
 outcome executor::run_locally(client_state& client, std::span<const std::string_view> request,
@@ -657,7 +704,7 @@ std::uint64_t executor::estimate_delta(const command& what, std::span<const std:
         bytes = has_one_key ? bytes + element : std::max(bytes, element);
     }
     // APPEND writes the whole value.
-    const redis_value* const found = what.handler == &run_append<call> ? keys_.find(request[1]) : nullptr;
+    const redis_value* const found = what.handler == &run_append<call> ? keys_->find(request[1]) : nullptr;
     if (found != nullptr && found->visible() == redis_value::type::string) {
         scalar::digits room;
         bytes += found->string().text(room).size();
@@ -666,7 +713,7 @@ std::uint64_t executor::estimate_delta(const command& what, std::span<const std:
 }
 
 void executor::reserve_delta(std::uint64_t bytes, std::string_view code, bool may_send) {
-    const std::uint64_t limit = keys_.delta_bytes_max();
+    const std::uint64_t limit = keys_->delta_bytes_max();
     if (bytes > limit) [[unlikely]] {
         refuse(fmt::format(
             "{} expected a write of at most {} bytes (the lowest object_bytes_max of all members), found "
@@ -711,7 +758,7 @@ outcome executor::run(client_state& client, const command& what, std::span<const
         }
         if (what.has(command_flag::write) && what.last_key == 1) {
             // A removal or renewal would ignore a hidden key, which may then reappear unchanged.
-            keys_.check_start_anew(request[1]);
+            keys_->check_start_anew(request[1]);
         }
         client.has_written = client.has_written || what.has(command_flag::write);
         call under_way{{request, reply}, *this, client};
@@ -730,7 +777,9 @@ outcome executor::run(client_state& client, const command& what, std::span<const
 outcome executor::resume(client_state& client, reply_writer& reply) {
     steps work = std::move(client.under_way);
     return reply_from(*client.last, client.reply_begin, reply, [&] {
-        refuse_if_loading(*client.last);
+        if (!is_on_shard()) {
+            refuse_if_loading(*client.last);
+        }
         const replication::operation_label label(updates_, client.last->name);
         outcome then;
         const auto begin = std::chrono::steady_clock::now();
@@ -762,11 +811,19 @@ key_kind executor::admit_scripted(client_state& client, const command& what,
     if (!allows_oom) {
         refuse_if_full(what);
     }
-    return kind_of_keys(options_.consensus_prefixes, what, request);
+    const key_kind keys = kind_of_keys(options_, what, request);
+    if (what.uses_all_keys() && spans_placed_keys(what, request)) {
+        refuse_all_placed_keys(what);
+    }
+    if (keys == key_kind::placed ? shard_tag_ != hash_tag(request[static_cast<std::size_t>(what.first_key)])
+                                 : is_on_shard() && keys != key_kind::none) {
+        refuse(std::string(cross_slot_error) + ". A script must declare one of them in KEYS");
+    }
+    return keys;
 }
 
 void executor::make_room_for_script() {
-    if (reserved_bytes_ > keys_.delta_bytes_max() / 4) {
+    if (reserved_bytes_ > keys_->delta_bytes_max() / 4) {
         static_cast<void>(peers_.mark());
         reserved_bytes_ = 0;
     }
@@ -775,11 +832,11 @@ void executor::make_room_for_script() {
 void executor::run_scripted(client_state& client, const command& what,
                             std::span<const std::string_view> request, reply_writer& reply) {
     if (const std::uint64_t bytes = estimate_delta(what, request); bytes > 0) {
-        if (reserved_bytes_ + bytes > keys_.delta_bytes_max()) {
+        if (reserved_bytes_ + bytes > keys_->delta_bytes_max()) {
             refuse(
                 fmt::format("ERR the script writes too much: its changes must fit into {} bytes (the lowest "
                             "object_bytes_max of all members)",
-                            keys_.delta_bytes_max()));
+                            keys_->delta_bytes_max()));
         }
         reserved_bytes_ += bytes;
     }
@@ -788,7 +845,7 @@ void executor::run_scripted(client_state& client, const command& what,
         step = resume(client, reply);
     }
     if (what.has(command_flag::write)) {
-        keys_.keep_together();
+        keys_->keep_together();
     }
 }
 
@@ -814,8 +871,10 @@ void executor::run_trusted(std::span<const std::string_view> request, reply_writ
     client_state caller;
     try {
         const command& what = find(caller, request);
-        if (kind_of_keys(options_.consensus_prefixes, what, request) == key_kind::consensus) {
-            refuse("ERR consensus keys can be used only by Redis clients");
+        if (const key_kind keys = kind_of_keys(options_, what, request);
+            keys == key_kind::consensus || keys == key_kind::placed) {
+            refuse(fmt::format("ERR {} keys can be used only by Redis clients",
+                               keys == key_kind::placed ? "placed" : "consensus"));
         }
         if (peers_.is_changing_prefixes()) {
             refuse_loading(peers_);
@@ -831,10 +890,64 @@ void executor::run_trusted(std::span<const std::string_view> request, reply_writ
     }
 }
 
+std::unique_ptr<transaction> executor::admit_on_shard(const raft_request& wanted) {
+    auto block = std::make_unique<transaction>(std::numeric_limits<std::size_t>::max());
+    for (const std::vector<std::string>& each : wanted.commands) {
+        const std::vector<std::string_view> request(each.begin(), each.end());
+        const command* const what = request.empty() ? nullptr : find_command(request[0]);
+        if (what == nullptr || !what->accepts(request.size()) ||
+            (what->raft_handler == nullptr && what->handler != run_eval && what->handler != run_publish)) {
+            refuse("ERR this request is not supported for placed keys");
+        }
+        refuse_if_full(*what);
+        if (const auto first = static_cast<std::size_t>(what->first_key);
+            !shard_tag_ && first != 0 && first < request.size()) {
+            shard_tag_ = hash_tag(request[first]);
+        }
+        if (wanted.is_block) {
+            block->add(request);
+        }
+    }
+    shard_tag_ = shard_tag_.value_or("");
+    return wanted.is_block ? std::move(block) : nullptr;
+}
+
+void executor::run_on_shard(keyspace& shard, const raft_request& wanted, reply_writer& reply) {
+    if (wanted.commands.empty()) {
+        return;
+    }
+    const replication::scope_exit restore(
+        [this, ordinary = std::exchange(keys_, &shard), reserved = std::exchange(reserved_bytes_, 0)] {
+            keys_ = ordinary;
+            reserved_bytes_ = reserved;
+            shard_tag_.reset();
+        });
+    client_state caller;
+    caller.protocol = wanted.protocol;
+    try {
+        caller.block = admit_on_shard(wanted);
+        if (wanted.scripts) {
+            caller.sent_scripts = &*wanted.scripts;
+            caller.login.user = parse_script_user(wanted.scripts->user);
+        }
+    } catch (const command_error& refused) {
+        stats_.count_rejection({}, refused.what());
+        return reply.error(refused.what());
+    }
+    std::vector<std::string_view> request(1, "exec");
+    if (!wanted.is_block) {
+        request.assign(wanted.commands.front().begin(), wanted.commands.front().end());
+    }
+    for (outcome step = run(caller, *find_command(request[0]), request, reply);
+         step.what == outcome::kind::pause;) {
+        step = resume(caller, reply);
+    }
+}
+
 void executor::run_queued(client_state& client, std::span<const std::string_view> request,
                           reply_writer& reply) {
     const command& what = find(client, request);
-    if (needs_authorization(client, what)) [[unlikely]] {
+    if (needs_authorization(client, what) && !is_on_shard()) [[unlikely]] {
         try {
             authorize_queued(client, request);
         } catch (const command_error& refused) {

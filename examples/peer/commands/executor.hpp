@@ -25,6 +25,7 @@
 #include <peer/commands/transaction.hpp>
 #include <peer/keyspace/key_prefixes.hpp>
 #include <peer/keyspace/keyspace.hpp>
+#include <peer/keyspace/placed_settings.hpp>
 #include <peer/protocol/command_error.hpp>
 #include <peer/protocol/protocol.hpp>
 #include <peer/protocol/raft_request.hpp>
@@ -116,6 +117,9 @@ public:
 
     /// Returns the Raft section of the reply to INFO.
     [[nodiscard]] virtual std::string describe_group() const { return {}; }
+
+    /// Returns the Placement section of the reply to INFO.
+    [[nodiscard]] virtual std::string describe_placement() const { return {}; }
 };
 
 /// The state of one connection.
@@ -159,8 +163,10 @@ struct client_state {
     bool allows_stale_reads = false;
     /// True from a refused SELECT until SELECT 0 or RESET. The client may believe that it uses another database.
     bool has_wrong_database = false;
-    /// A block of requests on consensus keys. It is kept here from EXEC until raft_connection takes it.
+    /// A block on consensus keys or placed keys, from EXEC until raft_connection or placed_connection takes it.
     std::unique_ptr<transaction> raft_block;
+    /// The scripts of a request that another peer has sent; null for a client of this peer.
+    const raft_scripts* sent_scripts = nullptr;
     /// A command that has paused, and the offset of its reply in the reply buffer.
     steps under_way;
     std::size_t reply_begin = 0;
@@ -202,6 +208,7 @@ struct outcome {
         reach,
         sync,     ///< the caller fetches all keys of `peer`, and replies with their number
         agree,    ///< the caller passes the request to raft_connection or raft_frontend
+        place,    ///< the caller passes the request to placed_connection
         span,     ///< the caller passes the request to raft_frontend::span()
         visit,    ///< the caller passes the request to answer_conflicts()
         acl_file, ///< the caller passes the request to answer_acl_file()
@@ -224,18 +231,26 @@ struct executor_options {
     std::size_t memory_max = 0;
     /// Maximum size of a MULTI block, in bytes. All other clients wait while a block runs.
     std::size_t multi_bytes_max = transaction::default_bytes_max;
-    /// The keys that the Raft group stores. All other keys are ordinary keys.
+    /// The keys that the Raft group stores.
     key_prefixes consensus_prefixes{std::vector<std::string>{"raft:"}};
     script_limits scripts = {};
     /// The ordinary keys that scripts may overwrite and delete.
     key_prefixes script_overwrite_prefixes = {};
+    /// The keys that only the replicas of their shard store, unless they are consensus keys.
+    key_prefixes placed_prefixes = {};
+
+    [[nodiscard]] key_kind kind_of(std::string_view key) const noexcept {
+        return consensus_prefixes.matches(key) ? key_kind::consensus
+               : placed_prefixes.matches(key)  ? key_kind::placed
+                                               : key_kind::ordinary;
+    }
 };
 
 class executor {
 public:
     /// `keys` and `peers` must outlive the executor.
     executor(keyspace& keys, cluster& peers, const executor_options& options = {})
-        : keys_(keys), peers_(peers), updates_(peers.updates()), options_(options) {}
+        : keys_(&keys), peers_(peers), updates_(peers.updates()), options_(options) {}
 
     executor(const executor&) = delete;
     executor& operator=(const executor&) = delete;
@@ -265,6 +280,19 @@ public:
 
     /// Runs a request on ordinary keys without pausing, for a caller that has no connection and needs no permissions.
     void run_trusted(std::span<const std::string_view> request, reply_writer& reply);
+
+    /// Runs a request on placed keys without pausing. The peer of its client has checked the permissions, except those
+    /// for the commands of scripts. Errors become the reply. A request without commands has no reply.
+    void run_on_shard(keyspace& shard, const raft_request& wanted, reply_writer& reply);
+
+    /// True during run_on_shard().
+    [[nodiscard]] bool is_on_shard() const noexcept { return shard_tag_.has_value(); }
+
+    /// For a command on all keys, these tell whether the request needs the Raft group, and the placed keys.
+    [[nodiscard]] bool spans_consensus_keys(const command& what,
+                                            std::span<const std::string_view> request) const;
+    [[nodiscard]] bool spans_placed_keys(const command& what,
+                                         std::span<const std::string_view> request) const;
 
     /// Throws command_error if the permissions for a request of a MULTI block were lost after it was queued.
     void authorize_queued(client_state& client, std::span<const std::string_view> request);
@@ -298,9 +326,10 @@ public:
         return options_.consensus_prefixes.matches(key);
     }
 
-    void prefetch(std::span<const std::span<const std::string_view>> group) { keys_.prefetch(group); }
+    void prefetch(std::span<const std::span<const std::string_view>> group) { keys_->prefetch(group); }
 
-    [[nodiscard]] keyspace& keys() noexcept { return keys_; }
+    /// Returns the ordinary keys or, during run_on_shard(), those of the shard.
+    [[nodiscard]] keyspace& keys() noexcept { return *keys_; }
 
     [[nodiscard]] cluster& peers() noexcept { return peers_; }
 
@@ -348,6 +377,11 @@ private:
     /// Returns the kind of keys for a request without named keys. `usual` is the kind without a Raft group.
     [[nodiscard]] key_kind kind_of_keyless(const client_state& client, const command& what,
                                            std::span<const std::string_view> request, key_kind usual) const;
+    /// Adds a request to the client's block, or refuses it.
+    outcome queue(client_state& client, const command& what, key_kind keys,
+                  std::span<const std::string_view> request, reply_writer& reply);
+    /// Returns the commands of a request from another peer as a block, and sets `shard_tag_`. Throws command_error.
+    [[nodiscard]] std::unique_ptr<transaction> admit_on_shard(const raft_request& wanted);
     void refuse_if_full(const command& what);
     outcome refuse_request(client_state& client, std::span<const std::string_view> request,
                            std::string_view why, reply_writer& reply);
@@ -358,7 +392,10 @@ private:
     template <class Act>
     outcome reply_from(const command& what, std::size_t begin, reply_writer& reply, Act&& act);
 
-    keyspace& keys_;
+    /// Never null.
+    keyspace* keys_;
+    /// During run_on_shard(), the hash tag of the request's first key; otherwise empty.
+    std::optional<std::string_view> shard_tag_;
     cluster& peers_;
     replication::update_log& updates_;
     const executor_options options_;

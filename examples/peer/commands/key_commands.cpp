@@ -35,7 +35,9 @@ constexpr std::uint64_t first_consensus_cursor = raft_keyspace::cursor_limit;
 [[nodiscard]] const raft_keyspace* consensus_keys_of(const call& c, std::string_view pattern = "*") {
     const cluster& peers = c.owner.peers();
     const raft_keyspace* const keys =
-        c.owner.options().consensus_prefixes.may_match(pattern) ? peers.consensus_keys() : nullptr;
+        !c.owner.is_on_shard() && c.owner.options().consensus_prefixes.may_match(pattern)
+            ? peers.consensus_keys()
+            : nullptr;
     if (keys != nullptr && !peers.has_all_consensus_keys()) {
         refuse("CLUSTERDOWN this peer is restoring its consensus keys");
     }
@@ -142,16 +144,16 @@ steps find_random_key(call c, std::uint64_t random) {
 
 } // namespace
 
-bool covers_consensus_keys(const key_prefixes& consensus, const command& what,
-                           std::span<const std::string_view> request) {
+bool covers_prefixes(const key_prefixes& prefixes, const command& what,
+                     std::span<const std::string_view> request) {
     try {
         if (what.handler == &run_scan<call>) {
-            return consensus.may_match(scan_options(request, 2).pattern);
+            return prefixes.may_match(scan_options(request, 2).pattern);
         }
         if (what.handler == &run_flushall<call>) {
             check_flush_mode(request);
         }
-        return what.handler != &run_keys<call> || consensus.may_match(request[1]);
+        return what.handler != &run_keys<call> || prefixes.may_match(request[1]);
     } catch (const command_error&) {
         return false; // the handler reports the error
     }

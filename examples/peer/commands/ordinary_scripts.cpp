@@ -1,5 +1,5 @@
-// Scripts on ordinary keys. Such a script is atomic only at its own peer, so it is limited to writes that merge with
-// those of other peers. docs/guides/redis-programs.md explains the rules.
+// Scripts on ordinary or placed keys. Such a script is atomic only at the peer that runs it, so it is limited to writes
+// that merge with those of other peers. docs/guides/redis-programs.md explains the rules.
 #include <peer/commands/command_options.hpp>
 #include <peer/commands/script_commands.hpp>
 
@@ -121,7 +121,10 @@ private:
 void run_eval(call& c) {
     script_budget own;
     script_budget& budget = c.client.runs_block ? c.client.block_budget : own;
-    const std::shared_ptr<const script> code = find_script(c.owner, c.arguments, budget);
+    const std::shared_ptr<const script> code =
+        c.client.sent_scripts != nullptr
+            ? find_sent_script(c.owner, *c.client.sent_scripts, c.arguments, budget)
+            : find_script(c.owner, c.arguments, budget);
     if (!c.client.runs_block) {
         c.owner.make_room_for_script();
     }

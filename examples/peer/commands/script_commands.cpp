@@ -4,8 +4,11 @@
 
 #include <peer/protocol/failure_reply.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
+#include <vector>
 
 namespace resp {
 
@@ -117,6 +120,39 @@ std::shared_ptr<const script> find_script(executor& run, std::span<const std::st
         refuse("ERR Can not execute a script with write flag using *_ro command.");
     }
     return code;
+}
+
+std::shared_ptr<const script> find_sent_script(executor& run, const raft_scripts& scripts,
+                                               std::span<const std::string_view> request,
+                                               script_budget& budget) {
+    const auto position = static_cast<std::size_t>(integer_argument(request[1]));
+    if (position >= scripts.texts.size()) {
+        refuse("ERR the request lacks its script");
+    }
+    if (scripts.texts[position].is_error) {
+        throw command_error(scripts.texts[position].content);
+    }
+    std::vector<std::string_view> with_source(request.begin(), request.end());
+    with_source[1] = scripts.texts[position].content;
+    return find_script(run, with_source, budget);
+}
+
+std::shared_ptr<const acl_user> parse_script_user(std::string_view text) {
+    std::vector<std::string_view> words;
+    for (std::size_t begin = 0, end = 0; begin <= text.size(); begin = end + 1) {
+        end = std::min(text.find(' ', begin), text.size());
+        if (end > begin || words.empty()) {
+            words.push_back(text.substr(begin, end - begin));
+        }
+    }
+    const auto user = std::make_shared<acl_user>(words.front());
+    try {
+        user->apply(std::span(words).subspan(1));
+    } catch (const acl_rule_error& invalid) {
+        refuse(fmt::format("ERR the peer that runs the script cannot use the rules of this user: {}",
+                           invalid.what()));
+    }
+    return user;
 }
 
 void run_script(executor& run, client_state& client, const script& code,

@@ -33,6 +33,14 @@ protected:
 [[nodiscard]] std::shared_ptr<const script>
 find_script(executor& run, std::span<const std::string_view> request, script_budget& budget);
 
+/// Like find_script(), for a request in which another peer has replaced the script by its position in `scripts`.
+[[nodiscard]] std::shared_ptr<const script> find_sent_script(executor& run, const raft_scripts& scripts,
+                                                             std::span<const std::string_view> request,
+                                                             script_budget& budget);
+
+/// Parses raft_scripts::user. Throws command_error.
+[[nodiscard]] std::shared_ptr<const acl_user> parse_script_user(std::string_view text);
+
 /// Runs a script to its end, and appends its result or its error to `reply`.
 void run_script(executor& run, client_state& client, const script& code,
                 std::span<const std::string_view> request, script_host& host, reply_writer& reply,

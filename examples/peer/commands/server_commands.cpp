@@ -354,6 +354,9 @@ void run_info(call& c) {
     if (section("Raft")) {
         text += c.owner.peers().describe_group();
     }
+    if (!c.owner.options().placed_prefixes.empty() && section("Placement")) {
+        text += c.owner.peers().describe_placement();
+    }
     if (section("CPU")) {
         rusage used{};
         ::getrusage(RUSAGE_SELF, &used);

@@ -33,13 +33,20 @@ void transaction::add(std::span<const std::string_view> request) {
     counts_.push_back(static_cast<std::uint32_t>(request.size()));
 }
 
+bool transaction::join_placed(std::string_view key) {
+    if (keys_ == key_kind::none) {
+        placed_key_ = key;
+    }
+    return join(key_kind::placed) && hash_tag(key) == hash_tag(placed_key_);
+}
+
 namespace {
 
 /// A block of this size is sent at once, since several of them could add up to more than an atomic batch holds.
 constexpr std::size_t large_block_bytes = 1024UL * 1024;
 
-/// The other peers do not know this peer's users, so the whole block is checked before it is proposed.
-void authorize_raft_block(call& c, const transaction& block) {
+/// The other peers do not know this peer's users, so the whole block is checked before it is sent to them.
+void authorize_whole_block(call& c, const transaction& block) {
     const replication::scope_exit at_end([&c] { c.client.runs_block = false; });
     c.client.runs_block = true;
     try {
@@ -78,10 +85,11 @@ void run_exec(call& c) {
     const bool has_watched = !c.client.watched.empty();
     const bool is_consensus =
         block->keys() == key_kind::consensus || (has_watched && block->keys() == key_kind::none);
-    if (is_consensus && !block->has_failed() && !block->is_too_large()) {
-        authorize_raft_block(c, *block);
+    const bool is_placed = block->keys() == key_kind::placed && !has_watched;
+    if ((is_consensus || is_placed) && !block->has_failed() && !block->is_too_large()) {
+        authorize_whole_block(c, *block);
         c.client.raft_block = std::move(block);
-        c.then.what = outcome::kind::agree;
+        c.then.what = is_placed ? outcome::kind::place : outcome::kind::agree;
         return;
     }
     c.client.watched.clear();

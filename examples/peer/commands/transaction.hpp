@@ -20,6 +20,7 @@ enum class key_kind : std::uint8_t {
     none,      ///< a command such as PING, which is allowed in any block
     ordinary,  ///< a command on ordinary keys, or a keyless command that is not `none` or `consensus`
     consensus, ///< a command on consensus keys, or PHOENIX.RAFT REVISION
+    placed,    ///< a command on placed keys that have the same hash tag
     both,      ///< a command such as SCAN, or a DEL of a mixed list
 };
 
@@ -33,7 +34,7 @@ public:
     void add(std::span<const std::string_view> request);
 
     /// Records the kind of keys that a request uses; call this before add(). Returns false if the block would then mix
-    /// ordinary and consensus keys.
+    /// kinds of keys.
     [[nodiscard]] bool join(key_kind added) noexcept {
         if (added == key_kind::both) {
             is_spanning_ = true;
@@ -42,6 +43,12 @@ public:
         keys_ = keys_ == key_kind::none ? added : keys_;
         return added == key_kind::none || added == keys_;
     }
+
+    /// Like join(), for a request that uses this placed key. Also returns false if the hash tags differ.
+    [[nodiscard]] bool join_placed(std::string_view key);
+
+    /// The first placed key of the block.
+    [[nodiscard]] const std::string& placed_key() const noexcept { return placed_key_; }
 
     [[nodiscard]] key_kind keys() const noexcept { return keys_; }
 
@@ -82,6 +89,7 @@ private:
     std::vector<std::uint32_t> sizes_;
     /// Number of arguments of each request.
     std::vector<std::uint32_t> counts_;
+    std::string placed_key_;
     std::size_t bytes_ = 0;
     std::size_t bytes_max_;
     bool has_failed_ = false;

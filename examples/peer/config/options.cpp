@@ -79,10 +79,12 @@ std::vector<std::string> load_secrets(const std::string& flag, const std::string
 
 /// Runs the library's checks. Their errors name a field, so this adds the flag that sets the field.
 void validate_node_flags(const peer_options& options) {
-    static const std::map<std::string, std::string> flags{{"members", "--member"},
-                                                          {"cluster", "--cluster"},
-                                                          {"shared_settings", "--consensus-prefix"},
-                                                          {"buffer_bytes_max", "--delta-buffer-bytes"}};
+    static const std::map<std::string, std::string> flags{
+        {"members", "--member"},
+        {"cluster", "--cluster"},
+        {"shared_settings", "--consensus-prefix, --placed-prefix"},
+        {"zone", "--zone"},
+        {"buffer_bytes_max", "--delta-buffer-bytes"}};
     try {
         options.to_node_options().validate();
     } catch (const std::exception& e) {
@@ -202,6 +204,26 @@ void add_script_flags(CLI::App& app, peer_options& made) {
         ->capture_default_str();
 }
 
+void add_placement_flags(CLI::App& app, peer_options& made) {
+    CLI::Option* const prefix = app.add_option_function<std::vector<std::string>>(
+        "--placed-prefix",
+        [&made](const std::vector<std::string>& list) { made.placed.prefixes = key_prefixes(list); },
+        "Keys that begin with this text are stored on only some peers, unless they are consensus keys; may "
+        "be "
+        "repeated. An empty text stands for all keys. Give all peers the same list");
+    bind_number(app, "--placed-shards", made.placed.layout.shards,
+                "The number of shards for placed keys; about ten for each peer that the cluster will have",
+                whole_number{1, 4096})
+        ->needs(prefix)
+        ->capture_default_str();
+    bind_number(app, "--placed-factor", made.placed.layout.factor,
+                "The number of peers that store each placed key", whole_number{1, 64})
+        ->needs(prefix)
+        ->capture_default_str();
+    app.add_option("--zone", made.zone,
+                   "This peer's rack or data centre. The copies of a placed key go to different zones");
+}
+
 } // namespace
 
 phoenix::replication::node_options peer_options::to_node_options() const {
@@ -225,6 +247,10 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     options.admits_restrictive_nodes = admits_restrictive_nodes;
     options.software = "phoenix-peer " PHOENIX_VERSION_STRING;
     options.shared_settings = "--consensus-prefix " + consensus_prefixes.to_string();
+    if (placed.is_enabled()) {
+        options.shared_settings += ' ' + placed.to_string();
+    }
+    options.zone = zone;
     options.session = session;
     options.repair.interval = repair_interval;
     if (repairs_by_tree_only) {
@@ -445,6 +471,7 @@ parsed_options parse_options(int argc, char** argv) {
     app.add_flag(
         "--strict-nx", made.strict_nx,
         "Refuse SET with NX and an expiry: clients use it as a lock, but two peers may both grant it");
+    add_placement_flags(app, made);
     add_script_flags(app, made);
     bind_number(app, "--client-keepalive", made.client_keepalive,
                 "Seconds of silence after which a client is probed. If it does not answer within the same "
@@ -483,6 +510,9 @@ parsed_options parse_options(int argc, char** argv) {
         access.apply(app, made);
         if (!prefixes.empty()) {
             made.consensus_prefixes = key_prefixes(std::move(prefixes));
+        }
+        if (made.placed.is_enabled() && made.consensus_prefixes.matches_all()) {
+            throw std::invalid_argument("--placed-prefix has no effect, since all keys are consensus keys");
         }
         if (app.count("--metrics") > 0) {
             made.metrics = read_address("--metrics", metrics);

@@ -62,6 +62,8 @@ struct peer_options {
     phoenix::codec::compression snapshot_compression = phoenix::codec::compression::zlib;
     bool strict_nx = false; ///< see executor_options
     key_prefixes consensus_prefixes = executor_options().consensus_prefixes;
+    placed_settings placed;
+    std::string zone;
     script_limits scripts;
     key_prefixes script_overwrite_prefixes;
     std::chrono::seconds client_keepalive{300};

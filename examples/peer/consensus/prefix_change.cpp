@@ -4,19 +4,25 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
+#include <phoenix/replication/shard/persistence/inspection.hpp>
 
 #include <peer/commands/command.hpp>
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <stdexcept>
 #include <utility>
 
 namespace resp {
 
 namespace {
+
+/// Stands for the settings of the placed keys in a restored backup.
+constexpr std::string_view unrecorded_placement = "not recorded";
 
 [[nodiscard]] std::string prefix_file_in(const std::string& directory) {
     return directory + "/consensus-prefixes";
@@ -38,8 +44,8 @@ namespace {
 
 } // namespace
 
-prefix_change::prefix_change(key_prefixes wanted, const std::string& directory)
-    : wanted_(std::move(wanted)), directory_(directory),
+prefix_change::prefix_change(key_prefixes wanted, placed_settings placed, const std::string& directory)
+    : wanted_(std::move(wanted)), placed_(std::move(placed)), directory_(directory),
       former_(executor_options().consensus_prefixes.to_string()) {
     if (directory.empty()) {
         return;
@@ -50,27 +56,57 @@ prefix_change::prefix_change(key_prefixes wanted, const std::string& directory)
             throw std::runtime_error("--data: cannot read " + path);
         }
         std::getline(record, former_);
+        std::getline(record, former_placed_);
+    }
+    const std::optional<placed_layout> before = placed_layout::parse(former_placed_);
+    if (before && layout() != before) {
+        throw std::runtime_error(fmt::format("--data: expected {}, as before, found {}. To change these, "
+                                             "delete the placed keys, and start all "
+                                             "peers once without --placed-prefix",
+                                             before->to_string(), placed_.layout.to_string()));
+    }
+    if (!former_placed_.empty() && !layout()) {
+        throw std::runtime_error(
+            "--data: the directory has shards of placed keys: expected the --placed-prefix, "
+            "--placed-shards and --placed-factor with which they were written");
     }
     if (former_ != wanted_.to_string()) {
         obstacle_ = fmt::format("--consensus-prefix {} is new to this peer, which checks its keys once it "
                                 "has loaded them. All peers need the same list",
                                 wanted_.to_string());
+    } else if (former_placed_ != placed_.to_string()) {
+        obstacle_ = fmt::format("--placed-prefix {} is new to this peer, which checks its keys once it has "
+                                "loaded them. All peers need the same list",
+                                placed_.prefixes.to_string());
     }
 }
 
-net::task<> prefix_change::require_check(const std::string& directory) {
-    return record_prefixes(directory, "");
+std::optional<placed_layout> prefix_change::layout() const {
+    return placed_.is_enabled() ? placed_.layout : placed_layout::parse(former_placed_);
 }
 
-net::task<> prefix_change::settle(const keyspace& ordinary, const raft_frontend& consensus) {
+net::task<> prefix_change::require_check(std::string directory) {
+    const std::function<void(const replication::record&)> ignore = [](const replication::record&) {
+    };
+    const replication::directory_report found = co_await replication::inspect_directory(directory, ignore);
+    const std::string lines = found.shards.empty() ? "" : fmt::format("\n{}", unrecorded_placement);
+    co_await record_prefixes(directory, lines);
+}
+
+net::task<> prefix_change::settle(const keyspace& ordinary, const raft_frontend& consensus,
+                                  const placed_keys* placed) {
     if (!is_pending()) {
         co_return;
     }
     // The ordinary keys come last, since more of them can arrive during the wait for a majority.
     co_await check_consensus(consensus);
+    if (!former_placed_.empty()) {
+        placement::keyspace& space = placed->space();
+        co_await check_placed(space);
+    }
     co_await check_ordinary(ordinary);
-    const std::string line = wanted_.to_string();
-    co_await record_prefixes(directory_, line);
+    const std::string lines = wanted_.to_string() + (placed_.is_enabled() ? '\n' + placed_.to_string() : "");
+    co_await record_prefixes(directory_, lines);
     obstacle_.clear();
 }
 
@@ -79,7 +115,7 @@ net::task<> prefix_change::check_ordinary(const keyspace& keys) {
     for (std::size_t index = keys.next_index(0); index != replication::no_index;
          index = keys.next_index(index)) {
         const keyspace::item found = keys.at(index);
-        if (found.is_visible && wanted_.matches(found.key)) {
+        if (found.is_visible && (wanted_.matches(found.key) || placed_.prefixes.matches(found.key))) {
             const std::string obstacle = describe_hidden("ordinary", found.key);
             co_await wait_because(obstacle);
             continue;
@@ -110,13 +146,50 @@ net::task<> prefix_change::check_consensus(const raft_frontend& consensus) {
     }
 }
 
+net::task<> prefix_change::check_placed(placement::keyspace& space) {
+    // All shards are checked. Otherwise, a peer without a hidden key could create another key of the same name.
+    constexpr std::size_t limit = 16'384;
+    constexpr net::nanoseconds timeout = std::chrono::seconds(5);
+    const replication::consistency_level level = replication::consistency_level::local;
+    const std::string all;
+    const auto is_hidden = [this](const std::string& key) {
+        return wanted_.matches(key) || !placed_.prefixes.matches(key);
+    };
+    for (std::uint64_t cursor = 0;;) {
+        const replication::result<replication::key_page> page =
+            co_await space.list_raw(nullptr, all, cursor, limit, level, timeout);
+        const auto hidden = std::ranges::find_if(page.value.keys, is_hidden);
+        if (hidden != page.value.keys.end()) {
+            const std::string obstacle = describe_hidden("placed", *hidden);
+            co_await wait_because(obstacle);
+        } else if (page) {
+            cursor = page.value.next;
+            if (cursor == 0) {
+                co_return;
+            }
+        } else if (const placement::space_status here = space.status();
+                   here.has_started && here.objects == 0) {
+            co_return; // the other peers may have passed the check, and no longer open the keyspace
+        } else {
+            const std::string obstacle =
+                "a change of the prefixes needs a replica of each shard: " + page.reason;
+            co_await wait_because(obstacle);
+        }
+    }
+}
+
 std::string prefix_change::describe_hidden(std::string_view kind, std::string_view key) const {
     constexpr std::size_t shown_bytes_max = 200;
+    const std::string placed_flags = former_placed_ == placed_.to_string()
+                                         ? ""
+                                         : fmt::format("; the flags for placed keys were {}, and are {}",
+                                                       former_placed_.empty() ? "absent" : former_placed_,
+                                                       placed_.is_enabled() ? placed_.to_string() : "absent");
     return fmt::format(
         "the new prefixes are refused, since they would hide the {} key {}. Start all peers with the former "
-        "ones, and delete such keys first (--consensus-prefix was {}, and is {})",
+        "ones, and delete such keys first (--consensus-prefix was {}, and is {}{})",
         kind, quote_key(key.substr(0, shown_bytes_max)), former_.empty() ? "not recorded" : former_,
-        wanted_.to_string());
+        wanted_.to_string(), placed_flags);
 }
 
 net::task<> prefix_change::wait_because(std::string obstacle) {

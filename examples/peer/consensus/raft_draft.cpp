@@ -32,24 +32,6 @@ void for_each_written_key(const command& what, std::span<const std::string_view>
            std::visit([](const auto& content) { return content.size(); }, value->content) > elements_max;
 }
 
-/// Parses raft_scripts::user. Throws command_error.
-[[nodiscard]] std::shared_ptr<const acl_user> parse_script_user(std::string_view text) {
-    std::vector<std::string_view> words;
-    for (std::size_t begin = 0, end = 0; begin <= text.size(); begin = end + 1) {
-        end = std::min(text.find(' ', begin), text.size());
-        if (end > begin || words.empty()) {
-            words.push_back(text.substr(begin, end - begin));
-        }
-    }
-    const auto user = std::make_shared<acl_user>(words.front());
-    try {
-        user->apply(std::span(words).subspan(1));
-    } catch (const acl_rule_error& invalid) {
-        refuse(fmt::format("ERR the leader cannot use the rules of this user: {}", invalid.what()));
-    }
-    return user;
-}
-
 } // namespace
 
 // --- The overlay.
@@ -151,11 +133,11 @@ void raft_draft::run_request(const raft_request& wanted, reply_writer& reply) {
     }
     script_budget budget;
     for (const std::vector<std::string>& each : wanted.commands) {
-        std::vector<std::string_view> request(each.begin(), each.end());
+        const std::vector<std::string_view> request(each.begin(), each.end());
         const command* const what = find_valid_command(request);
         const std::size_t begin = reply.size();
         if (wanted.scripts && what != nullptr && what->handler == run_eval) {
-            run_eval_command(*wanted.scripts, std::move(request), reply, budget);
+            run_eval_command(*wanted.scripts, request, reply, budget);
         } else {
             run_command(what, request, reply);
         }
@@ -173,22 +155,14 @@ void raft_draft::run_request(const raft_request& wanted, reply_writer& reply) {
     }
 }
 
-void raft_draft::run_eval_command(const raft_scripts& scripts, std::vector<std::string_view> request,
-                                  reply_writer& reply, script_budget& budget) {
+void raft_draft::run_eval_command(const raft_scripts& scripts, arguments request, reply_writer& reply,
+                                  script_budget& budget) {
     try {
-        const auto position = static_cast<std::size_t>(integer_argument(request[1]));
-        if (position >= scripts.texts.size()) {
-            refuse("ERR the request lacks its script");
-        }
-        request[1] = scripts.texts[position].content;
-        if (scripts.texts[position].is_error) {
-            return reply.error(request[1]);
-        }
+        const std::shared_ptr<const script> code = find_sent_script(run_, scripts, request, budget);
         if (user_ != scripts.user) {
             client_.login.user = parse_script_user(scripts.user);
             user_ = scripts.user;
         }
-        const std::shared_ptr<const script> code = find_script(run_, request, budget);
         run_script(run_, client_, *code, request, *this, reply, budget);
     } catch (const command_error& refused) {
         reply.error(refused.what());

@@ -40,8 +40,8 @@ private:
     /// False if a request without scripts needs all keys, or the copy of a large collection.
     [[nodiscard]] bool can_predict(const raft_request& wanted) const;
     void run_request(const raft_request& wanted, reply_writer& reply);
-    void run_eval_command(const raft_scripts& scripts, std::vector<std::string_view> request,
-                          reply_writer& reply, script_budget& budget);
+    void run_eval_command(const raft_scripts& scripts, arguments request, reply_writer& reply,
+                          script_budget& budget);
     void execute(const command& what, key_kind keys, arguments request, reply_writer& reply) override;
     /// Runs a command, and adds it to `effects_` if it is a successful write. `what` may be null.
     void run_command(const command* what, arguments request, reply_writer& reply);

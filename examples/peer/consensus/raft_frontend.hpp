@@ -41,7 +41,9 @@ public:
     [[nodiscard]] net::task<> answer(std::span<const std::string_view> request, reply_writer& reply);
 
     /// See answer_spanning().
-    [[nodiscard]] net::task<> span(const call& request) { return answer_spanning(group_, keys_, request); }
+    [[nodiscard]] net::task<> span(const call& request, placed_connection* placed) {
+        return answer_spanning(group_, keys_, placed, request);
+    }
 
     [[nodiscard]] raft_copies& copies() noexcept { return copies_; }
 

@@ -1,7 +1,8 @@
-// Requests on both kinds of keys: KEYS, FLUSHALL and the like, and DEL, EXISTS or MGET of a mixed list.
+// Requests on several kinds of keys, or on several shards: KEYS, FLUSHALL and the like, and DEL, EXISTS, MGET or MSET of
+// a mixed list.
 //
-// The consensus keys come first. If the Raft group does not answer, no ordinary key is changed. The two parts are not
-// atomic together.
+// A write changes the consensus keys first, then the placed keys, and then the ordinary keys. It ends with the first
+// part that fails. The parts are not atomic together.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -9,10 +10,13 @@
 
 #include <peer/commands/command.hpp>
 #include <peer/keyspace/raft_keyspace.hpp>
+#include <peer/placed/placed_connection.hpp>
 
 namespace resp {
 
 /// Answers a request whose outcome was outcome::kind::span. Errors become the reply. `keys` is the state of `group`.
-[[nodiscard]] net::task<> answer_spanning(raft::group group, const raft_keyspace& keys, call request);
+/// `placed` is null if there are no placed keys.
+[[nodiscard]] net::task<> answer_spanning(raft::group group, const raft_keyspace& keys,
+                                          placed_connection* placed, call request);
 
 } // namespace resp

@@ -23,6 +23,8 @@ public:
         return (key.empty() || first_bytes_[static_cast<unsigned char>(key.front())]) && search(key);
     }
 
+    [[nodiscard]] bool empty() const noexcept { return prefixes_.empty(); }
+
     [[nodiscard]] bool matches_all() const noexcept { return matches({}); }
 
     /// False if the characters before the first special one rule out that a glob pattern matches any of these keys.
@@ -41,6 +43,11 @@ private:
     /// True for the bytes with which a matching key can begin, so that most other keys need no search.
     std::array<bool, 256> first_bytes_{};
 };
+
+/// Returns the characters of a glob pattern before the first special one.
+[[nodiscard]] inline std::string_view literal_prefix(std::string_view pattern) noexcept {
+    return pattern.substr(0, pattern.find_first_of("*?[\\"));
+}
 
 /// Returns a key in quotation marks, for messages. Bytes other than printable ASCII are escaped, as in redis-cli.
 [[nodiscard]] std::string quote_key(std::string_view key);

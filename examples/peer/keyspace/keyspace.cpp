@@ -220,6 +220,11 @@ unix_milliseconds keyspace::sweep_limit() {
     return std::min(swept_until_, settled);
 }
 
+unix_milliseconds keyspace::next_deadline() const noexcept {
+    return std::min(waiting_.size() > 0 ? waiting_.earliest() : never,
+                    expired_.size() > 0 ? expired_.earliest() : never);
+}
+
 bool keyspace::sweep() {
     if (noted_.size() > 4 * indices() + sweep_size) {
         noted_.resize(indices());

@@ -108,6 +108,9 @@ public:
     /// Deletes a limited number of expired keys, if that is safe yet. Returns true if there may be more.
     [[nodiscard]] bool sweep();
 
+    /// Returns a time before which sweep() has nothing to do; `never` if no key has a deadline.
+    [[nodiscard]] unix_milliseconds next_deadline() const noexcept;
+
     [[nodiscard]] const expiry_clock& clock() const noexcept { return clock_; }
 
     [[nodiscard]] client_clock& clients() noexcept { return clients_; }

@@ -1,4 +1,4 @@
-// A request on consensus keys, as it is stored in the Raft log.
+// A request on consensus keys, as it is stored in the Raft log. Requests on placed keys travel in the same form.
 #pragma once
 
 #include <array>

@@ -18,6 +18,7 @@
 
 #include <peer/commands/acl_file.hpp>
 #include <peer/commands/command.hpp>
+#include <peer/placed/placed_connection.hpp>
 #include <peer/protocol/client_stream.hpp>
 #include <peer/protocol/timeout.hpp>
 #include <peer/server/admission.hpp>
@@ -88,6 +89,8 @@ struct service {
     replication::node& node;
     /// Null if this server does not support consensus keys.
     raft_frontend* consensus;
+    /// Null if there are no placed keys.
+    const placed_keys* placed;
     const server_options& options;
     /// Until this time, a request that arrives during loading waits, instead of being refused.
     net::monotonic_time opening_until;
@@ -229,6 +232,9 @@ private:
     /// Answers or proposes a request that needs the Raft group.
     net::task<> agree(outcome::kind what);
 
+    /// Returns null if there are no placed keys.
+    [[nodiscard]] placed_connection* placed();
+
     [[nodiscard]] bool owes_raft_replies() const noexcept {
         return raft_ != nullptr && raft_->owes_replies();
     }
@@ -317,6 +323,8 @@ private:
     reply_writer reply_;
     /// Null until the client uses a consensus key.
     std::unique_ptr<raft_connection> raft_;
+    /// Null until placed() is called.
+    std::unique_ptr<placed_connection> placed_;
     std::size_t request_bytes_ = 0;
     std::size_t slice_ = 0;
     std::uint64_t sent_bytes_ = 0; ///< bytes of the backlog that were sent
@@ -516,8 +524,8 @@ net::task<bool> connection::answer(const outcome& asked) {
     const reply_writer& reply = next_reply();
     const std::size_t begin = reply.size();
     const bool goes_on = co_await await_reply(asked);
-    // A spanning request runs partly in the executor, and so counts its own reply.
-    if (goes_on && asked.what != outcome::kind::span) {
+    // Spanning requests and those on placed keys run partly in an executor, and so count their own replies.
+    if (goes_on && asked.what != outcome::kind::span && asked.what != outcome::kind::place) {
         all_.run.stats().count_reply(*state_.last, reply.since(begin));
     }
     co_return goes_on;
@@ -528,6 +536,9 @@ net::task<bool> connection::await_reply(const outcome& asked) {
     case outcome::kind::agree:
     case outcome::kind::span:
         co_await agree(asked.what);
+        co_return true;
+    case outcome::kind::place:
+        co_await watching_presence(placed()->execute(requests_.arguments(), reply_));
         co_return true;
     case outcome::kind::visit: {
         const auto permit = co_await all_.visits.acquire();
@@ -565,12 +576,19 @@ bool connection::count_request() {
     return request_bytes_ <= small || all_.request_bytes <= all_.options.total_request_bytes_max;
 }
 
+placed_connection* connection::placed() {
+    if (placed_ == nullptr && all_.placed != nullptr) {
+        placed_ = std::make_unique<placed_connection>(*all_.placed, all_.run, state_);
+    }
+    return placed_.get();
+}
+
 net::task<> connection::agree(outcome::kind what) {
     if (all_.consensus == nullptr) {
         reply_.error("ERR this server has no consensus keys");
     } else if (what == outcome::kind::span) {
         const call request{{requests_.arguments(), reply_}, all_.run, state_};
-        co_await watching_presence(all_.consensus->span(request));
+        co_await watching_presence(all_.consensus->span(request, placed()));
     } else if (state_.last->has(command_flag::admin) && !is_revision_request(requests_.arguments())) {
         co_await watching_presence(all_.consensus->answer(requests_.arguments(), reply_));
     } else {
@@ -677,15 +695,29 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
         const net::nanoseconds timeout = asked.needs_local ? asked.at_most : net::nanoseconds(0);
         here = co_await commit_within(timeout);
     }
-    std::size_t group_copies = std::numeric_limits<std::size_t>::max();
+    std::size_t copies_max = std::numeric_limits<std::size_t>::max();
     if (state_.last_raft_write != raft::log_index()) {
         const timed_wait wait_for_group = [&](net::nanoseconds timeout) {
-            return all_.consensus->copies().wait(state_.last_raft_write, asked, timeout, group_copies);
+            return all_.consensus->copies().wait(state_.last_raft_write, asked, timeout, copies_max);
         };
         const bool is_there = co_await wait_idly(wait_for_group, due);
         if (!is_there) {
             co_return false;
         }
+    }
+    if (placed_ != nullptr && placed_->has_written()) {
+        // The first replica takes the place of this peer, so that WAIT 1 means two copies at every peer.
+        const std::size_t needed = asked.nodes > 0 || asked.needs_local ? asked.nodes + 1 : 0;
+        std::size_t replicas = 0;
+        const timed_wait wait_for_replicas = [&](net::nanoseconds timeout) {
+            return placed_->wait(needed, is_durable, timeout, replicas);
+        };
+        const bool is_there = co_await wait_idly(wait_for_replicas, due);
+        if (!is_there) {
+            co_return false;
+        }
+        here = replicas > 0 ? here : 0;
+        copies_max = std::min(copies_max, std::max<std::size_t>(replicas, 1) - 1);
     }
     if (!is_met) {
         const bool is_there = co_await wait_idly(wait, due);
@@ -701,7 +733,7 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
         copies =
             node.acknowledged(asked.mark, wanted).value.others; // more may have arrived during the commit
     }
-    reply_.integer(static_cast<std::int64_t>(std::min(copies, group_copies)));
+    reply_.integer(static_cast<std::int64_t>(std::min(copies, copies_max)));
     co_return true;
 }
 
@@ -1055,12 +1087,14 @@ net::listener_options client_listener_options(std::chrono::seconds keepalive) {
 }
 
 net::task<> serve_clients(std::span<net::listener> doors, executor& run, replication::node& node,
-                          server_options options, raft_frontend* consensus, tls_doors secure) {
+                          server_options options, raft_frontend* consensus, tls_doors secure,
+                          const placed_keys* placed) {
     net::loop& here = co_await net::this_loop();
     run.traffic().clients_max = options.clients_max;
     service all{run,
                 node,
                 consensus,
+                placed,
                 options,
                 here.now() + options.opening_max,
                 net::turn_budget(here, long_request_bytes_a_turn)};

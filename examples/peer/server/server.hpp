@@ -14,6 +14,7 @@
 #include <peer/commands/conflict_commands.hpp>
 #include <peer/commands/executor.hpp>
 #include <peer/consensus/raft_frontend.hpp>
+#include <peer/placed/placed_keys.hpp>
 #include <peer/protocol/protocol.hpp>
 
 #include <chrono>
@@ -67,9 +68,10 @@ struct tls_doors {
 [[nodiscard]] net::listener_options client_listener_options(std::chrono::seconds keepalive);
 
 /// Serves clients until the task is stopped or all `doors` are closed. All arguments must outlive the task. If
-/// `consensus` is null, requests on consensus keys are refused.
+/// `consensus` is null, requests on consensus keys are refused. `placed` is needed if `run` has placed prefixes.
 [[nodiscard]] net::task<> serve_clients(std::span<net::listener> doors, executor& run,
                                         replication::node& node, server_options options,
-                                        raft_frontend* consensus = nullptr, tls_doors secure = {});
+                                        raft_frontend* consensus = nullptr, tls_doors secure = {},
+                                        const placed_keys* placed = nullptr);
 
 } // namespace resp

@@ -60,9 +60,9 @@ const object_type& requested_type(const service_state& shared, std::uint64_t id)
 }
 
 operation_effect carry_out(const service_state& shared, object_store& objects, change_feed& changes,
-                           const codec::placement_request& request) {
+                           shard_companion* companion, const codec::placement_request& request) {
     using action = codec::placement_action;
-    operation_call input{objects, changes, request.key, request.argument, std::nullopt};
+    operation_call input{objects, changes, request.key, request.argument, std::nullopt, companion};
     if (request.lifetime_us) {
         input.lifetime = std::chrono::microseconds(*request.lifetime_us);
     }

@@ -14,7 +14,8 @@ namespace phoenix::replication::placement::detail {
 
 /// Carries out a write or a read of one key. Passes on the exceptions of the store and of the operation.
 [[nodiscard]] operation_effect carry_out(const service_state& shared, object_store& objects,
-                                         change_feed& changes, const codec::placement_request& request);
+                                         change_feed& changes, shard_companion* companion,
+                                         const codec::placement_request& request);
 
 [[nodiscard]] codec::placement_reply failure_reply(codec::reply_status status, std::error_code cause,
                                                    std::string reason);

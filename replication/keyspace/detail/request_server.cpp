@@ -23,11 +23,12 @@ constexpr std::size_t listed_per_turn = 4096;
     return {.status = reply_status::elsewhere, .error = "the shard is moving"};
 }
 
-[[nodiscard]] operation_effect carry_out_write(const service_state& shared, replication::detail::shard& data,
+[[nodiscard]] operation_effect carry_out_write(const service_state& shared, shard_copy& copy,
                                                const codec::placement_request& request) {
+    replication::detail::shard& data = copy.data();
     operation_effect effect;
     const auto write = [&] {
-        effect = carry_out(shared, data.objects(), data.subscribers().changes(), request);
+        effect = carry_out(shared, data.objects(), data.subscribers().changes(), copy.companion(), request);
     };
     if (const auto trace = trace_context::parse(request.traceparent, request.tracestate);
         trace && trace->is_sampled()) {
@@ -113,7 +114,7 @@ std::optional<codec::placement_reply> request_server::begin(net::monotonic_time 
             open.scan.emplace(request.target != 0 ? &requested_type(shared_, request.target) : nullptr,
                               request.key, crdt::decode<key_scan::query>(request.argument));
         } else if (!request.is_read()) {
-            operation_effect effect = carry_out_write(shared_, data, request);
+            operation_effect effect = carry_out_write(shared_, *shard_.copy(), request);
             open.has_own_delta = effect.has_own_delta;
             open.value = std::move(effect.value);
             open.awaits_disk = data.has_disk() &&
@@ -192,7 +193,9 @@ codec::placement_reply request_server::count(open_request& open) {
 bool request_server::read(open_request& open, std::size_t& budget) {
     replication::detail::shard& data = shard_.copy()->data();
     if (!open.scan) {
-        open.value = carry_out(shared_, data.objects(), data.subscribers().changes(), open.request).value;
+        open.value = carry_out(shared_, data.objects(), data.subscribers().changes(),
+                               shard_.copy()->companion(), open.request)
+                         .value;
         issue_token(open);
     } else if (open.scan->advance(data.objects(), budget)) {
         open.value = crdt::encode(open.scan->found());

@@ -95,6 +95,8 @@ struct space_state {
     /// The number of shards that are receiving their first data; at most placement_options::moves_max.
     std::size_t moves = 0;
     space_counters counters = {};
+    /// Empty if the copies have no companions.
+    companion_factory make_companion = {};
 };
 
 } // namespace phoenix::replication::placement::detail

@@ -52,6 +52,7 @@ void shard_copy::drop() noexcept {
     }
     data_.close();
     watches_.clear();
+    companion_ = nullptr;
     placed_->set_host(nullptr);
     is_dropped_ = true;
     work_.set();
@@ -189,11 +190,46 @@ void shard_copy::answer_inspectors(const protocol_output& produced) {
     }
 }
 
+// --- The companion.
+
+shard_companion* shard_copy::companion() {
+    if (companion_ == nullptr && space_.make_companion) {
+        companion_ = space_.make_companion(data_.objects());
+    }
+    return companion_.get();
+}
+
+net::monotonic_time shard_copy::sweep(net::monotonic_time now) {
+    // A copy that is loading does not know all members yet.
+    if (companion() == nullptr || data_.phase() != codec::node_phase::open) {
+        return net::no_deadline;
+    }
+    if (now < next_sweep_) {
+        return next_sweep_;
+    }
+    const std::optional<std::uint64_t> deadline = companion_->sweep(data_.progress().stable_time());
+    constexpr net::nanoseconds interval = std::chrono::milliseconds(500);
+    next_sweep_ = net::later(now, deadline == 0U ? net::nanoseconds(1) : interval);
+    if (!deadline) {
+        return net::no_deadline;
+    }
+    const std::uint64_t time = data_.objects().wall_time();
+    if (*deadline <= time) {
+        data_.request_times(now);
+        return next_sweep_;
+    }
+    // The cluster time may be corrected meanwhile.
+    constexpr std::uint64_t rest_max_us = 60'000'000;
+    const std::chrono::microseconds rest(std::min(*deadline - time, rest_max_us));
+    return std::max(next_sweep_, net::later(now, rest));
+}
+
 // --- Ticks.
 
 net::monotonic_time shard_copy::tick(net::monotonic_time now) {
     protocol_output& out = space_.shared.out;
     protocol_output produced;
+    const net::monotonic_time sweep_due = sweep(now);
     work_.reset();
     try {
         data_.before_tick();
@@ -220,7 +256,7 @@ net::monotonic_time shard_copy::tick(net::monotonic_time now) {
     // Subscribers are called in a later turn, so that they never see the keyspace in the middle of a tick.
     data_.notify(true);
     data_.advance();
-    net::monotonic_time due = std::min(data_.life().next(), data_.objects().pack(now));
+    net::monotonic_time due = std::min({sweep_due, data_.life().next(), data_.objects().pack(now)});
     for (const protocol* const each : protocols_) {
         due = std::min(due, each->next_tick());
     }

@@ -69,6 +69,9 @@ public:
 
     [[nodiscard]] watch_server& watches() noexcept { return watches_; }
 
+    /// Creates the companion on first use. Returns null if the keyspace has no companions.
+    [[nodiscard]] shard_companion* companion();
+
     [[nodiscard]] const member_list& members() const noexcept { return list_; }
 
     void add_member(node_id node);
@@ -92,6 +95,8 @@ private:
     };
 
     [[nodiscard]] static net::task<> serve(net::scope& children, shard_copy* self);
+    /// Lets the companion remove expired data. Returns the latest time for the next call.
+    [[nodiscard]] net::monotonic_time sweep(net::monotonic_time now);
     void tick_protocols(net::monotonic_time now, protocol_output& produced);
     void send_in_envelopes(link_id link, const channel& to, const protocol_output& produced) const;
     void answer_inspectors(const protocol_output& produced);
@@ -104,6 +109,9 @@ private:
     member_exchange& exchange_ = placed_->exchange;
     replication::detail::shard& data_ = placed_->data;
     watch_server watches_{space_.shared, data_};
+    std::unique_ptr<shard_companion> companion_;
+    /// No sweep begins before this time.
+    net::monotonic_time next_sweep_{};
     /// Begins with `exchange_`.
     std::vector<protocol*> protocols_;
     std::map<link_id, channel> channels_;

@@ -31,6 +31,8 @@ public:
     /// Compares this node's copies with those of a peer, or of all peers if `peer` is 0.
     void repair_now(node_id peer);
 
+    void set_companions(companion_factory factory) { space_.make_companion = std::move(factory); }
+
     void link_up(link_id link);
     void link_down(net::monotonic_time now, link_id link) noexcept;
     void receive(net::monotonic_time now, link_id link, const codec::placement_copies& message);

@@ -1,0 +1,99 @@
+#include <peer/placed/placed_keys.hpp>
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <span>
+
+namespace resp {
+
+namespace {
+
+/// The keys in one copy of a shard, and their clock.
+class shard_keys final : public placement::shard_companion, private expiry_clock {
+public:
+    shard_keys(net::loop& here, replication::object_store& objects)
+        : loop_(here), objects_(objects), keys_(objects, *this) {}
+
+    [[nodiscard]] keyspace& keys() noexcept { return keys_; }
+
+    [[nodiscard]] std::optional<std::uint64_t> sweep(std::uint64_t stable_us) override {
+        stable_time_ = stable_us / 1000;
+        if (keys_.sweep()) {
+            return 0;
+        }
+        const unix_milliseconds deadline = keys_.next_deadline();
+        return deadline < never / 1000 ? std::optional(deadline * 1000) : std::nullopt;
+    }
+
+private:
+    [[nodiscard]] unix_milliseconds now() const override { return objects_.wall_time() / 1000; }
+
+    [[nodiscard]] unix_milliseconds stable_time() const override { return stable_time_; }
+
+    [[nodiscard]] unix_milliseconds wall_time() const override {
+        const auto since_1970 = loop_.wall_now().time_since_epoch();
+        return static_cast<unix_milliseconds>(
+            std::chrono::duration_cast<std::chrono::milliseconds>(since_1970).count());
+    }
+
+    net::loop& loop_;
+    const replication::object_store& objects_;
+    unix_milliseconds stable_time_ = 0;
+    keyspace keys_;
+};
+
+} // namespace
+
+placed_keys::placed_keys(net::loop& here, replication::node& node, placed_layout layout)
+    : space_(node.open_keyspace({.name = "keys", .shards = layout.shards, .factor = layout.factor})),
+      operation_(space_.define_raw(
+          "resp.request", [this](const placement::operation_call& input) { return carry_out(input); })) {
+    space_.set_companions(
+        [&here](replication::object_store& objects) { return std::make_unique<shard_keys>(here, objects); });
+}
+
+placement::operation_effect placed_keys::carry_out(const placement::operation_call& input) const {
+    const raft_request wanted = raft_request::decode(input.argument);
+    keyspace& keys = dynamic_cast<shard_keys&>(*input.companion).keys();
+    // The peer of the client accepts no larger result.
+    reply_writer reply(wanted.protocol, keys.delta_bytes_max());
+    run_->run_on_shard(keys, wanted, reply);
+    const std::span<const std::byte> bytes = std::as_bytes(std::span(reply.bytes()));
+    // A write without effect may rely on an earlier one that is not on disk yet.
+    return {.value = {bytes.begin(), bytes.end()},
+            .awaits_disk = input.objects.types().at<redis_value>().kept() == replication::durability::disk};
+}
+
+std::string placed_keys::describe() const {
+    const placement::space_status now = space_.status();
+    std::string text;
+    const auto add = [&text](std::string_view name, const auto& value) {
+        text += fmt::format("placed_{}:{}\r\n", name, value);
+    };
+    add("shards", space_.options().shards);
+    add("factor", space_.options().factor);
+    add("settled", now.is_settled() ? 1 : 0);
+    add("shards_holding", now.holding);
+    add("shards_loading", now.loading);
+    add("shards_leaving", now.leaving);
+    add("shards_idle", now.idle);
+    add("awaited_members", now.awaited.size());
+    add("stored_keys", now.objects);
+    add("deleted_keys", now.removed_objects);
+    add("forwarded_requests", now.counters.forwarded);
+    add("moved_bytes", now.counters.moved_bytes);
+    add("moves", now.moves.size());
+    for (std::size_t index = 0; index < now.moves.size(); ++index) {
+        const placement::shard_move& move = now.moves[index];
+        add(fmt::format("move{}", index),
+            fmt::format("shard={},source={},bytes={},keys={},keys_expected={}", move.shard, move.source,
+                        move.bytes, move.objects, move.objects_expected));
+    }
+    return text;
+}
+
+} // namespace resp

@@ -1,0 +1,52 @@
+// The placed keys: a keyspace of the node, and the operation with which a replica runs a request on one of its shards.
+//
+//   placed_keys placed(here, node, {.shards = 64, .factor = 3});
+//   placed.run_requests_with(run);
+//   placed_connection requests(placed, run, client);
+//
+// Each copy of a shard has a resp::keyspace of its own. So the handlers of ordinary keys work on it, and its expired
+// keys are hidden and deleted in the same way.
+#pragma once
+
+#include <phoenix/net/loop.hpp>
+#include <phoenix/replication/keyspace/keyspace.hpp>
+#include <phoenix/replication/node.hpp>
+
+#include <peer/commands/executor.hpp>
+#include <peer/keyspace/placed_settings.hpp>
+
+#include <cstdint>
+#include <string>
+
+namespace resp {
+
+namespace placement = replication::placement;
+
+class placed_keys {
+public:
+    /// Opens the keyspace. This object must be alive while the node runs, and `here` must outlive the node.
+    placed_keys(net::loop& here, replication::node& node, placed_layout layout);
+
+    placed_keys(const placed_keys&) = delete;
+    placed_keys& operator=(const placed_keys&) = delete;
+
+    /// Call this before the node runs. `run` must be alive while it does.
+    void run_requests_with(executor& run) noexcept { run_ = &run; }
+
+    [[nodiscard]] placement::keyspace& space() const noexcept { return space_; }
+
+    /// The id of the operation. Its argument is an encoded raft_request, and its result is the reply to the client.
+    [[nodiscard]] std::uint64_t operation() const noexcept { return operation_; }
+
+    /// Returns the lines of INFO about the keyspace.
+    [[nodiscard]] std::string describe() const;
+
+private:
+    [[nodiscard]] placement::operation_effect carry_out(const placement::operation_call& input) const;
+
+    placement::keyspace& space_;
+    const std::uint64_t operation_;
+    executor* run_ = nullptr;
+};
+
+} // namespace resp
