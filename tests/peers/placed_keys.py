@@ -75,8 +75,7 @@ class Ordinary(replies.Client):
         return False
 
 
-def replies_equal_those_for_ordinary_keys(peers, single, random, sessions):
-    has_scripts = replies.Client(single.port).ask(["EVAL", "return 1", "0"]) == (b":", b"1")
+def replies_equal_those_for_ordinary_keys(peers, single, random, sessions, has_scripts):
     requests = PlacedRequests(random, has_scripts)
     for session in range(sessions):
         # New keys for each session, since another connection need not see the last FLUSHALL yet.
@@ -93,7 +92,6 @@ def replies_equal_those_for_ordinary_keys(peers, single, random, sessions):
         for client in ours, theirs:
             for words in ["DISCARD"], ["FLUSHALL"], ["WAIT", str(FACTOR - 1 if client is ours else 0), "20000"]:
                 client.ask(words)
-    return has_scripts
 
 
 def keys_of_one_request_need_one_tag(peer, has_scripts):
@@ -262,8 +260,7 @@ def one_round(cluster, random, sessions):
     for peer in peers:
         peer.ready()
     until_settled(peers)
-    has_scripts = replies_equal_those_for_ordinary_keys(peers, single.ready(), random, sessions)
-    say(f"{sessions} sessions of random requests agree")
+    has_scripts = replies.Client(peers[0].port).ask(["EVAL", "return 1", "0"]) == (b":", b"1")
     keys_of_one_request_need_one_tag(peers[0], has_scripts)
     permissions_hold_at_the_replica(peers, has_scripts)
     large_values_travel_in_pieces(peers)
@@ -297,9 +294,12 @@ def one_round(cluster, random, sessions):
     for peer in everyone:
         expect_all_keys(peer.ready())
     until_settled(everyone)
-    with peers[1].client() as client:
+    with peers[0].client() as client:
         expect_equal(client.pipeline([("FLUSHALL",), ("DBSIZE",), ("RANDOMKEY",), ("WAIT", 1, 20_000)]), ["OK", 0, None, 1])
     expect_equal(ask(fifth, "KEYS", "p:*"), [])
+    # These come late, since a deleted counter with a total near 2^63 stays stored, whatever its kind of key.
+    replies_equal_those_for_ordinary_keys(everyone, single.ready(), random, sessions, has_scripts)
+    say(f"{sessions} sessions of random requests agree")
     if sessions > SHORT_SESSIONS:
         for peer in everyone:
             peer.held = find_held_keys(peer)
