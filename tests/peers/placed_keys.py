@@ -218,11 +218,16 @@ def a_replica_is_killed(peers):
 
 
 def a_shard_without_replicas_is_down(peers):
+    """Waits for three timeouts, which is too long for a short run."""
     key = peers[-1].held[0]
-    for peer in peers:
-        if key in peer.held:
-            peer.kill()
-    survivor = next(peer for peer in peers if peer.is_running())
+    replicas = [peer for peer in peers if key in peer.held]
+    survivor = next(peer for peer in peers if peer not in replicas)
+    for peer in replicas:
+        peer.process.send_signal(signal.SIGSTOP)
+    expect_error(survivor, "UNKNOWN", "SET", key, "lost")
+    expect_error(survivor, "CLUSTERDOWN", "GET", key)
+    for peer in replicas:
+        peer.kill()
     until(lambda: placement_of(survivor)["awaited_members"] == FACTOR, "the links to close")
     expect_error(survivor, "CLUSTERDOWN", "SET", key, "lost")
 

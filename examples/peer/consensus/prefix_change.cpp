@@ -60,10 +60,9 @@ prefix_change::prefix_change(key_prefixes wanted, placed_settings placed, const 
     }
     const std::optional<placed_layout> before = placed_layout::parse(former_placed_);
     if (before && layout() != before) {
-        throw std::runtime_error(fmt::format("--data: expected {}, as before, found {}. To change these, "
-                                             "delete the placed keys, and start all "
-                                             "peers once without --placed-prefix",
-                                             before->to_string(), placed_.layout.to_string()));
+        throw std::runtime_error(fmt::format(
+            "--data: expected {}, as before, found {}. To change these, move the data to a new cluster",
+            before->to_string(), placed_.layout.to_string()));
     }
     if (!former_placed_.empty() && !layout()) {
         throw std::runtime_error(

@@ -53,10 +53,12 @@ constexpr net::nanoseconds placed_timeout = std::chrono::seconds(5);
                "lost, and its next commands do not wait for that data: " +
                status.reason;
     }
-    if (status.error == errc::unavailable) {
-        return cluster_down("the command was not applied: " + status.reason);
+    if (status.error == errc::memory_full) {
+        return "OOM " + status.reason;
     }
-    return (status.error == errc::memory_full ? "OOM " : "ERR ") + status.reason;
+    const bool is_invalid = status.error == errc::invalid_request || status.error == errc::limit_exceeded;
+    return is_invalid ? "ERR " + status.reason
+                      : cluster_down("the command was not applied: " + status.reason);
 }
 
 } // namespace
