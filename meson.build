@@ -68,15 +68,19 @@ phoenix_options = declare_dependency(include_directories: include_directories('i
 foreach folder : folders
   subdir(folder)
 endforeach
-if get_option('examples')
-  subdir('examples')
+# A parent project gets only the libraries, under the names of their pkg-config files.
+foreach name, library : {'net': phoenix_net_dep, 'net_sim': phoenix_net_sim_dep, 'tls': phoenix_tls_dep,
+    'codec': phoenix_codec_dep, 'crdt': phoenix_crdt_dep, 'replication': phoenix_replication_dep}
+  meson.override_dependency('phoenix_' + name, library)
+endforeach
+if has_cli11
+  meson.override_dependency('phoenix_sim_runner', phoenix_sim_runner_dep)
 endif
-if get_option('tests')
-  subdir('tests')
-endif
-if get_option('benchmarks')
-  subdir('tests/bench')
-endif
+foreach option, folder : {'examples': 'examples', 'tests': 'tests', 'benchmarks': 'tests/bench'}
+  if get_option(option) and not meson.is_subproject()
+    subdir(folder)
+  endif
+endforeach
 
 # Installs the public headers as <phoenix/net/...>, and a pkg-config file for each library.
 headers = run_command('find', 'net', 'codec', 'crdt', '-name', '*.hpp', '-not', '-path', '*/detail/*', check: true)

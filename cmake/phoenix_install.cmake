@@ -1,6 +1,8 @@
 # Installs phoenix-peer, phoenix-bench, phoenix-admin, phoenix-top, the libraries, the public headers as
 # <phoenix/net/...>, and the package that docs/reference/building.md describes.
 include(CMakePackageConfigHelpers)
+include(phoenix_pkg_config)
+set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME development)
 set(package_dir "${CMAKE_INSTALL_LIBDIR}/cmake/phoenix")
 
 get_property(libraries GLOBAL PROPERTY PHOENIX_LIBRARIES)
@@ -23,14 +25,18 @@ install(CODE "
         COMMAND_ERROR_IS_FATAL ANY)
       break()
     endif()
-  endforeach()")
+  endforeach()" ALL_COMPONENTS)
 install(TARGETS phoenix_options ${libraries} EXPORT phoenix_targets)
 if(programs)
   # Programs find shared libraries relative to themselves.
   file(RELATIVE_PATH library_path "/${CMAKE_INSTALL_BINDIR}" "/${CMAKE_INSTALL_LIBDIR}")
   set_target_properties(${programs} PROPERTIES INSTALL_RPATH "$ORIGIN/${library_path}")
-  install(TARGETS ${programs})
+  install(TARGETS ${programs} COMPONENT programs)
+  install(FILES examples/peer/alerts.yml DESTINATION "${CMAKE_INSTALL_DATADIR}/phoenix" COMPONENT programs)
 endif()
+foreach(library IN LISTS libraries)
+  phoenix_install_pkg_config(${library})
+endforeach()
 install(EXPORT phoenix_targets NAMESPACE phoenix:: FILE phoenix-targets.cmake DESTINATION "${package_dir}")
 set(left_out PATTERN detail EXCLUDE)
 if(PHOENIX_NET_ONLY)
@@ -51,6 +57,7 @@ if(NOT PHOENIX_NET_ONLY)
     install(FILES "replication/${header}" DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}/phoenix/replication/${folder}")
   endforeach()
   install(TARGETS phoenix_replication EXPORT phoenix_targets)
+  phoenix_install_pkg_config(phoenix_replication)
   install(DIRECTORY "${PROJECT_SOURCE_DIR}/codec/schema" DESTINATION "${CMAKE_INSTALL_DATADIR}/phoenix"
     FILES_MATCHING PATTERN "*.fbs" PATTERN released EXCLUDE)
 endif()
@@ -66,3 +73,8 @@ install(FILES
   "${PROJECT_SOURCE_DIR}/cmake/phoenix_check_coroutines.cmake"
   "${PROJECT_SOURCE_DIR}/tests/lint/check_coroutines.py" "${PROJECT_SOURCE_DIR}/tests/lint/tree.py"
   DESTINATION "${package_dir}")
+
+# Phoenix promises no stable ABI, so the packages have no shared libraries.
+if(PROJECT_IS_TOP_LEVEL AND programs AND NOT BUILD_SHARED_LIBS)
+  include(phoenix_packages)
+endif()

@@ -1,7 +1,9 @@
 """Installs a build into a temporary folder, and then builds a program that finds this installation with find_package(phoenix)."""
 
 import argparse
+import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -62,7 +64,17 @@ phoenix::net::task<> wait() { while (!co_await is_ready()) {} }
     if refused.returncode == 0 or "mistaken.cc:3: co_await inside a larger expression" not in refused.stdout:
         sys.exit(f"{refused.stdout}\nexpected phoenix_check_coroutines() to refuse line 3 of mistaken.cc")
 
+    try_pkg_config(options, prefix, work / "hits")
     try_net_only(options, work / "net")
+
+
+def try_pkg_config(options, prefix, program):
+    """Builds the first program of the README with the flags from pkg-config alone."""
+    folder = next(prefix.rglob("phoenix_replication.pc")).parent
+    search = os.pathsep.join(filter(None, [str(folder), os.environ.get("PKG_CONFIG_PATH")]))
+    flags = subprocess.run(["pkg-config", "--cflags", "--libs", "phoenix_replication"], check=True, text=True,
+                           stdout=subprocess.PIPE, env={**os.environ, "PKG_CONFIG_PATH": search}).stdout
+    run(options.compiler, "-std=c++20", Path(__file__).parents[3] / "examples/hits.cpp", "-o", program, *shlex.split(flags))
 
 
 def try_net_only(options, build):
