@@ -145,7 +145,8 @@ std::optional<link_id> request_client::choose(const space_machine& space, std::u
                                               std::size_t attempts, node_id preferred) const {
     // All nodes prefer the same replica, so that successive writes of a key usually see each other.
     std::vector<std::tuple<bool, bool, std::uint64_t, link_id>> ranked;
-    for (const auto& [link, peer] : space.shard(shard).peers()) {
+    for (const link_id link : space.shard(shard).servers()) {
+        const shard_peer& peer = space.shard(shard).peers().at(link);
         if (peer.node == preferred && attempts == 0 && peer.theirs.serves &&
             !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node)) {
             return shared_.calls->has_room(link, shared_.method()) ? std::optional(link) : std::nullopt;

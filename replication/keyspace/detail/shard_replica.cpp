@@ -67,10 +67,16 @@ void shard_replica::link_down(net::monotonic_time now, link_id link) noexcept {
         release_source();
     }
     peers_.erase(link);
+    servers_.erase(link);
 }
 
 void shard_replica::receive(net::monotonic_time now, link_id link, const codec::placement_copy& theirs) {
     peers_.at(link).theirs = theirs;
+    if (theirs.serves) {
+        servers_.insert(link);
+    } else {
+        servers_.erase(link);
+    }
     needs_review_ = true;
     // The channel cannot wait for the next tick, since its first envelope may be the next frame.
     if (copy_ != nullptr) {

@@ -24,6 +24,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -90,6 +91,9 @@ public:
     [[nodiscard]] shard_copy* copy() const noexcept { return copy_.get(); }
 
     [[nodiscard]] const shard_peers& peers() const noexcept { return peers_; }
+
+    /// A subset of peers() that includes all which serve requests. It does not grow with the cluster.
+    [[nodiscard]] const std::set<link_id>& servers() const noexcept { return servers_; }
 
     /// Ascending.
     [[nodiscard]] const std::vector<node_id>& replicas() const noexcept { return replicas_; }
@@ -201,6 +205,7 @@ private:
     /// True only while the copy has counted towards levels without a break since this node was a replica.
     bool is_standing_in_ = false;
     shard_peers peers_;
+    std::set<link_id> servers_;
     /// The result of describe() at the last announce().
     codec::placement_copy announced_;
     bool needs_review_ = true;
