@@ -8,6 +8,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <utility>
 
@@ -42,6 +43,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     if (given.log != nullptr) {
         disk_.emplace(*given.log, options.id, objects_, delta_, members_, [this] { work_.set(); });
         durable_.set_own(&disk_->durable());
+        delta_.unsent().await_disks(std::bind_front(&durable_vectors::last_durable_at, &durable_));
         gc_.set_disk(*disk_);
     }
     objects_.add_observer(*this);

@@ -108,7 +108,12 @@ void unsent_changes::update_held(const crdt::replica_id& origin) {
     if (held_.at(origin) >= acks.joined().at(origin)) {
         return;
     }
-    const std::uint64_t held = held_by_survivors(acks.peers(), acks.members(), origin);
+    std::uint64_t held = held_by_survivors(acks.peers(), acks.members(), origin);
+    if (on_disk_ && !acks.members().is_cluster()) {
+        for (const node_id node : awaited_members(acks.peers(), acks.members())) {
+            held = std::min(held, on_disk_(node, origin));
+        }
+    }
     held_.advance(origin, std::min(held, acks.joined().at(origin)));
 }
 

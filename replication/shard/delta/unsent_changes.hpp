@@ -21,12 +21,15 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/core/batch_vector.hpp>
+#include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/delta/batch_log.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -62,6 +65,12 @@ public:
 
     /// Keeps the changes of an evicted batch, unless held_by_survivors() covers it.
     void add(const crdt::replica_id& origin, logged_batch batch) noexcept;
+
+    /// Makes a placed shard keep changes until they are on the disks of the other copies, too, since a restart would
+    /// take an acknowledgement back. `on_disk(node, origin)` returns the last batch that the node cannot lose.
+    void await_disks(std::function<std::uint64_t(node_id, const crdt::replica_id&)> on_disk) noexcept {
+        on_disk_ = std::move(on_disk);
+    }
 
     /// Ends the intervals at these batches, since a peer is about to get everything up to them.
     void split_after(const batch_vector& batches);
@@ -109,6 +118,7 @@ private:
     /// The pairs of origin and batch number after which a new interval begins.
     std::vector<std::pair<crdt::replica_id, std::uint64_t>> splits_;
     batch_vector held_;
+    std::function<std::uint64_t(node_id, const crdt::replica_id&)> on_disk_;
 };
 
 } // namespace phoenix::replication

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <limits>
 
 namespace phoenix::replication {
 
@@ -136,6 +137,17 @@ bool durable_vectors::is_durable_at(const crdt::replica_id& peer,
                                     const batch_vector& batches) const noexcept {
     const auto found = peers_.find(peer);
     return found != peers_.end() && found->second->has_disk && batches.leq(found->second->has);
+}
+
+std::uint64_t durable_vectors::last_durable_at(node_id node, const crdt::replica_id& origin) const noexcept {
+    std::uint64_t last = 0;
+    // The latest process of the node comes last.
+    for (const auto& [peer, link] : peers_) {
+        if (peer.node == node) {
+            last = link->has_disk ? link->has.at(origin) : std::numeric_limits<std::uint64_t>::max();
+        }
+    }
+    return last;
 }
 
 } // namespace phoenix::replication

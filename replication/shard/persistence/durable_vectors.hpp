@@ -63,6 +63,10 @@ public:
     [[nodiscard]] bool is_durable_at(const crdt::replica_id& peer,
                                      const batch_vector& batches) const noexcept;
 
+    /// Returns the last batch of `origin` that a node would have after a crash: 0 unless the node is linked, and
+    /// `2^64 - 1` if it has reported no disk.
+    [[nodiscard]] std::uint64_t last_durable_at(node_id node, const crdt::replica_id& origin) const noexcept;
+
     /// Increases whenever the result of is_durable_here() or is_durable_at() may have changed.
     [[nodiscard]] std::uint64_t changes() const noexcept {
         return changes_ + (own_ != nullptr ? own_->revision() : 0);

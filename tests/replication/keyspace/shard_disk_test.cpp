@@ -504,6 +504,27 @@ BOOST_AUTO_TEST_CASE(two_removed_replicas_of_three_return_with_their_changes_but
     BOOST_TEST(lab.held(1) == 1U);
 }
 
+BOOST_AUTO_TEST_CASE(a_change_is_kept_until_it_is_on_the_disk_of_the_other_replica) {
+    disk_lab lab(2, 2, 1);
+    lab.settle();
+    lab.assign(2, "removed", "tea");
+    lab.world().run_for(2s);
+    lab.world().change_disk(lab.peer(1).machine(), {.write_error_rate = 1'000'000});
+    lab.assign(2, "kept", "rum");
+    lab.churn(2);
+    lab.lose_power();
+    lab.world().change_disk(lab.peer(1).machine(), {});
+    lab.start(1);
+    lab.wait_until([&] { return static_cast<bool>(lab.peer(1)->remove_member(2)); });
+    lab.settle();
+    BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
+    lab.wait_until([&] { return lab.space(1).status().counters.collected_objects > 0; });
+    BOOST_TEST(lab.held(1) == 0U);
+    lab.start(2);
+    lab.wait_until([&] { return lab.held(1) > 0; });
+    BOOST_TEST(lab.space(1).find_here<text_set>("removed") == nullptr);
+}
+
 BOOST_AUTO_TEST_CASE(the_changes_that_are_kept_for_an_absent_replica_have_a_bound) {
     disk_lab lab(3, 3, 1);
     for (const node_id id : {1, 2, 3}) {
