@@ -49,3 +49,15 @@ groups:
         for: 30s
         annotations:
           summary: "A Raft group at {{ $labels.instance }} is {{ $labels.state }}"
+      - alert: PhoenixPeerDown
+        # Concerns the targets that have answered as peers within the last day, whatever the name of their job.
+        expr: up == 0 and on (instance, job) count_over_time(phoenix_loop_responsive[1d])
+        for: 2m
+        annotations:
+          summary: "{{ $labels.instance }} does not answer scrapes"
+      - alert: PhoenixAllPeersGone
+        # Also fires if the targets are no longer discovered. For several clusters, repeat it with a label of each.
+        expr: absent(phoenix_loop_responsive)
+        for: 1m
+        annotations:
+          summary: "No peer answers scrapes"

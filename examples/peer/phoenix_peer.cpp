@@ -10,6 +10,7 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/health.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/telemetry/json_log.hpp>
 
@@ -23,6 +24,7 @@
 #include <peer/server/metrics_server.hpp>
 #include <peer/server/program_metrics.hpp>
 #include <peer/server/server.hpp>
+#include <peer/server/systemd.hpp>
 
 #include <fmt/format.h>
 
@@ -33,6 +35,7 @@
 #include <cstdint>
 #include <exception>
 #include <filesystem>
+#include <functional>
 #include <iostream>
 #include <optional>
 #include <span>
@@ -51,7 +54,7 @@ public:
     node_cluster(net::loop& here, replication::node& node, const raft_frontend& consensus,
                  const placed_keys* placed, prefix_change& prefixes)
         : loop_(here), node_(node), consensus_(consensus), placed_(placed), prefixes_(prefixes),
-          started_(here.now()) {
+          started_(here.now()), readiness_(here, node) {
         node_.set_memory_gauge([this] { return used_memory(); });
     }
 
@@ -134,6 +137,14 @@ public:
     /// Returns null if the keyspace of the placed keys is not open.
     [[nodiscard]] const placed_keys* placed() const noexcept { return placed_; }
 
+    /// Returns the reason why this peer should get no clients, or an empty text.
+    [[nodiscard]] std::string obstacle() {
+        if (const replication::readiness now = readiness_.check(); !now.is_ready()) {
+            return to_string(now);
+        }
+        return is_loading() ? "loading" : "";
+    }
+
     /// Keeps this peer loading until it has its votes, and its prefixes hide no key. Operators replace the next peer
     /// once this one answers PING.
     [[nodiscard]] net::task<> rejoin(const keyspace& keys) {
@@ -157,6 +168,7 @@ private:
     const placed_keys* placed_;
     prefix_change& prefixes_;
     net::monotonic_time started_;
+    replication::readiness_probe readiness_;
     bool has_rejoined_ = false;
 };
 
@@ -210,6 +222,7 @@ net::task<> run_all(net::scope& children, replication::node* node, client_ports*
                     net::loop* here, raft_frontend* consensus, node_cluster* around, server_options clients) {
     children.spawn(node->run());
     children.spawn(around->rejoin(run->keys()));
+    children.spawn(notify_systemd(std::bind_front(&node_cluster::obstacle, around)));
     children.spawn(release_free_memory(here, &node->objects(), &node->buffers()));
     children.spawn(sweep_expired(&run->keys()));
     children.spawn(doors->watch_certificates());
@@ -218,11 +231,13 @@ net::task<> run_all(net::scope& children, replication::node* node, client_ports*
 }
 
 /// Starts `server` if --metrics was given.
-net::task<> serve_metrics(net::loop* here, replication::node* node, const peer_options* options,
-                          net::cpu_set cpus, std::optional<metrics_server>* server) {
+net::task<> serve_metrics(net::loop* here, replication::node* node, node_cluster* around,
+                          const peer_options* options, net::cpu_set cpus,
+                          std::optional<metrics_server>* server) {
     if (const std::optional<net::endpoint> address = options->metrics) {
         const auto open = [&] {
-            const metrics_server& started = server->emplace(*here, node->metrics(), *address, cpus);
+            const auto obstacle = std::bind_front(&node_cluster::obstacle, around);
+            const metrics_server& started = server->emplace(*here, node->metrics(), obstacle, *address, cpus);
             options->announce(net::log_level::info, "metrics_started",
                               "metrics at http://" + started.local_endpoint().to_string() + "/metrics");
         };
@@ -305,7 +320,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     }
     const replication::telemetry::registration own_metrics = add_program_metrics(node.metrics(), run);
     std::optional<metrics_server> metrics;
-    co_await serve_metrics(&here, &node, &options, cpus, &metrics);
+    co_await serve_metrics(&here, &node, &around, &options, cpus, &metrics);
     co_await net::with_scope(&run_all, &node, &doors, &run, &here, &consensus, &around, options.clients);
 }
 

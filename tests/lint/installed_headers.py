@@ -10,7 +10,7 @@ import sys
 import tree
 
 LIST = "replication/headers.txt"
-LIMIT = 130
+LIMIT = 131
 FURTHER = ("admin/comparison.hpp", "causal/pure_store.hpp", "raft/group/lease_table.hpp", "shard/repair/merkle_tree.hpp")
 INCLUDE = re.compile(r"^ *#include <phoenix/replication/(.+)>", re.MULTILINE)
 

@@ -12,6 +12,7 @@
 #include <peer/config/access_flags.hpp>
 #include <peer/config/command_line.hpp>
 #include <peer/config/config_file.hpp>
+#include <peer/config/host_ordinal.hpp>
 #include <peer/config/link_flags.hpp>
 #include <peer/config/number_options.hpp>
 #include <peer/config/secret_file.hpp>
@@ -314,15 +315,20 @@ parsed_options parse_options(int argc, char** argv) {
                "phoenix-peer --data NEW_DIR --restore FILE");
     app.set_version_flag("--version", "phoenix-peer " PHOENIX_VERSION_STRING);
     config_file config(app);
-    bind_number(app, "--id", made.id, "This node's number, unique in the cluster, at least 1", node_id_format)
-        ->required();
+    bind_number(app, "--id", made.id, "This node's number, unique in the cluster, at least 1",
+                node_id_format);
+    bool derives_id = false;
+    app.add_flag(
+        "--id-from-hostname", derives_id,
+        "Instead of --id: use the number at the end of the host name, plus 1. So phoenix-0 gets the id 1");
     app.add_option("--listen", listen, "ADDRESS:PORT at which other peers can connect; may be repeated");
     app.add_option("--resp", clients,
                    "ADDRESS:PORT at which Redis clients can connect without TLS; may be repeated. The "
                    "default does not apply beside --tls-port or --unixsocket")
         ->capture_default_str();
     app.add_option("--metrics", metrics,
-                   "ADDRESS:PORT at which Prometheus can scrape /metrics, without authentication");
+                   "ADDRESS:PORT at which Prometheus can scrape /metrics, and supervisors /livez and "
+                   "/readyz, without authentication");
     app.add_option("--peer", made.peers,
                    "HOST:PORT of a peer to dial, or a name with SRV records, such as "
                    "_phoenix._tcp.example.org; may be repeated");
@@ -500,6 +506,13 @@ parsed_options parse_options(int argc, char** argv) {
     try {
         config.parse(argc, argv);
         made.logs_json = format == "json";
+        if (derives_id && made.id != 0) {
+            throw std::invalid_argument("--id-from-hostname: expected no --id beside it");
+        }
+        made.id = derives_id ? id_from_hostname() : made.id;
+        if (made.id == 0) {
+            throw CLI::RequiredError("--id");
+        }
         made.clients.refused_silence_max = made.client_keepalive;
         for (const std::string& each : listen) {
             made.listen.push_back(read_address("--listen", each));

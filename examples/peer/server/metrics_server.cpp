@@ -32,6 +32,12 @@ namespace {
 namespace net = phoenix::net;
 namespace telemetry = phoenix::replication::telemetry;
 
+/// Ignores a query after the path.
+[[nodiscard]] bool is_http_get(std::string_view request, std::string_view path) {
+    return request.starts_with(fmt::format("GET {} ", path)) ||
+           request.starts_with(fmt::format("GET {}?", path));
+}
+
 [[nodiscard]] bool accepts_gzip(std::string_view request) {
     const auto name = boost::algorithm::ifind_first(request, "\naccept-encoding:");
     const std::string_view rest(name.end(), request.end());
@@ -73,12 +79,16 @@ namespace telemetry = phoenix::replication::telemetry;
 
 } // namespace
 
-/// The constructor, the destructor and collect() run on the program's thread. Everything else runs on `thread_`.
+/// The constructor, the destructor and complete() run on the program's thread. Everything else runs on `thread_`.
 class metrics_server::running {
 public:
     /// Listens at `address`, and updates it with the port that the kernel chose.
-    running(net::loop& program, telemetry::registry& metrics, net::endpoint& address)
-        : program_(program), metrics_(metrics), loop_(http_loop_options()), listener_(loop_, address) {
+    running(net::loop& program, telemetry::registry& metrics, std::function<std::string()> obstacle,
+            net::endpoint& address)
+        : program_(program), metrics_{[&metrics] {
+              return metrics.collect();
+          }},
+          readiness_{std::move(obstacle)}, loop_(http_loop_options()), listener_(loop_, address) {
         address = listener_.local_endpoint();
         thread_ = std::thread([this] { loop_.run(run()); });
     }
@@ -94,14 +104,23 @@ private:
     static constexpr std::size_t connections_max = 64;
     static constexpr std::size_t request_bytes_max = 16UL * 1024;
     static constexpr std::chrono::seconds connection_lifetime{30};
-    static constexpr std::chrono::seconds collection_timeout{2};
+    static constexpr std::chrono::seconds answer_timeout{2};
 
-    /// A request to the program's loop. Concurrent scrapes share it, so the queue of a stuck loop does not fill up.
-    struct collection {
+    template <class Answer>
+    struct posted_call {
         net::monotonic_time deadline;
         net::event done;
-        std::optional<std::vector<telemetry::metric_family>> families;
+        std::optional<Answer> answer;
     };
+
+    /// Concurrent requests for a page share one call, so the queue of a stuck loop does not fill up.
+    template <class Answer>
+    struct question {
+        std::function<Answer()> compute;
+        std::shared_ptr<posted_call<Answer>> pending = nullptr;
+    };
+
+    using families = std::vector<telemetry::metric_family>;
 
     [[nodiscard]] net::task<> run() {
         ::pthread_setname_np(::pthread_self(), "metrics");
@@ -141,12 +160,16 @@ private:
             request.append(reinterpret_cast<const char*>(data.data()), data.size());
         }
         std::string reply;
-        if (request.starts_with("GET /metrics ") || request.starts_with("GET /metrics?")) {
+        if (is_http_get(request, "/metrics")) {
             const std::string text = co_await scrape();
             reply = accepts_gzip(request) ? http_reply("200 OK", "Content-Encoding: gzip\r\n", gzipped(text))
                                           : http_reply("200 OK", "", text);
             ++scrapes_;
             sent_bytes_ += reply.size();
+        } else if (is_http_get(request, "/livez")) {
+            reply = co_await probe(&liveness_, "alive");
+        } else if (is_http_get(request, "/readyz")) {
+            reply = co_await probe(&readiness_, "ready");
         } else {
             reply = http_reply(request.starts_with("GET ") ? "404 Not Found" : "405 Method Not Allowed",
                                "Allow: GET\r\n", "");
@@ -157,54 +180,74 @@ private:
 
     [[nodiscard]] net::task<std::string> scrape() {
         const net::monotonic_time began = loop_.now();
-        const std::shared_ptr<collection> shared = pending_ ? pending_ : request_collection();
+        const std::shared_ptr<posted_call<families>> shared = post(metrics_);
         co_await net::when_any(shared->done.wait(), net::sleep_until(shared->deadline));
         telemetry::metric_writer own;
         own.gauge("phoenix_loop_responsive", "0 if the event loop did not answer this scrape in time.")
-            .add(shared->families.has_value());
+            .add(shared->answer.has_value());
         own.gauge("phoenix_loop_response_seconds", "Time for which this scrape waited for the event loop.")
             .add(loop_.now() - began);
         own.counter("exposer_scrapes_total", "Scrapes that were answered.").add(scrapes_);
         own.counter("exposer_transferred_bytes_total", "Size of the replies to scrapes.").add(sent_bytes_);
         std::string text = telemetry::to_string(own.finish());
-        if (shared->families) {
-            text += telemetry::to_string(*shared->families);
+        if (shared->answer) {
+            text += telemetry::to_string(*shared->answer);
         }
         co_return text;
     }
 
-    [[nodiscard]] std::shared_ptr<collection> request_collection() {
-        auto made = std::make_shared<collection>();
-        made->deadline = loop_.now() + collection_timeout;
-        const bool is_posted = program_.try_post([this, is_alive = is_alive_] {
+    /// Returns the reply for /livez or /readyz.
+    [[nodiscard]] net::task<std::string> probe(question<std::string>* asked, const char* success) {
+        const std::shared_ptr<posted_call<std::string>> shared = post(*asked);
+        co_await net::when_any(shared->done.wait(), net::sleep_until(shared->deadline));
+        const std::string obstacle = shared->answer.value_or("the event loop does not answer");
+        const bool has_passed = obstacle.empty();
+        co_return http_reply(has_passed ? "200 OK" : "503 Service Unavailable", "",
+                             (has_passed ? std::string(success) : obstacle) + '\n');
+    }
+
+    /// Returns the pending call of `asked`, or posts a new one.
+    template <class Answer>
+    [[nodiscard]] std::shared_ptr<posted_call<Answer>> post(question<Answer>& asked) {
+        if (asked.pending) {
+            return asked.pending;
+        }
+        auto made = std::make_shared<posted_call<Answer>>();
+        made->deadline = loop_.now() + answer_timeout;
+        const bool is_posted = program_.try_post([this, &asked, is_alive = is_alive_] {
             if (*is_alive) {
-                collect();
+                complete(asked);
             }
         });
-        pending_ = is_posted ? made : nullptr;
+        asked.pending = is_posted ? made : nullptr;
         return made;
     }
 
-    /// Completes `pending_`, even if a collector throws.
-    void collect() {
-        std::optional<std::vector<telemetry::metric_family>> families;
+    /// Completes the pending call, even if computing the answer throws.
+    template <class Answer>
+    void complete(question<Answer>& asked) {
+        std::optional<Answer> computed;
         const phoenix::replication::scope_exit deliver([&] {
-            loop_.post([this, collected = std::move(families)]() mutable {
-                pending_->families = std::move(collected);
-                std::exchange(pending_, nullptr)->done.set();
+            loop_.post([&asked, delivered = std::move(computed)]() mutable {
+                asked.pending->answer = std::move(delivered);
+                std::exchange(asked.pending, nullptr)->done.set();
             });
         });
-        families = metrics_.collect();
+        computed = asked.compute();
     }
 
     net::loop& program_;
-    telemetry::registry& metrics_;
+    question<families> metrics_;
+    /// The answers to these two are obstacles, and are empty if there is none.
+    question<std::string> readiness_;
+    question<std::string> liveness_{[] {
+        return std::string();
+    }};
     /// Shared with the call that is posted to `program_`, which may run after the server is gone.
     const std::shared_ptr<bool> is_alive_ = std::make_shared<bool>(true);
     net::loop loop_;
     net::listener listener_;
     waiting_room clients_{std::chrono::seconds(0)};
-    std::shared_ptr<collection> pending_;
     std::uint64_t scrapes_ = 0;
     std::uint64_t sent_bytes_ = 0;
     std::thread thread_;
@@ -218,7 +261,8 @@ void metrics_server::check(const net::endpoint& address) {
     }
 }
 
-metrics_server::metrics_server(net::loop& here, telemetry::registry& metrics, const net::endpoint& address,
+metrics_server::metrics_server(net::loop& here, telemetry::registry& metrics,
+                               std::function<std::string()> obstacle, const net::endpoint& address,
                                const net::cpu_set& cpus)
     : address_(address) {
     check(address);
@@ -226,7 +270,7 @@ metrics_server::metrics_server(net::loop& here, telemetry::registry& metrics, co
     const net::without_signals masked;
     const phoenix::replication::scope_exit repin([own = net::cpu_set::of_this_thread()] { own.apply(); });
     cpus.apply();
-    running_ = std::make_unique<running>(here, metrics, address_);
+    running_ = std::make_unique<running>(here, metrics, std::move(obstacle), address_);
 }
 
 metrics_server::~metrics_server() = default;

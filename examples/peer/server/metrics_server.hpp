@@ -1,10 +1,10 @@
-// Serves a registry of metrics to Prometheus, at http://ADDRESS/metrics.
+// Serves a registry of metrics to Prometheus, at http://ADDRESS/metrics, and the probes /livez and /readyz.
 //
-//   const metrics_server serving(here, node.metrics(), net::endpoint::parse("127.0.0.1:9121"), cpus);
+//   const metrics_server serving(here, node.metrics(), obstacle, net::endpoint::parse("127.0.0.1:9121"), cpus);
 //
 // The server has a thread and a loop of its own. For each scrape, it asks the program's loop to collect the metrics.
 // Formatting, compression and slow clients take no time from that loop. If it does not answer within two seconds, the
-// reply has `phoenix_loop_responsive 0` instead of the registry's metrics.
+// reply has `phoenix_loop_responsive 0` instead of the registry's metrics, and both probes fail.
 #pragma once
 
 #include <phoenix/net/cpu_set.hpp>
@@ -12,7 +12,9 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
+#include <functional>
 #include <memory>
+#include <string>
 
 namespace resp {
 
@@ -24,8 +26,10 @@ public:
 
     /// `here` and `metrics` must outlive the server. The thread runs on `cpus`, so that it need not share the CPU of a
     /// pinned loop. Throws like check(), and std::system_error if the address is not available.
+    /// `obstacle` is called on `here`. It returns the reason why the program is not ready, or an empty text.
     metrics_server(phoenix::net::loop& here, phoenix::replication::telemetry::registry& metrics,
-                   const phoenix::net::endpoint& address, const phoenix::net::cpu_set& cpus);
+                   std::function<std::string()> obstacle, const phoenix::net::endpoint& address,
+                   const phoenix::net::cpu_set& cpus);
 
     metrics_server(const metrics_server&) = delete;
     metrics_server& operator=(const metrics_server&) = delete;

@@ -17,6 +17,7 @@ using action = std::function<exit_code()>;
 [[nodiscard]] action define_export(CLI::App& command);
 [[nodiscard]] action define_frames(CLI::App& command);
 [[nodiscard]] action define_journal(CLI::App& command);
+[[nodiscard]] action define_leave(CLI::App& command);
 [[nodiscard]] action define_raft(CLI::App& command);
 
 } // namespace admin

@@ -20,7 +20,7 @@ int main(int argc, char** argv) {
     for (const auto& [name, define] :
          {std::pair("diff", &define_diff), std::pair("export", &define_export),
           std::pair("frames", &define_frames), std::pair("journal", &define_journal),
-          std::pair("raft", &define_raft)}) {
+          std::pair("leave", &define_leave), std::pair("raft", &define_raft)}) {
         CLI::App* const command = app.add_subcommand(name);
         command->set_version_flag("--version", version);
         actions[name] = define(*command);

@@ -1,0 +1,125 @@
+# A cluster of phoenix-peer. Create the secret first: see docs/operating/kubernetes.md.
+# The peers find each other through this service, so it must list pods that are not ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: phoenix-peers
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app: phoenix}
+  ports:
+    - {name: peers, port: 7901}
+    - {name: metrics, port: 9121}
+---
+# Redis clients connect to this service, which has only the pods that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: phoenix
+spec:
+  selector: {app: phoenix}
+  ports:
+    - {name: redis, port: 6379}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: phoenix
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: phoenix}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: phoenix
+spec:
+  replicas: 3
+  serviceName: phoenix-peers
+  podManagementPolicy: Parallel
+  minReadySeconds: 5
+  selector:
+    matchLabels: {app: phoenix}
+  template:
+    metadata:
+      labels: {app: phoenix}
+    spec:
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: 60
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: phoenix}
+      containers:
+        - name: peer
+          image: phoenix-peer:0.1
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+          args:
+            - --id-from-hostname
+            - --cluster=phoenix
+            - --secret-file=/etc/phoenix/secret
+            - --requirepass-file=/etc/phoenix/password
+            - --data=/var/lib/phoenix/data
+            - --listen=0.0.0.0:7901
+            - --resp=0.0.0.0:6379
+            - --metrics=0.0.0.0:9121
+            - --advertise=$(POD_NAME).phoenix-peers:7901
+            # The first three pods create the cluster, and all others join through them. Keep these lines as you scale.
+            - --bootstrap-expect=3
+            - --peer=phoenix-0.phoenix-peers:7901
+            - --peer=phoenix-1.phoenix-peers:7901
+            - --peer=phoenix-2.phoenix-peers:7901
+            - --memory-max=512MiB
+            - --log-format=json
+          ports:
+            - {name: peers, containerPort: 7901}
+            - {name: redis, containerPort: 6379}
+            - {name: metrics, containerPort: 9121}
+          readinessProbe:
+            httpGet: {path: /readyz, port: 9121}
+            periodSeconds: 2
+            timeoutSeconds: 3
+          # A loading peer is alive, so no startup probe is needed. A restart follows after 90 s without an answer.
+          livenessProbe:
+            httpGet: {path: /livez, port: 9121}
+            periodSeconds: 10
+            timeoutSeconds: 3
+            failureThreshold: 9
+          lifecycle:
+            # Lets the service stop sending new clients before the peer closes its port.
+            preStop:
+              exec: {command: [sleep, "5"]}
+          resources:
+            requests: {cpu: 500m, memory: 1Gi}
+            limits: {memory: 1Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: secrets, mountPath: /etc/phoenix, readOnly: true}
+            - {name: data, mountPath: /var/lib/phoenix}
+      volumes:
+        - name: secrets
+          secret: {secretName: phoenix, defaultMode: 288} # 0440
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 10Gi}

@@ -1,0 +1,57 @@
+#!/usr/bin/env python3
+"""Each alert has an entry in the runbook, and alerts fire when one peer or all peers are gone. Needs promtool."""
+
+import json
+import re
+import subprocess
+import tempfile
+from pathlib import Path
+
+import judge
+from judge import expect
+from metrics import ALERTS
+from peers.processes import ROOT
+
+RUNBOOK = ROOT / "docs/operating/README.md"
+# The values of `up` and of one of the peer's own series, for each minute.
+RUNS = ("1x30", "1x30")
+DIES = ("1x4 0x25", "1x4 stale")
+VANISHES = ("1x4 stale", "1x4 stale") # the target is no longer discovered
+RESTARTS = ("1x4 0 1x24", "1x4 stale 1x24")
+
+
+def check_runbook():
+    alerts = set(re.findall(r"- alert: (\w+)", ALERTS.read_text()))
+    rows = re.findall(r"^\|([^|]+)\|", RUNBOOK.read_text().partition("\n## Runbook\n")[2], re.M)
+    entries = set(re.findall(r"`(Phoenix\w+)`", " ".join(rows)))
+    expect(alerts and alerts == entries, f"expected the runbook to agree with the alerts about {sorted(alerts ^ entries)}")
+
+
+def case(name, peers, minute, firing):
+    """Returns a test for promtool. `firing` has the number of alerts of each name that must fire at `minute`."""
+    series = [{"series": 'up{job="other",instance="unrelated"}', "values": "0x30"}]
+    for number, values in enumerate(peers):
+        series += [{"series": f'{metric}{{job="tea",instance="{number}"}}', "values": each}
+                   for metric, each in zip(("up", "phoenix_loop_responsive"), values)]
+    samples = [{"labels": f'{{alertname="{alert}"}}', "value": count} for alert, count in firing.items()]
+    check = {"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": f"{minute}m", "exp_samples": samples}
+    return {"name": name, "interval": "1m", "input_series": series, "promql_expr_test": [check]}
+
+
+def main(*_):
+    check_runbook()
+    promtool = judge.tool("promtool", "prometheus")
+    cases = [case("all run", [RUNS] * 3, 10, {}),
+             case("all restart", [RESTARTS] * 3, 5, {}),
+             case("one dies", [RUNS, RUNS, DIES], 10, {"PhoenixPeerDown": 1}),
+             case("all die", [DIES] * 3, 10, {"PhoenixPeerDown": 3, "PhoenixAllPeersGone": 1}),
+             case("all vanish", [VANISHES] * 3, 10, {"PhoenixAllPeersGone": 1})]
+    with tempfile.TemporaryDirectory() as folder:
+        tests = Path(folder) / "tests.yml"
+        tests.write_text(json.dumps({"rule_files": [str(ALERTS)], "tests": cases}))
+        done = subprocess.run([promtool, "test", "rules", tests], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    expect(done.returncode == 0, f"expected the alerts to pass their tests, found:\n{done.stdout}")
+
+
+if __name__ == "__main__":
+    judge.run(main, __doc__, 1, 1)

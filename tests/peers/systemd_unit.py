@@ -1,0 +1,79 @@
+#!/usr/bin/env python3
+"""Runs the command of examples/deploy/phoenix-peer.service with the sample configuration, and plays the part of systemd
+on the notification socket. Also checks the unit with systemd-analyze, if that is installed."""
+
+import os
+import re
+import shutil
+import socket
+import subprocess
+import time
+
+import judge
+from judge import expect, say
+from peers.processes import HOST, ROOT, Cluster, Failed, Process, free_ports
+from raft_group import ask
+
+UNIT = ROOT / "examples/deploy/phoenix-peer.service"
+
+
+def verify_unit(cluster):
+    if not shutil.which("systemd-analyze"):
+        return say("systemd-analyze is not installed, so the unit is not verified")
+    copy = cluster.folder / UNIT.name
+    copy.write_text(UNIT.read_text().replace("/usr/bin/phoenix-peer", cluster.program))
+    done = subprocess.run(["systemd-analyze", "verify", copy], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    # A misspelt key is only a warning. Lines about the machine's other units are ignored.
+    findings = [line for line in done.stdout.splitlines() if UNIT.name in line]
+    expect(not findings, f"expected systemd-analyze to accept the unit, found {findings}")
+    say(f"systemd-analyze ended with status {done.returncode}")
+
+
+def until_message(manager, key):
+    """Returns the messages up to the first that has `key`, each as a dictionary."""
+    messages, deadline = [], time.monotonic() + 60
+    while not messages or key not in messages[-1]:
+        manager.settimeout(max(deadline - time.monotonic(), 0.001))
+        try:
+            messages.append(dict(line.split("=", 1) for line in manager.recv(4096).decode().splitlines()))
+        except TimeoutError:
+            raise Failed(f"expected a message with {key}, found {messages[-3:]}") from None
+    return messages
+
+
+def check_notifications(cluster, address):
+    listen, resp = free_ports(2)
+    other = cluster.add(2, listen, [], cluster="phoenix")
+    line = re.search(r"^ExecStart=/usr/bin/phoenix-peer (.*)", UNIT.read_text(), re.M)[1]
+    flags = [word.replace("/etc/phoenix", str(UNIT.parent)).replace("%d", str(cluster.folder)) for word in line.split()]
+    command = ["env", "-C", cluster.folder, f"NOTIFY_SOCKET={address}", cluster.program, *flags,
+               "--resp", f"{HOST}:{resp}", "--metrics", f"{HOST}:0", "--peer", f"{HOST}:{listen}"]
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(re.sub("^@", "\0", address))
+        peer = Process("the service", command, resp, cluster.folder / "service.log").start()
+        cluster.others.append(peer)
+        first = until_message(manager, "STATUS")[0]
+        expect(first["STATUS"] == "loading" and "READY" not in first, f"expected a loading peer, found {first}")
+        other.start()
+        *loading, ready = until_message(manager, "READY")
+        expect(all(int(each.get("EXTEND_TIMEOUT_USEC", 0)) > 0 for each in (first, *loading)),
+               f"expected a loading peer to extend the timeout, found {first} and {loading}")
+        expect((ready["READY"], ready["STATUS"]) == ("1", "ready"), f"expected READY=1, found {ready}")
+        expect(ask(peer, "SET", "tea", "green") == "OK", "expected a ready peer to accept a write")
+        running = until_message(manager, "WATCHDOG")
+        expect(running == [{"WATCHDOG": "1", "STATUS": "ready"}], f"expected a sign of life, found {running}")
+        peer.process.terminate()
+        expect(until_message(manager, "STOPPING")[-1]["STOPPING"] == "1", "expected STOPPING=1")
+        expect(peer.process.wait(60) == 0, f"expected exit status 0:\n{peer.log_text()}")
+
+
+def main(given, _):
+    with Cluster(given.program) as cluster:
+        verify_unit(cluster)
+        check_notifications(cluster, str(cluster.folder / "notify"))
+    with Cluster(given.program) as cluster:
+        check_notifications(cluster, f"@phoenix-notify-{os.urandom(8).hex()}")
+
+
+if __name__ == "__main__":
+    judge.run(main, __doc__, 1, 1)
