@@ -53,7 +53,7 @@ def check_stuck_loop(peer):
 
 def check_life(cluster):
     one = add(cluster, 1, [])
-    two = add(cluster, 2, [one.listen], ("--link-timeout", 60_000)).start()
+    two = add(cluster, 2, [one.listen]).start()
     until_probe(two, "/readyz", (503, "loading"))
     until_probe(two, "/livez", ALIVE)
     one.start()
@@ -61,7 +61,7 @@ def check_life(cluster):
     expect(ask(two, "PING") == "PONG", "expected a ready peer to answer")
     check_stuck_loop(two)
 
-    later = add(cluster, 2, [one.listen]).start()
+    later = add(cluster, 2, [one.listen], ("--link-timeout", 60_000)).start()
     until_probe(two, "/readyz", (503, "fenced"))
     until_probe(two, "/livez", ALIVE)
     two.kill()

@@ -10,6 +10,7 @@
 #include <memory>
 #include <stdexcept>
 #include <string>
+#include <string_view>
 #include <thread>
 
 namespace admin {
@@ -20,6 +21,13 @@ struct leave_arguments {
     resp_client::login_options login;
     std::string address;
 };
+
+/// `error` is the part of the message after the address. A timeout in handing over the votes has the code ERR,
+/// since the peer has not begun to leave then.
+[[nodiscard]] bool is_leave_pending(std::string_view error) {
+    return error.starts_with(": UNKNOWN ") || error.starts_with(": LOADING ") ||
+           error.find("still needs this node's vote") != std::string_view::npos;
+}
 
 exit_code retire_peer(const leave_arguments& options) {
     if (!resp_client::is_address(options.address)) {
@@ -35,8 +43,7 @@ exit_code retire_peer(const leave_arguments& options) {
         } catch (const resp_client::refusal& error) {
             const std::string message = error.what();
             std::cerr << "phoenix-admin leave: " << message << '\n';
-            if (!message.starts_with(options.address + ": UNKNOWN ") &&
-                !message.starts_with(options.address + ": LOADING ")) {
+            if (!is_leave_pending(std::string_view(message).substr(options.address.size()))) {
                 return found_problem;
             }
         }
@@ -49,7 +56,7 @@ exit_code retire_peer(const leave_arguments& options) {
 action define_leave(CLI::App& command) {
     command.description(
         "Let a peer hand over its data and its votes, and wait until it has left the cluster");
-    command.footer("Prints the obstacle while it waits. If it is interrupted, the peer goes on leaving.\n"
+    command.footer("Prints the obstacle while it waits. If it is interrupted, the peer may go on leaving.\n"
                    "Exit status: 0 once the peer has left; 1 if it refuses; 2 on other errors.");
     const auto options = std::make_shared<leave_arguments>();
     resp_client::add_login_flags(command, options->login);

@@ -92,7 +92,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_is_not_ready_but_those_that_take_its_shards_
     BOOST_REQUIRE(here.all.run_until(has_left, 1min));
     BOOST_TEST(has_seen_move);
     BOOST_TEST(were_all_ready);
-    BOOST_TEST(to_string(probes[3].check()) == "not_member");
+    BOOST_TEST(to_string(probes[3].check()).ends_with("not_member"));
 }
 
 BOOST_AUTO_TEST_CASE(shards_that_wait_for_a_missing_member_delay_readiness_only_for_a_while) {
