@@ -14,7 +14,8 @@ RUN cmake --preset release -DPHOENIX_TESTS=OFF -DPHOENIX_BENCHMARKS=OFF \
 FROM debian:12-slim
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends \
-        libfmt9 liblua5.1-0 liblz4-1 libncurses6 libncursesw6 libsnappy1v5 libssl3 liburing2 libxxhash0 libzstd1 zlib1g \
+        libfmt9 liblua5.1-0 liblz4-1 libncurses6 libncursesw6 libsnappy1v5 \
+        libssl3 liburing2 libxxhash0 libzstd1 zlib1g \
     && rm -rf /var/lib/apt/lists/* \
     && install -d -o 10001 -g 10001 /var/lib/phoenix
 COPY --from=build /programs/ /usr/bin/
