@@ -19,6 +19,7 @@
 #include <peer/commands/operation_commands.hpp>
 #include <peer/config/options.hpp>
 #include <peer/consensus/prefix_change.hpp>
+#include <peer/consensus/raft_time.hpp>
 #include <peer/server/descriptor_limit.hpp>
 #include <peer/server/metrics_server.hpp>
 #include <peer/server/program_metrics.hpp>
@@ -212,6 +213,7 @@ net::task<> run_all(net::scope& children, replication::node* node, client_ports*
     children.spawn(around->rejoin(run->keys()));
     children.spawn(release_free_memory(here, &node->objects(), &node->buffers()));
     children.spawn(sweep_expired(&run->keys()));
+    children.spawn(sweep_consensus_keys(node, consensus->group(), &consensus->keys()));
     children.spawn(doors->watch_certificates());
     children.spawn(serve_until_stopped(doors, run, node, consensus, around->placed(), clients));
     co_await children.join();

@@ -25,7 +25,7 @@
 
 namespace phoenix::replication::raft {
 
-/// The latest deadline, about 140 years after a group was created. It does not overflow as nanoseconds.
+/// The latest deadline, about 140 years after the start of the clock. It does not overflow as nanoseconds.
 inline constexpr std::chrono::milliseconds log_deadline_max{std::int64_t{1} << 42};
 
 /// crdt::write_value() and crdt::read_value() must support `Value`.
@@ -71,17 +71,18 @@ public:
     /// The number of keys that have a deadline.
     [[nodiscard]] std::size_t expiring() const noexcept { return deadlines_.size(); }
 
-    /// The group's time at the last entry that was applied.
+    /// The argument of the last pass_time(): the group's time at the last entry that was applied.
     [[nodiscard]] std::chrono::microseconds time() const noexcept { return time_; }
 
-    void pass_time(std::chrono::microseconds now) final {
+    /// A class whose commands carry another clock overrides this and next_deadline(), and calls them from apply().
+    void pass_time(std::chrono::microseconds now) override {
         time_ = now;
         while (const std::optional<std::string> expired = deadlines_.pop(now)) {
             expire(*expired);
         }
     }
 
-    [[nodiscard]] log_deadline next_deadline() const final { return deadlines_.next(); }
+    [[nodiscard]] log_deadline next_deadline() const override { return deadlines_.next(); }
 
     /// A class with further state overrides snapshot() and restore(), and calls these first.
     void snapshot(crdt::byte_writer& out) const override {

@@ -22,12 +22,14 @@ public:
     /// Applies a command as each member of a Raft group would, and returns the reply.
     std::string run(std::vector<std::string> command) {
         raft_request wanted;
-        wanted.since_1970 = 1'000'000 + now / 1ms;
         wanted.commands = {std::move(command)};
         return run(wanted);
     }
 
-    std::string run(const raft_request& wanted) { return apply(wanted.encode()); }
+    std::string run(raft_request wanted) {
+        wanted.time = is_confirmed ? 1000s + now + downtime : 0us;
+        return apply(wanted.encode());
+    }
 
     std::string apply(std::span<const std::byte> data) {
         keys.pass_time(now);
@@ -37,7 +39,10 @@ public:
     }
 
     raft_keys keys;
+    /// The group's time, and the time for which it has stood still.
     std::chrono::microseconds now = 10s;
+    std::chrono::microseconds downtime = 0s;
+    bool is_confirmed = true;
     std::uint64_t index = 0;
 };
 
@@ -58,6 +63,46 @@ BOOST_AUTO_TEST_CASE(a_lock_is_granted_once_until_it_expires) {
     const std::uint64_t before = here.keys.version("raft:lock").revision;
     BOOST_TEST(here.run({"SET", "raft:lock", "bob", "NX", "PX", "3000"}) == ok);
     BOOST_TEST(here.keys.version("raft:lock").revision > before);
+}
+
+BOOST_AUTO_TEST_CASE(deadlines_pass_during_a_day_off_once_the_time_is_confirmed) {
+    lab here;
+    here.run({"SET", "ex", "1", "EX", "3600"});
+    here.run({"SET", "exat", "1", "EXAT", "4610"});
+    here.run({"SET", "later", "1", "EX", "90000"});
+    here.downtime = 24h;
+    here.is_confirmed = false;
+    BOOST_TEST(here.run({"EXISTS", "ex", "exat"}) == ":2\r\n");
+    here.is_confirmed = true;
+    BOOST_TEST(here.run({"EXISTS", "ex", "exat"}) == ":0\r\n");
+    BOOST_TEST(here.run({"TTL", "later"}) == ":3600\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(a_late_request_neither_turns_the_time_back_nor_gets_a_shorter_lock) {
+    lab here;
+    here.run({"SET", "a", "1"});
+    here.downtime = -2s;
+    here.run({"SET", "lock", "ann", "PX", "3000"});
+    BOOST_TEST(here.run({"PEXPIRETIME", "lock"}) == ":1013000\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(a_lock_does_not_lose_a_fraction_of_a_millisecond) {
+    lab here;
+    here.now += 900us;
+    here.run({"SET", "lock", "ann", "PX", "5"});
+    here.now += 4999us;
+    BOOST_TEST(here.run({"SET", "lock", "bob", "NX"}) == null);
+}
+
+BOOST_AUTO_TEST_CASE(a_local_read_hides_an_expired_key_and_changes_nothing) {
+    lab here;
+    here.run({"SET", "a", "1", "EX", "5"});
+    const std::vector<std::string_view> request{"PTTL", "a"};
+    reply_writer reply;
+    here.keys.read(request, 1015s, reply);
+    here.keys.read(request, 1014s, reply);
+    BOOST_TEST(reply.bytes() == ":-2\r\n:1000\r\n");
+    BOOST_TEST(here.run({"TTL", "a"}) == ":5\r\n");
 }
 
 BOOST_AUTO_TEST_CASE(set_obeys_its_options) {
@@ -152,7 +197,7 @@ BOOST_AUTO_TEST_CASE(replicas_draw_the_same_members_whatever_they_have_read) {
     for (const char* const count : {"1", "2", "700", "1"}) {
         reply_writer ignored;
         const std::vector<std::string_view> local_read{"SRANDMEMBER", "s", "1"};
-        run_raft({other.keys, local_read, 0, ignored});
+        other.keys.read(local_read, 0s, ignored);
         BOOST_TEST(here.run({"SRANDMEMBER", "s", count}) == other.run({"SRANDMEMBER", "s", count}));
         BOOST_TEST(here.run({"SPOP", "s", count}) == other.run({"SPOP", "s", count}));
     }

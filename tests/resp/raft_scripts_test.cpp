@@ -228,6 +228,14 @@ BOOST_FIXTURE_TEST_CASE(scripts_run_in_watched_blocks, three_peers, *needs_lua()
     BOOST_TEST(value() == "7");
 }
 
+BOOST_FIXTURE_TEST_CASE(a_read_commits_the_expiry_that_it_reports, three_peers) {
+    one({"SET", "raft:k", "5", "PX", "200"});
+    world.run_for(300ms);
+    BOOST_TEST(value() == "5"); // these peers do not sweep
+    BOOST_TEST(one({"GET", "raft:k"}) == "$-1\r\n");
+    BOOST_TEST(value() == "none");
+}
+
 BOOST_FIXTURE_TEST_CASE(a_script_sees_an_expiry_that_is_not_applied_yet, three_peers, *needs_lua()) {
     one({"SET", "raft:k", "5", "PX", "200"});
     for (int client = 0; client < 100; ++client) {

@@ -502,7 +502,7 @@ void run_rename(raft_call& c) {
     if (source == nullptr) {
         refuse("ERR no such key");
     }
-    const std::optional<raft_expiry> expiry = source->expiry;
+    const std::optional<unix_milliseconds> expiry = source->expiry;
     const bool replaces = c.is(0, "RENAME");
     const bool moves = c[1] != c[2] && can_copy(c, replaces);
     if (moves) {

@@ -128,14 +128,7 @@ void run_expire(Call& c) {
     const expire_options options(c.arguments);
     const std::uint64_t deadline = c.to_deadline(time_argument(c[0], c[2], Unit, c.unix_now()));
     const auto* const found = find_any(c, c[1]);
-    bool changes = found != nullptr;
-    if constexpr (Unit.is_absolute && !Call::is_ordinary) {
-        // The Raft group's clock drifts from Unix time, so GT and LT compare the Unix times that clients have given.
-        changes =
-            changes && options.allow(found->expiry ? found->expiry->since_1970 : never, c.to_unix(deadline));
-    } else {
-        changes = changes && options.allow(found->deadline(), deadline);
-    }
+    const bool changes = found != nullptr && options.allow(found->deadline(), deadline);
     if (writes_if(c, changes)) {
         expire(c, deadline);
     }

@@ -24,10 +24,10 @@ class raft_call : public basic_call {
 public:
     static constexpr bool is_ordinary = false;
 
-    /// `since_1970` is the time of the request, in milliseconds.
-    raft_call(raft_keyspace& keys, std::span<const std::string_view> request, std::int64_t since_1970,
-              reply_writer& writer) noexcept
-        : basic_call{request, writer}, keys_(keys), since_1970_(since_1970) {}
+    /// A local read passes its cluster time as `read_at`. Other requests run at the time of the keys.
+    raft_call(raft_keyspace& keys, std::span<const std::string_view> request, reply_writer& writer,
+              std::chrono::microseconds read_at = {}) noexcept
+        : basic_call{request, writer}, keys_(keys), time_(std::max(keys.time(), read_at)) {}
 
     [[nodiscard]] raft_keyspace& keys() const noexcept { return keys_; }
 
@@ -51,25 +51,19 @@ public:
 
     void reserve_copy(std::size_t bytes) const { keys_.reserve_copy(bytes); }
 
-    /// The group's time at the last entry. It is rounded up, so that no key expires early.
-    [[nodiscard]] std::uint64_t now() const noexcept {
-        return static_cast<std::uint64_t>(std::chrono::ceil<std::chrono::milliseconds>(keys_.time()).count());
+    /// The cluster time. It is rounded up, so that no key expires early.
+    [[nodiscard]] std::uint64_t now() const noexcept { return static_cast<std::uint64_t>(unix_now()); }
+
+    [[nodiscard]] std::int64_t unix_now() const noexcept {
+        return std::chrono::ceil<std::chrono::milliseconds>(time_).count();
     }
 
-    [[nodiscard]] std::int64_t unix_now() const noexcept { return since_1970_; }
-
-    /// Returns 0 for a time in the past.
-    [[nodiscard]] std::uint64_t to_deadline(std::int64_t unix_time) const noexcept {
-        return unix_time > since_1970_ ? now() + static_cast<std::uint64_t>(unix_time - since_1970_) : 0;
-    }
-
-    /// The inverse of to_deadline().
-    [[nodiscard]] std::uint64_t to_unix(std::uint64_t deadline) const noexcept {
-        return deadline != 0 ? deadline - now() + static_cast<std::uint64_t>(since_1970_) : 0;
+    [[nodiscard]] static std::uint64_t to_deadline(std::int64_t unix_time) noexcept {
+        return static_cast<std::uint64_t>(std::max<std::int64_t>(unix_time, 0));
     }
 
     [[nodiscard]] static std::int64_t unix_deadline(const raft_value& value) {
-        return static_cast<std::int64_t>(value.expiry->since_1970);
+        return static_cast<std::int64_t>(value.deadline());
     }
 
     void set(std::string_view key, std::string_view text, std::uint64_t deadline) {
@@ -80,8 +74,7 @@ public:
     void rewrite(std::string_view key, std::string_view text) { keys_.change(key) = std::string(text); }
 
     void set_deadline(std::string_view key, std::uint64_t deadline) {
-        keys_.set_expiry(key, deadline != never ? std::optional(raft_expiry{deadline, to_unix(deadline)})
-                                                : std::nullopt);
+        keys_.set_expiry(key, deadline != never ? std::optional(deadline) : std::nullopt);
     }
 
     void append(std::string_view before) {
@@ -144,7 +137,7 @@ private:
     }
 
     raft_keyspace& keys_;
-    std::int64_t since_1970_;
+    std::chrono::microseconds time_;
 };
 
 } // namespace resp

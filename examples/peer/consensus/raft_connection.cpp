@@ -5,6 +5,7 @@
 #include <peer/commands/command.hpp>
 #include <peer/commands/pubsub_commands.hpp>
 #include <peer/consensus/raft_draft.hpp>
+#include <peer/consensus/raft_time.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
 #include <fmt/format.h>
@@ -65,6 +66,12 @@ constexpr std::size_t string_overhead = 16;
            what.name.ends_with("store");
 }
 
+[[nodiscard]] bool has_timed_command(const raft_request& wanted) {
+    return std::ranges::any_of(wanted.commands, [](const std::vector<std::string>& each) {
+        return needs_time(std::vector<std::string_view>(each.begin(), each.end()));
+    });
+}
+
 [[nodiscard]] std::string describe_raft_failure(const std::system_error& e) {
     return e.code() == replication::errc::unavailable ? cluster_down(e.what())
                                                       : "ERR " + std::string(e.what());
@@ -104,10 +111,6 @@ void reply_outcome(const replication::result<raft::receipt>& found, reply_writer
                                 found.reason, found.value.id.session, found.value.id.number));
         return;
     }
-}
-
-std::int64_t raft_connection::unix_milliseconds() const {
-    return static_cast<std::int64_t>(node_.cluster_time() / 1000);
 }
 
 std::size_t raft_connection::estimate_reply(const command& what, arguments request) const {
@@ -181,9 +184,8 @@ net::task<> raft_connection::execute(arguments request, reply_writer& reply) {
     }
 }
 
-std::vector<std::byte> raft_connection::encode(const command& what, arguments request,
-                                               std::size_t& reply_bytes) {
-    raft_request wanted{client_.protocol, unix_milliseconds()};
+raft_request raft_connection::build(const command& what, arguments request, std::size_t& reply_bytes) {
+    raft_request wanted{client_.protocol};
     raft_request_builder builder(run_, client_, wanted);
     const auto add = [&](const command& added, arguments each) {
         builder.add(added, each);
@@ -198,7 +200,7 @@ std::vector<std::byte> raft_connection::encode(const command& what, arguments re
     } else {
         add(what, request);
     }
-    return wanted.encode();
+    return wanted;
 }
 
 net::task<std::vector<std::byte>> raft_connection::upload(std::vector<std::byte> encoded) {
@@ -225,7 +227,12 @@ net::task<> raft_connection::propose(const command& what, arguments request) {
         client_.raft_block->for_each([&block](arguments each) { block.push_back(find_command(each[0])); });
     }
     std::size_t reply_bytes = 0;
-    std::vector<std::byte> encoded = encode(what, request, reply_bytes);
+    raft_request wanted = build(what, request, reply_bytes);
+    if (node_.is_time_provisional() && has_timed_command(wanted)) {
+        co_await until_time_confirmed(&node_);
+    }
+    wanted.time = confirmed_time(node_);
+    std::vector<std::byte> encoded = std::exchange(wanted, {}).encode();
     const std::size_t bytes = encoded.size();
     if (bytes > raft_part::bytes_max) {
         encoded = co_await upload(std::move(encoded));
@@ -272,20 +279,22 @@ net::task<> raft_connection::reply_next(reply_writer& reply) {
 net::task<> raft_connection::read(arguments request, reply_writer& reply) {
     if (client_.allows_stale_reads) {
         co_await group_.allow_stale_read();
-    } else if (!caught_up_to_ || !group_.is_readable() || group_.applied() < *caught_up_to_) {
+        keys_.read(request, std::chrono::microseconds(node_.cluster_time()), reply);
+        co_return;
+    }
+    if (node_.is_time_provisional() && needs_time(request)) {
+        co_await until_time_confirmed(&node_);
+    }
+    std::chrono::microseconds now = confirmed_time(node_);
+    if (!caught_up_to_ || !group_.is_readable() || group_.applied() < *caught_up_to_) {
         co_await replication::or_throw(group_.catch_up());
         caught_up_to_ = group_.applied();
+        now = std::max(now, confirmed_time(node_));
     }
-    // A local read uses the time of the last log entry, which can be a second old. TTL and PTTL would then overstate
-    // how long a lock remains valid, so these commands are proposed as new log entries.
-    const command& what = *client_.last;
-    const bool needs_time = (what.name == "ttl" || what.name == "pttl") && !client_.allows_stale_reads;
-    const raft_value* const timed = needs_time ? keys_.find(request[1]) : nullptr;
-    if (timed != nullptr && timed->expiry) {
-        co_await propose(what, request);
-    } else {
-        run_raft({keys_, request, unix_milliseconds(), reply});
+    if (keys_.has_expired(now, request.subspan(1))) {
+        co_await commit_time(group_, now);
     }
+    keys_.read(request, now, reply);
 }
 
 net::task<> raft_connection::watch(arguments request, reply_writer& reply) {
@@ -295,6 +304,10 @@ net::task<> raft_connection::watch(arguments request, reply_writer& reply) {
         client_.watched.try_emplace(std::string(key), unknown_version);
     }
     co_await replication::or_throw(group_.catch_up());
+    if (const std::chrono::microseconds now = confirmed_time(node_);
+        keys_.has_expired(now, request.subspan(1))) {
+        co_await commit_time(group_, now);
+    }
     for (const std::string_view key : request.subspan(1)) {
         key_version& seen = client_.watched.find(key)->second;
         seen = seen == unknown_version ? keys_.version(key) : seen;

@@ -69,14 +69,12 @@ private:
     [[nodiscard]] net::task<> read(arguments request, reply_writer& reply);
     [[nodiscard]] net::task<> watch(arguments request, reply_writer& reply);
     [[nodiscard]] net::task<> propose(const command& what, arguments request);
-    /// Encodes a command, or the client's block for EXEC. Adds the estimated size of the reply to `reply_bytes`.
-    [[nodiscard]] std::vector<std::byte> encode(const command& what, arguments request,
-                                                std::size_t& reply_bytes);
+    /// Returns the request for a command, or for the block of an EXEC. Adds the estimated reply to `reply_bytes`.
+    [[nodiscard]] raft_request build(const command& what, arguments request, std::size_t& reply_bytes);
     /// Commits all parts of a large request but the last, and returns that one.
     [[nodiscard]] net::task<std::vector<std::byte>> upload(std::vector<std::byte> encoded);
     /// Estimates the size of the stored values that the reply to a request can contain, in bytes.
     [[nodiscard]] std::size_t estimate_reply(const command& what, arguments request) const;
-    [[nodiscard]] std::int64_t unix_milliseconds() const;
 
     const replication::node& node_;
     raft::group group_;

@@ -44,8 +44,7 @@ const raft_draft::record* raft_draft::lookup(std::string_view key) const {
     if (copied_.contains(key)) {
         return records().find(key);
     }
-    const record* const found = applied_.records().find(key);
-    return found != nullptr && found->deadline && *found->deadline <= time() ? nullptr : found;
+    return unless_expired(applied_.records().find(key), time());
 }
 
 void raft_draft::on_erase(std::string_view key) {
@@ -83,15 +82,13 @@ std::vector<std::vector<std::byte>> raft_draft::prepare(const raft::command& nex
                                                : part->is_last && has_scripts(next.data)
                                                    ? applied_.uploads().assemble(*part)
                                                    : std::nullopt;
-    pass_time(next.time);
     if (!wanted || (!wanted->scripts && (part || !can_predict(*wanted)))) {
         is_exact_ = false;
         return {};
     }
     begin_entry(next.index);
-    // Scripts use this peer's clock, so that TIME ascends in the order in which they run.
-    effects_ = {wanted->protocol,
-                wanted->scripts ? static_cast<std::int64_t>(run_.keys().clock().now()) : wanted->since_1970};
+    advance_to(wanted->time);
+    effects_ = {wanted->protocol, time()};
     writable_bytes_ = std::max(run_.options().multi_bytes_max, transaction::default_bytes_max);
     reply_writer reply(wanted->protocol, raft_reply_bytes_max);
     publications_.clear();
@@ -198,7 +195,7 @@ void raft_draft::run_command(const command* what, arguments request, reply_write
     }
     for_each_written_key(*what, request, [this](std::string_view key) { copy_key(key); });
     const std::size_t begin = reply.bytes().size();
-    run_raft({*this, request, effects_.since_1970, reply});
+    run_raft({*this, request, reply});
     if (what->has(command_flag::write) && reply.bytes()[begin] != '-') {
         effects_.add(request);
     }

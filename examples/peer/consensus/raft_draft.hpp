@@ -15,8 +15,10 @@ namespace resp {
 
 class raft_draft final : public raft::draft, private raft_keyspace, private script_host {
 public:
-    /// Both arguments must be alive during each call. `run` provides the interpreter and the clock.
-    raft_draft(const raft_keys& applied, executor& run) : applied_(applied), run_(run) {}
+    /// Both arguments must be alive during each call. `run` provides the interpreter.
+    raft_draft(const raft_keys& applied, executor& run) : applied_(applied), run_(run) {
+        advance_to(applied.time());
+    }
 
     [[nodiscard]] std::vector<std::vector<std::byte>> prepare(const raft::command& next) override;
 

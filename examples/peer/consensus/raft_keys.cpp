@@ -1,5 +1,7 @@
 #include <peer/consensus/raft_keys.hpp>
 
+#include <phoenix/replication/core/scope_exit.hpp>
+
 #include <peer/consensus/raft_draft.hpp>
 
 #include <algorithm>
@@ -35,7 +37,7 @@ void run_request(raft_keys& keys, const raft_request& wanted, reply_writer& repl
     }
     for (const std::vector<std::string>& each : wanted.commands) {
         const std::vector<std::string_view> request(each.begin(), each.end());
-        run_raft({keys, request, wanted.since_1970, reply});
+        run_raft({keys, request, reply});
     }
 }
 
@@ -49,11 +51,11 @@ void raft_keys::validate(std::span<const std::byte> data) const {
 
 std::vector<std::byte> raft_keys::apply(const raft::command& next) {
     begin_entry(next.index);
-    uploads_.remove_abandoned(time());
+    uploads_.remove_abandoned(next.time);
     std::string reply;
     try {
         const std::optional<raft_part> part = raft_part::decode(next.data);
-        reply = part ? apply_part(*part) : apply_request(raft_request::decode(next.data));
+        reply = part ? apply_part(*part, next.time) : apply_request(raft_request::decode(next.data));
     } catch (const crdt::decode_error&) {
         reply = "-ERR the entry in the Raft log is not a valid request\r\n";
     }
@@ -61,9 +63,9 @@ std::vector<std::byte> raft_keys::apply(const raft::command& next) {
     return {bytes.begin(), bytes.end()};
 }
 
-std::string raft_keys::apply_part(const raft_part& part) {
+std::string raft_keys::apply_part(const raft_part& part, std::chrono::microseconds group_time) {
     if (!part.is_last) {
-        uploads_.add(part, time());
+        uploads_.add(part, group_time);
         return "+OK\r\n";
     }
     const std::optional<raft_request> whole = uploads_.assemble(part);
@@ -77,6 +79,7 @@ std::string raft_keys::apply_request(const raft_request& wanted) {
     if (wanted.scripts) {
         return "-ERR the request was not applied: the leader could not run its script\r\n";
     }
+    advance_to(wanted.time);
     if (!wanted.evaluation) {
         reply_writer reply(wanted.protocol, raft_reply_bytes_max);
         run_request(*this, wanted, reply);
@@ -90,10 +93,21 @@ std::string raft_keys::apply_request(const raft_request& wanted) {
         const std::vector<std::string_view> request(each.begin(), each.end());
         const command* const what = request.empty() ? nullptr : find_command(request[0]);
         if (what != nullptr && what->has(command_flag::write)) {
-            run_raft({*this, request, wanted.since_1970, ignored});
+            run_raft({*this, request, ignored});
         }
     }
     return wanted.evaluation->reply;
+}
+
+void raft_keys::read(std::span<const std::string_view> request, std::chrono::microseconds now,
+                     reply_writer& reply) {
+    read_at_ = now;
+    const phoenix::replication::scope_exit guard([this] { read_at_ = {}; });
+    run_raft({*this, request, reply, now});
+}
+
+const raft_keys::record* raft_keys::lookup(std::string_view key) const {
+    return unless_expired(records().find(key), read_at_);
 }
 
 std::unique_ptr<raft::draft> raft_keys::begin_draft() const {

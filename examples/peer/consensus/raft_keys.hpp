@@ -19,6 +19,9 @@ public:
     [[nodiscard]] std::vector<std::byte> apply(const raft::command& next) override;
     void validate(std::span<const std::byte> data) const override;
 
+    /// Runs a read outside the log. It does not see the keys that have expired at the cluster time `now`.
+    void read(std::span<const std::string_view> request, std::chrono::microseconds now, reply_writer& reply);
+
     /// Lets this peer evaluate scripts when it leads. `run` must be alive while the group is running.
     void run_scripts_with(executor& run) noexcept { run_ = &run; }
 
@@ -34,11 +37,14 @@ public:
     void restore(crdt::byte_reader& in) override;
 
 private:
-    [[nodiscard]] std::string apply_part(const raft_part& part);
+    [[nodiscard]] const record* lookup(std::string_view key) const override;
+    [[nodiscard]] std::string apply_part(const raft_part& part, std::chrono::microseconds group_time);
     [[nodiscard]] std::string apply_request(const raft_request& wanted);
 
     raft_uploads uploads_;
     executor* run_ = nullptr;
+    /// 0 except during read().
+    std::chrono::microseconds read_at_{0};
 };
 
 /// Runs a command. Errors become the reply. Only raft_keys::apply() and a raft_draft may run a command that changes keys.

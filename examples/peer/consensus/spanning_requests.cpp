@@ -5,6 +5,7 @@
 #include <peer/commands/command_options.hpp>
 #include <peer/commands/raft_call.hpp>
 #include <peer/consensus/raft_connection.hpp>
+#include <peer/consensus/raft_time.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
 #include <algorithm>
@@ -108,9 +109,15 @@ private:
 
     [[nodiscard]] net::task<> prepare_reads(bool will_write) {
         if (call_.client.allows_stale_reads && !will_write) {
-            return group_.allow_stale_read();
+            co_await group_.allow_stale_read();
+            co_return;
         }
-        return replication::or_throw(group_.catch_up());
+        co_await replication::or_throw(group_.catch_up());
+        const keyspace& ordinary = call_.owner.keys();
+        const std::chrono::milliseconds now(ordinary.clock().now());
+        if (!ordinary.is_time_provisional() && keys_.has_expired(now)) {
+            co_await commit_time(group_, now);
+        }
     }
 
     /// Prepares the EXEC of a block on ordinary keys, or discards the block.

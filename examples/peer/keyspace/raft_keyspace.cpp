@@ -46,15 +46,14 @@ void raft_value::write(crdt::byte_writer& out) const {
     crdt::write_value(out, content);
     crdt::write_value(out, expiry.has_value());
     if (expiry) {
-        out.write_varint(expiry->deadline);
-        out.write_varint(expiry->since_1970);
+        out.write_varint(*expiry);
     }
 }
 
 raft_value raft_value::read(crdt::byte_reader& in) {
     raft_value made{crdt::read_value<decltype(content)>(in), std::nullopt};
     if (crdt::read_value<bool>(in)) {
-        made.expiry = raft_expiry{in.read_varint(), in.read_varint()};
+        made.expiry = in.read_varint();
     }
     return made;
 }
@@ -101,6 +100,13 @@ const std::string* raft_keyspace::find_outside(const key_prefixes& prefixes) con
     return next != records().end() ? &next->first : nullptr;
 }
 
+bool raft_keyspace::has_expired(std::chrono::microseconds now, std::span<const std::string_view> keys) const {
+    return has_expired(now) && std::ranges::any_of(keys, [&](std::string_view key) {
+               const record* const found = records().find(key);
+               return unless_expired(found, now) != found;
+           });
+}
+
 decltype(raft_value::content)& raft_keyspace::change(std::string_view key) {
     const std::size_t before = size();
     raft_value& value = edit(key, index_);
@@ -119,13 +125,12 @@ void raft_keyspace::on_restored(const std::string& key, const raft_value& /*valu
     positions_.emplace(position_of(key), key);
 }
 
-void raft_keyspace::set_expiry(std::string_view key, std::optional<raft_expiry> expiry) {
+void raft_keyspace::set_expiry(std::string_view key, std::optional<unix_milliseconds> expiry) {
     // Redis accepts deadlines that overflow as microseconds, so the value keeps the exact one for TTL.
     constexpr std::uint64_t latest = raft::log_deadline_max.count();
     edit(key, index_).expiry = expiry;
-    set_deadline(key, expiry
-                          ? raft::log_deadline(std::chrono::milliseconds(std::min(expiry->deadline, latest)))
-                          : std::nullopt);
+    set_deadline(key, expiry ? raft::log_deadline(std::chrono::milliseconds(std::min(*expiry, latest)))
+                             : std::nullopt);
 }
 
 void raft_keyspace::reserve_copy(std::size_t bytes) {

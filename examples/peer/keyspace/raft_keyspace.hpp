@@ -1,4 +1,7 @@
 // The values and deadlines of the consensus keys. Commands read them like a keyspace and its redis_values.
+//
+// Deadlines are cluster times, so they also pass while the cluster is off. The keys learn that time only from the
+// requests in the log, which carry it if their peer has confirmed it.
 #pragma once
 
 #include <phoenix/replication/raft/kv_store.hpp>
@@ -9,10 +12,13 @@
 #include <peer/protocol/protocol.hpp>
 #include <peer/protocol/raft_request.hpp>
 
+#include <algorithm>
 #include <array>
+#include <chrono>
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -21,14 +27,6 @@
 namespace resp {
 
 namespace raft = phoenix::replication::raft;
-
-/// A key's expiry on two clocks, in milliseconds. They differ: the group's clock stops while there is no leader.
-struct raft_expiry {
-    /// The expiry time on the group's clock.
-    std::uint64_t deadline = 0;
-    /// The expiry time as a Unix time, for EXPIRETIME.
-    std::uint64_t since_1970 = 0;
-};
 
 using raft_hash = std::map<std::string, std::string>;
 
@@ -48,7 +46,7 @@ struct raft_scalar {
 struct raft_value {
     /// A hash or a set is never empty.
     std::variant<std::string, raft_hash, raft_set> content;
-    std::optional<raft_expiry> expiry;
+    std::optional<unix_milliseconds> expiry;
 
     [[nodiscard]] redis_value::type visible() const noexcept {
         return string().exists()                           ? redis_value::type::string
@@ -56,7 +54,7 @@ struct raft_value {
                                                            : redis_value::type::hash;
     }
 
-    [[nodiscard]] std::uint64_t deadline() const noexcept { return expiry ? expiry->deadline : never; }
+    [[nodiscard]] std::uint64_t deadline() const noexcept { return expiry.value_or(never); }
 
     [[nodiscard]] raft_scalar string() const noexcept { return {std::get_if<std::string>(&content)}; }
 
@@ -86,7 +84,7 @@ struct raft_value {
 
 class raft_keyspace : public raft::kv_store<raft_value> {
 public:
-    raft_keyspace() : kv_store("keys of phoenix-peer, version 2") {}
+    raft_keyspace() : kv_store("keys of phoenix-peer, version 3") {}
 
     // Like the functions of kv_store, but through lookup().
     [[nodiscard]] const raft_value* find(std::string_view key) const {
@@ -121,13 +119,30 @@ public:
     /// Returns a key that has none of the prefixes, or null. Takes logarithmic time for each prefix.
     [[nodiscard]] const std::string* find_outside(const key_prefixes& prefixes) const;
 
+    // --- Time.
+
+    /// The group's own time stops while there is no leader, so the keys ignore it.
+    void pass_time(std::chrono::microseconds /*now*/) final {}
+
+    [[nodiscard]] raft::log_deadline next_deadline() const final { return std::nullopt; }
+
+    /// True if a request with this cluster time would delete any key.
+    [[nodiscard]] bool has_expired(std::chrono::microseconds now) const {
+        const raft::log_deadline next = kv_store::next_deadline();
+        return next && *next <= now;
+    }
+
+    /// True if a request with this cluster time would delete one of these keys.
+    [[nodiscard]] bool has_expired(std::chrono::microseconds now,
+                                   std::span<const std::string_view> keys) const;
+
     // --- Changes, for the commands that apply() runs.
 
     /// Returns the key's content, for the caller to modify. A missing key is created with an empty string.
     [[nodiscard]] decltype(raft_value::content)& change(std::string_view key);
 
     /// Sets or removes the deadline of a key that exists.
-    void set_expiry(std::string_view key, std::optional<raft_expiry> expiry);
+    void set_expiry(std::string_view key, std::optional<unix_milliseconds> expiry);
 
     /// Returns false if the key was missing.
     bool remove(std::string_view key) { return erase(key); }
@@ -147,6 +162,14 @@ protected:
     [[nodiscard]] virtual const record* lookup(std::string_view key) const { return records().find(key); }
 
     void on_erase(std::string_view key) override;
+
+    /// Raises time() to the cluster time of a request, and deletes the keys that have expired. It never goes back.
+    void advance_to(std::chrono::microseconds now) { kv_store::pass_time(std::max(time(), now)); }
+
+    /// Returns null if the deadline of the record is not later than `now`.
+    [[nodiscard]] static const record* unless_expired(const record* found, std::chrono::microseconds now) {
+        return found != nullptr && found->deadline && *found->deadline <= now ? nullptr : found;
+    }
 
     /// Sets the revision of the changes that follow.
     void begin_entry(raft::log_index index) noexcept {

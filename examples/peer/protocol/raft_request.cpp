@@ -29,7 +29,7 @@ std::vector<std::byte> raft_request::encode() const {
     out.write_byte(static_cast<std::uint8_t>(protocol));
     out.write_varint((is_block ? block_bit : 0) | (scripts ? scripts_bit : 0) |
                      (evaluation ? evaluation_bit : 0));
-    out.write_varint(static_cast<std::uint64_t>(since_1970));
+    out.write_varint(static_cast<std::uint64_t>(time.count()));
     out.write_varint(watched.size());
     for (const auto& [key, seen] : watched) {
         out.write_string(key);
@@ -68,8 +68,7 @@ raft_request raft_request::decode(std::span<const std::byte> from) {
     }
     const std::uint64_t flags = in.read_varint(evaluation_bit, "flags");
     made.is_block = (flags & block_bit) != 0;
-    made.since_1970 =
-        static_cast<std::int64_t>(in.read_varint(std::numeric_limits<std::int64_t>::max(), "time"));
+    made.time = std::chrono::microseconds(in.read_varint(std::numeric_limits<std::int64_t>::max(), "time"));
     for (std::size_t left = in.read_count(3, "watched keys"); left > 0; --left) {
         key_version& seen = made.watched[std::string(in.read_string())];
         seen.revision = in.read_varint();

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <array>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -63,8 +64,8 @@ void append_publication(std::string& reply, const raft_publication& command);
 struct raft_request {
     /// The version of RESP in which the client expects the reply.
     int protocol = 2;
-    /// The time of the request in milliseconds, on the clock that all peers share. Commands such as EXPIREAT need it.
-    std::int64_t since_1970 = 0;
+    /// The cluster time of the request; 0 if it was not confirmed. A request without commands only commits this time.
+    std::chrono::microseconds time{0};
     bool is_block = false;
     watched_keys watched = {};
     std::vector<std::vector<std::string>> commands = {};
