@@ -11,9 +11,32 @@ import time
 import judge
 from judge import expect
 from peers.processes import Cluster, expect_timely, within
+from peers.resp import ReplyError
 from raft_group import ask, start_group, status_of, until_served
 
-LIFETIME = 4
+LIFETIME = 3
+
+
+def check_provisional_time(peers):
+    """Restarts the only voter without the other members, which would confirm its time."""
+    voter, *others = peers
+    for peer in others:
+        until_served(voter, "PHOENIX.RAFT", "REMOVE", peer.number)
+    until_served(voter, "SET", "raft:brief", 1, "PX", 500)
+    for peer in peers:
+        peer.kill()
+    time.sleep(0.6)
+    voter.start()
+    until_served(voter, "SET", "raft:plain", 1)
+    expect(voter.status()["time_provisional"], "expected a provisional time")
+    try:
+        expect(False, f"expected no lock under a provisional time, found {ask(voter, 'SET', 'raft:lock', 1, 'PX', 9000)}")
+    except ReplyError as error:
+        expect(str(error).startswith("CLUSTERDOWN") and "cluster time" in str(error), f"expected CLUSTERDOWN, found {error}")
+    expect_timely(ask(voter, "GET", "raft:brief") == "1", "expected a provisional time to delete no key")
+    others[0].start()
+    until_served(voter, "SET", "raft:lock", 1, "PX", 9000)
+    expect(ask(voter, "GET", "raft:brief") is None, "expected the confirmed time to delete the key")
 
 
 def main(given, _):
@@ -42,6 +65,7 @@ def main(given, _):
 
         until_served(peers[0], "SET", "raft:unread", 1, "PX", 50)
         within(20, lambda: status_of(peers[0])["keys"] == 2, "the leader to delete an expired key that nobody reads")
+        check_provisional_time(peers)
 
 
 if __name__ == "__main__":
