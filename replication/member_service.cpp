@@ -95,6 +95,18 @@ private:
     [[nodiscard]] net::task<> restore();
     [[nodiscard]] net::task<> save_lists();
     [[nodiscard]] net::task<> keep_list();
+
+    /// True if this node's directory was separated from its cluster, and the node is still alone and has no list.
+    [[nodiscard]] bool is_separated_without_list() const {
+        return groups.is_separated() && exchange.latest().number == 0 &&
+               count_members(exchange.draft_first()) == 1;
+    }
+
+    [[nodiscard]] net::task<> create_list() const {
+        constexpr net::nanoseconds timeout = std::chrono::seconds(5);
+        [[maybe_unused]] const result<std::uint64_t> made = co_await keeper->bootstrap(timeout);
+    }
+
     [[nodiscard]] std::string diagnose() const;
     /// Waits until `bootstrap_due_`. Returns the reason if this node must not found a list; otherwise, an empty string.
     [[nodiscard]] net::task<std::string> delay_bootstrap();
@@ -186,6 +198,10 @@ net::task<> member_service::parts::keep_list() {
     net::event_timer timer(loop, keeping_due_);
     for (;;) {
         keeping_due_.reset();
+        if (is_separated_without_list()) {
+            // After a failure, the next round tries again.
+            [[maybe_unused]] const std::string failure = co_await failure_of(create_list());
+        }
         co_await keeper->serve();
         timer.set(net::later(loop.now(), list_exchange::retry_interval));
         co_await keeping_due_.wait();

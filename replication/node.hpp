@@ -122,6 +122,17 @@ private:
     [[nodiscard]] static net::endpoint parse(std::string_view address);
 };
 
+/// The meaning of a data directory that is a copy of another one (docs/operating/disks.md).
+enum class copied_data : std::uint8_t {
+    /// node::run() throws errc::invalid_options, and changes no file.
+    refuse,
+    /// The copy replaces the original, which has not run since and never runs again. The node keeps its votes.
+    moved,
+    /// The copy starts a cluster of its own, which needs another name. The node keeps the data, forgets the other
+    /// members, and becomes the only voter of its Raft groups.
+    separate,
+};
+
 struct node_options {
     /// Id of this node, unique in the cluster; 1 to 2^64 - 3.
     node_id id = {};
@@ -152,6 +163,8 @@ struct node_options {
     /// An existing directory for this node's data, not shared with other nodes. If no directory is given, the node
     /// keeps everything in memory, and gets its data from its peers after a restart.
     std::string directory = {};
+    /// Applies to the first start on a copy of `directory`, and has no effect otherwise.
+    copied_data on_copy = copied_data::refuse;
     /// Memory limit of this node, in bytes: 0 for none, or at least 16 MiB. Each buffer gets a share of the limit, and
     /// the objects get the remainder (node_status::memory). While they exceed it, local writes that may add data
     /// throw errc::memory_full.

@@ -89,6 +89,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                [this] {
                    return shard_.absences().needs_exclusion();
                }}),
+      stamp_(owner, options),
       log_(options.directory.empty()
                ? nullptr
                : std::make_unique<shard_log>(owner, list_.formats(), clocks_, options.cluster,
@@ -225,11 +226,29 @@ net::task<> node_impl::interrupt_recovery() {
     net::throw_error(net::errc::canceled, "reading the node's directory");
 }
 
-net::task<> node_impl::recover() {
+net::task<> node_impl::read_directory() {
+    co_await stamp_.check();
+    if (stamp_.separated()) {
+        log_->accept_any_cluster();
+    }
     const bool has_peers = !mesh_.targets().empty();
-    const net::monotonic_time began = loop_.now();
     const copy_factory create_copy = std::bind_front(&placed_shards::restore, &placed_);
-    co_await net::when_any(log_->recover(has_peers, create_copy), interrupt_recovery());
+    co_await log_->recover(has_peers, create_copy);
+    co_await stamp_.renew(&list_);
+    if (const std::optional<separation>& past = stamp_.separated()) {
+        for (const auto& [node, listing] : past->former_members) {
+            members_.merge({.node = node, .listing = listing, .is_dismissed = true});
+        }
+        separated_(past->former_disk);
+        if (stamp_.is_copy()) {
+            log_->request_release(); // a backup takes the name of its cluster from the snapshot
+        }
+    }
+}
+
+net::task<> node_impl::recover() {
+    const net::monotonic_time began = loop_.now();
+    co_await net::when_any(read_directory(), interrupt_recovery());
     shard_.publish_capabilities();
     placed_.members_changed();
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(loop_.now() - began);

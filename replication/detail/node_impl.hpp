@@ -13,6 +13,7 @@
 #include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/core/pacing.hpp>
+#include <phoenix/replication/detail/directory_stamp.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
 #include <phoenix/replication/detail/upgrade_coordinator.hpp>
 #include <phoenix/replication/keyspace/domain_settings.hpp>
@@ -71,6 +72,11 @@ public:
 
     [[nodiscard]] shard& data() noexcept { return shard_; }
 
+    [[nodiscard]] directory_stamp& stamp() noexcept { return stamp_; }
+
+    /// Sets the function that gets separation::former_disk before the first tick, if the directory was ever separated.
+    void on_separated(std::function<void(std::uint64_t)> callback) { separated_ = std::move(callback); }
+
     [[nodiscard]] bool is_throttled() const noexcept override {
         return shard_.delta().options().lag_max.count() != 0 &&
                (shard_.is_throttled() || protocols_.is_throttled());
@@ -113,6 +119,7 @@ private:
 
     /// Restores the node's data from disk.
     [[nodiscard]] net::task<> recover();
+    [[nodiscard]] net::task<> read_directory();
     /// Throws when the node is stopped, unless it has accepted writes. Only a recovered node can save and send those.
     [[nodiscard]] net::task<> interrupt_recovery();
     /// Switches to an incarnation above `highest`. Another process with this node's id has already used `highest`.
@@ -257,6 +264,8 @@ private:
     member_exchange members_;
     clock_exchange clocks_;
     /// Null without node_options::directory.
+    directory_stamp stamp_;
+    std::function<void(std::uint64_t)> separated_;
     const std::unique_ptr<shard_log> log_;
     shard shard_;
     placed_shards placed_;

@@ -29,6 +29,12 @@ namespace {
     return settings;
 }
 
+/// The member service reads and writes a file of its own, which it must not do in a copy that is refused.
+[[nodiscard]] net::task<> run_after_check(directory_stamp* stamp, service* delayed) {
+    co_await stamp->until_checked();
+    co_await delayed->run();
+}
+
 } // namespace
 
 service_host::service_host(net::loop& owner, const node_options& options)
@@ -43,6 +49,7 @@ service_host::~service_host() {
 void service_host::attach(node_impl& core) {
     core_ = &core;
     groups_.set_scheduler(std::bind_front(&change_feed::defer, &core.data().subscribers().changes()));
+    core.on_separated(std::bind_front(&raft::raft_service::separate_from, &groups_));
     add(groups_);
     if (std::optional<member_options> list = options_.raft_members) {
         if (list->directory.empty()) {
@@ -94,7 +101,7 @@ net::task<> service_host::run() {
 
 net::task<> service_host::run_services(net::scope& children, service_host* host) {
     for (service* const each : host->services_) {
-        children.spawn(each->run());
+        children.spawn(each == host->members() ? run_after_check(&host->core_->stamp(), each) : each->run());
     }
     host->tasks_ = &children;
     const scope_exit at_end([host] { host->tasks_ = nullptr; });

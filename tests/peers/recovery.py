@@ -41,9 +41,10 @@ def refusal_of(peer, *command):
 
 
 def copy_directory(peer):
-    old = peer.data.with_suffix(".old")
-    peer.data.rename(old)
-    subprocess.run(["cp", "-a", old, peer.data], check=True)
+    """Copies the Raft directory, which makes the peer a new member. A copy of the whole directory would not start."""
+    present, old = peer.data / "raft", peer.data / "old"
+    present.rename(old)
+    subprocess.run(["cp", "-a", old, present], check=True)
     shutil.rmtree(old)
 
 

@@ -257,6 +257,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
         options.repair.method = phoenix::replication::repair_method::tree;
     }
     options.directory = data;
+    options.on_copy = on_copy;
     options.durability.snapshot_compression = snapshot_compression;
     options.memory_max = memory_max;
     options.gc.on_absence = on_absence;
@@ -455,6 +456,12 @@ parsed_options parse_options(int argc, char** argv) {
                    "A directory for this peer's keys, which is created if it does not exist. By default, "
                    "keys are kept only "
                    "in memory");
+    using phoenix::replication::copied_data;
+    bind_choice(
+        app, "--copied-data", made.on_copy,
+        "If --data is a copy: moved (it replaces the original, which never runs again) or separate (it "
+        "starts a cluster of its own, with another --cluster)",
+        {{"moved", copied_data::moved}, {"separate", copied_data::separate}});
     add_snapshot_compression(app, made.snapshot_compression);
     bind_choice(app, "--durability", made.durability,
                 "With --data: disk (replies are sent once the writes are on disk), interval (writes are "

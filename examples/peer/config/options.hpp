@@ -58,6 +58,7 @@ struct peer_options {
     bool repairs_by_tree_only = false;
     phoenix::replication::absence_policy on_absence = phoenix::replication::absence_policy::exclude;
     std::string data; ///< the directory for the keys; empty to keep them only in memory
+    phoenix::replication::copied_data on_copy = phoenix::replication::copied_data::refuse;
     phoenix::replication::durability durability = phoenix::replication::durability::interval;
     phoenix::codec::compression snapshot_compression = phoenix::codec::compression::zlib;
     bool strict_nx = false; ///< see executor_options

@@ -153,6 +153,14 @@ format_declaration raft_service::format_of(const std::string& name, const state_
     return format;
 }
 
+void raft_service::separate_from(std::uint64_t former_disk) noexcept {
+    context_->former_disk = former_disk;
+}
+
+bool raft_service::is_separated() const noexcept {
+    return context_->former_disk.has_value();
+}
+
 bool raft_service::is_running() const noexcept {
     return runner_ != nullptr && runner_->is_running();
 }

@@ -5,7 +5,8 @@
 // none.
 //
 // A member of a group is a node together with its data directory. If the directory was emptied or is a copy, the node
-// automatically rejoins as a new member. A node without a directory does so at every start.
+// automatically rejoins as a new member, unless node_options::on_copy applies. A node without a directory rejoins at
+// every start.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -53,6 +54,12 @@ public:
 
     /// Sets the function that runs a subscriber's callback later, in order. Call this before open().
     void set_scheduler(std::function<void(std::function<void()>)> defer);
+
+    /// Declares that the directory was separated from a cluster in which it had this disk id. The node recovers each
+    /// group that still has that member, and so becomes its only voter. Call this before the node's first tick.
+    void separate_from(std::uint64_t former_disk) noexcept;
+
+    [[nodiscard]] bool is_separated() const noexcept;
 
     /// True once the data on disk has been loaded.
     [[nodiscard]] bool is_running() const noexcept;

@@ -41,22 +41,31 @@ constexpr std::size_t id_bytes = 24;
     co_return content;
 }
 
+/// Returns the id if its file is intact, and if it is a copy exactly when `is_copy` says so.
+[[nodiscard]] net::task<std::optional<std::uint64_t>> read_id_file(std::string path, bool is_copy) {
+    const std::vector<std::byte> content = co_await read_content(path);
+    if (content.size() == id_bytes) {
+        crdt::byte_reader in(content);
+        const std::uint64_t id = in.read_fixed64();
+        const std::uint64_t origin = in.read_fixed64();
+        const net::file file = co_await net::file::open(path);
+        if (in.read_fixed64() == checksum(id, origin) && (origin != file.origin()) == is_copy) {
+            co_return id;
+        }
+    }
+    co_return std::nullopt;
+}
+
 } // namespace
 
 net::task<std::optional<std::uint64_t>> read_disk_id(std::string folder) {
     // An earlier process may have ended before the name of the file was durable.
     co_await net::sync_directory(folder);
-    const std::vector<std::byte> content = co_await read_content(path_in(folder));
-    if (content.size() == id_bytes) {
-        crdt::byte_reader in(content);
-        const std::uint64_t id = in.read_fixed64();
-        const std::uint64_t origin = in.read_fixed64();
-        const net::file file = co_await net::file::open(path_in(folder));
-        if (in.read_fixed64() == checksum(id, origin) && origin == file.origin()) {
-            co_return id;
-        }
-    }
-    co_return std::nullopt;
+    co_return co_await read_id_file(path_in(folder), false);
+}
+
+net::task<std::optional<std::uint64_t>> read_copied_disk_id(std::string folder) {
+    co_return co_await read_id_file(path_in(folder), true);
 }
 
 net::task<> write_disk_id(std::string folder, std::uint64_t id) {

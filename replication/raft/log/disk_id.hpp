@@ -15,6 +15,9 @@ namespace phoenix::replication::raft {
 /// as a new member, since the old member may have made promises that are not recorded in this directory.
 [[nodiscard]] net::task<std::optional<std::uint64_t>> read_disk_id(std::string folder);
 
+/// Returns the id of the original if the directory is a copy; otherwise nullopt.
+[[nodiscard]] net::task<std::optional<std::uint64_t>> read_copied_disk_id(std::string folder);
+
 /// Gives the directory a new id.
 [[nodiscard]] net::task<> write_disk_id(std::string folder, std::uint64_t id);
 

@@ -267,7 +267,7 @@ net::task<> recovery::mark_damage() {
 }
 
 void recovery::expect_own(const journal_owner& before) const {
-    if (before.cluster != 0 && before.cluster != self_.cluster) {
+    if (self_.cluster != 0 && before.cluster != 0 && before.cluster != self_.cluster) {
         throw_error(errc::invalid_options,
                     "opening " + directory_ +
                         ": it contains the data of another cluster; check the names of the "

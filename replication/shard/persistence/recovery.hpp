@@ -82,7 +82,8 @@ public:
     /// Returns the shard with this id and name, which it creates unless it is that of the ordinary objects.
     using shard_opener = std::function<shard_parts(const shard_id&, std::string)>;
 
-    /// All references must outlive the object. The keyspaces of the restored copies are added to `spaces`.
+    /// All references must outlive the object. The keyspaces of the restored copies are added to `spaces`. If
+    /// `self.cluster` is 0, the data may be that of any cluster.
     recovery(net::loop& owner, clock_exchange& clocks, std::string directory, const journal_owner& self,
              std::map<std::uint64_t, logged_space>& spaces, shard_opener open_shard, bool has_peers);
 

@@ -119,7 +119,9 @@ net::task<> shard_log::recover(bool has_peers, copy_factory create_copy) {
         }
         return shards_.at(id)->parts();
     };
-    recovery before(loop_, clocks_, directory_, owner(), spaces_, open_shard, has_peers);
+    journal_owner expected = owner();
+    expected.cluster = accepts_any_cluster_ ? 0 : cluster_;
+    recovery before(loop_, clocks_, directory_, expected, spaces_, open_shard, has_peers);
     recovered_data found = co_await before.run();
     first_record_ = latest_snapshot_ = found.first_record;
     next_copy_ = found.next_copy;

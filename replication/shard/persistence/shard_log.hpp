@@ -72,9 +72,15 @@ public:
     /// shards. If that is not known yet, recover() throws instead.
     void add_space(std::uint64_t id, logged_space space);
 
+    /// Lets recover() accept files that name another cluster.
+    void accept_any_cluster() noexcept { accepts_any_cluster_ = true; }
+
     /// Restores all shards. Only that of the ordinary objects must exist yet. Throws like recovery::run(), and
     /// errc::storage_in_use if another process uses the directory.
     [[nodiscard]] net::task<> recover(bool has_peers, copy_factory create_copy);
+
+    /// Makes all shards that pin records write snapshots. Call it after recover().
+    void request_release();
 
     /// Writes the journal and snapshots until the task is cancelled. Call it after recover().
     [[nodiscard]] net::task<> run();
@@ -157,8 +163,6 @@ private:
     void publish_room();
     /// Returns the number of bytes by which the journal may grow before its records are released.
     [[nodiscard]] std::uint64_t growth_max() const noexcept;
-    /// Makes all shards that pin records write snapshots.
-    void request_release();
     /// Returns the shard that writes the next snapshot; null if none is due.
     [[nodiscard]] persistence* find_due() const noexcept;
     [[nodiscard]] std::uint64_t first_needed() const noexcept;
@@ -183,6 +187,7 @@ private:
     const std::uint64_t cluster_;
     const std::string directory_;
     const durability_options options_;
+    bool accepts_any_cluster_ = false;
     std::optional<net::file> lock_;
     std::optional<journal> journal_;
 

@@ -201,6 +201,7 @@ void group_driver::repeat_doubts(node_id node) {
 net::monotonic_time group_driver::run() {
     const net::monotonic_time now = group_.context().loop.now();
     finish_writes();
+    recover_if_separated(group_);
     if (now >= replacement_due_ && group_.core().leading() != nullptr) {
         // The leader refuses the replacement while another change is pending, so the request is retried.
         const bool is_replacing = replace_lost_member(group_);

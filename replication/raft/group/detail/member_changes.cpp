@@ -463,6 +463,20 @@ void recover_alone(hosted_group& group) {
     group.recover();
 }
 
+void recover_if_separated(hosted_group& group) {
+    const service_context& context = group.context();
+    if (!context.former_disk || group.is_restoring() || !group.failure().empty() ||
+        std::ranges::none_of(group.core().log().members().all(),
+                             [&](const member& each) { return each.id.disk == context.former_disk; })) {
+        return;
+    }
+    context.loop.log(
+        net::log_level::warning, raft_component, "raft_recovered",
+        fmt::format("group {}: this node continues as the only member of a separate cluster", group.name()),
+        {{"group", group.name()}});
+    group.recover();
+}
+
 bool replace_lost_member(hosted_group& group) {
     if (group.core().leading() == nullptr) {
         return false;

@@ -35,6 +35,9 @@ namespace phoenix::replication::raft {
 
 void recover_alone(hosted_group& group);
 
+/// Recovers a group that still has the members of the cluster from which the directory was separated.
+void recover_if_separated(hosted_group& group);
+
 [[nodiscard]] net::task<> discard_group(hosted_group* group, net::nanoseconds timeout);
 
 /// If this member is the leader, begins to replace a member whose node has announced a different directory. The new

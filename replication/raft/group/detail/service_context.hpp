@@ -18,6 +18,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -45,6 +46,9 @@ public:
     bool has_damaged_files = false;
     /// True if this node has left a log that a leader contradicted, until the operator removes the copy of that log.
     bool was_contradicted = false;
+
+    /// Set if the directory was separated from another cluster: the disk id that it had there, or 0.
+    std::optional<std::uint64_t> former_disk;
 
     /// Returns the alarm for `was_contradicted`.
     [[nodiscard]] std::string describe_loss() const {
