@@ -1,7 +1,7 @@
 # The short versions of the end-to-end tests. They take longer than all other tests, so ctest starts them first.
 if(TARGET example_phoenix_peer)
   foreach(judge IN ITEMS counters partitions overflow hostile operation rolling blocks replies differences traffic kills agreement
-      moving_data refused_commands_leave_no_trace
+      moving_data restore_after_flushall refused_commands_leave_no_trace
       locks prefixes recovery forgetting metrics top large members bootstrap presence pubsub access config_file_is_not_toml arguments
       library_block_too_large raft_pipeline_one_by_one throttle placed_keys)
     phoenix_command_test(peers/${judge} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${judge}.py"

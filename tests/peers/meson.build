@@ -1,7 +1,7 @@
 # The same tests of phoenix-peer as in CMakeLists.txt.
 if is_variable('phoenix_peer')
   foreach judge : ['counters', 'partitions', 'overflow', 'throttle', 'hostile', 'operation', 'rolling', 'blocks', 'replies',
-      'moving_data', 'refused_commands_leave_no_trace',
+      'moving_data', 'restore_after_flushall', 'refused_commands_leave_no_trace',
       'differences', 'traffic', 'kills', 'agreement', 'locks', 'prefixes', 'recovery', 'forgetting', 'metrics', 'top', 'large', 'members',
       'access', 'config_file_is_not_toml', 'arguments', 'library_block_too_large', 'raft_pipeline_one_by_one',
       'placed_keys']

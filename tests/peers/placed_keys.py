@@ -6,7 +6,6 @@
 Four peers with disks keep two copies of each key. One of them is killed, a fifth one joins, and all are restarted.
 """
 
-import shutil
 import signal
 import subprocess
 import time
@@ -237,13 +236,6 @@ def a_change_hides_no_key(cluster, peers):
     until(lambda: '--placed-prefix ["p:", "q:"]' in peers[1].log_text(), "the other peers to refuse one that differs")
     restart(peers[:1], ("--placed-prefix", "p:", "--placed-shards", SHARDS))
     expect(peers[0].process.wait(20) == 1 and "--placed-factor 2, as before" in peers[0].log_text(), "expected the factor to be refused")
-    backup, restored = cluster.folder / "backup", cluster.folder / "restored"
-    subprocess.run([cluster.program, "--data", peers[0].data, "--backup", backup], check=True, capture_output=True)
-    subprocess.run([cluster.program, "--data", restored, "--restore", backup], check=True, capture_output=True)
-    command = [str(restored) if word == str(peers[0].data) else word for word in peers[0].plain]
-    expect("has shards of placed keys" in subprocess.run(command, capture_output=True, text=True, timeout=20).stderr,
-           "expected a backup with placed keys to need their flags")
-    shutil.rmtree(restored)
     for flags, hidden in ((), 'placed key "p:'), (("--placed-prefix", "", *LAYOUT), 'ordinary key "a"'):
         restart(peers, flags)
         for peer in peers:

@@ -2,6 +2,7 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
+#include <peer/backup/backup_command.hpp>
 #include <peer/commands/collection_commands.hpp>
 #include <peer/commands/data_commands.hpp>
 #include <peer/commands/pubsub_commands.hpp>
@@ -148,6 +149,8 @@ constexpr std::array commands{
             "Sets when a key expires, in milliseconds since 1970.", run_expire<unix_millis>},
     command{"pexpiretime", 2, fast_reading, 1, 1, 1, run_ttl<unix_millis>, "generic",
             "Returns when a key expires, in milliseconds since 1970.", run_ttl<unix_millis>},
+    command{"phoenix.backup", -3, static_cast<unsigned>(flag::admin), 0, 0, 0, run_phoenix_backup, "cluster",
+            "Saves or restores all keys: SAVE name, or RESTORE name [PREFIX text] [OVERWRITE]."},
     command{"phoenix.conflicts", -3, administrative, 0, 0, 0, run_phoenix_conflicts, "cluster",
             "Manages conflicts of agents: LIST host:port, or RESOLVE host:port field agent ticket number."},
     command{"phoenix.forget", -2, administrative, 0, 0, 0, run_phoenix_forget, "cluster",

@@ -90,8 +90,4 @@ struct parsed_options {
 /// Prints help to standard output, and errors to standard error.
 [[nodiscard]] parsed_options parse_options(int argc, char** argv);
 
-/// Writes or restores a backup if the command line asks for it. Returns the exit code, or nothing if the command line
-/// asks for neither.
-[[nodiscard]] std::optional<int> run_maintenance(int argc, char** argv);
-
 } // namespace resp

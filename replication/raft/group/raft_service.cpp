@@ -263,6 +263,43 @@ net::task<std::string> raft_service::run_as_member(std::string doubt) {
     co_return co_await runner.run();
 }
 
+// --- Backups.
+
+std::vector<std::string> raft_service::group_names() const {
+    std::vector<std::string> names;
+    for (const auto& each : groups_) {
+        names.push_back(each.second->name());
+    }
+    return names;
+}
+
+net::task<group_snapshot> raft_service::snapshot_of(std::string name, net::nanoseconds timeout) {
+    const auto found =
+        std::ranges::find_if(groups_, [&](const auto& each) { return each.second->name() == name; });
+    PHOENIX_ASSERT(found != groups_.end(), "the group is open");
+    hosted_group& group = *found->second;
+    group_snapshot taken;
+    if (group.is_running() && !group.has_data() && group.voters_wanted == 0) {
+        co_return taken;
+    }
+    if (group.is_stuck()) {
+        taken.failure = group.failure();
+    } else {
+        const result<> current = co_await group.catch_up(timeout);
+        current.throw_if_failed();
+    }
+    taken.parts = group.state().snapshot();
+    taken.last = group.applied();
+    co_return taken;
+}
+
+std::function<void(std::span<const std::byte>)> snapshot_loader(state_machine& machine) {
+    return [state = std::make_shared<applied_state>(machine),
+            is_first = true](std::span<const std::byte> part) mutable {
+        state->restore(part, std::exchange(is_first, false));
+    };
+}
+
 // --- Joining and leaving.
 
 net::task<> raft_service::bootstrap_groups(std::string_view skipped, net::nanoseconds timeout) {
