@@ -104,8 +104,7 @@ net::task<> raft_frontend::administer(std::span<const std::string_view> request,
         co_return;
     }
     if (equals_nocase(wanted, "found") && request.size() == 2) {
-        const std::string no_backup;
-        co_await group_.bootstrap(no_backup);
+        co_await group_.bootstrap();
     } else if (equals_nocase(wanted, "barrier") && request.size() == 2) {
         co_await replication::or_throw(group_.catch_up());
     } else if (equals_nocase(wanted, "add") && request.size() >= 3) {

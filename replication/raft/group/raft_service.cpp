@@ -305,8 +305,7 @@ std::function<void(std::span<const std::byte>)> snapshot_loader(state_machine& m
 net::task<> raft_service::bootstrap_groups(std::string_view skipped, net::nanoseconds timeout) {
     for (const auto& each : groups_) {
         if (hosted_group* const group = each.second.get(); group->name() != skipped) {
-            const std::string no_backup;
-            co_await bootstrap_group(group, no_backup, true, timeout);
+            co_await bootstrap_group(group, true, timeout);
         }
     }
 }
