@@ -58,7 +58,7 @@ void write_saved_value(keyspace& keys, std::string_view key, const redis_value& 
 }
 
 /// False if the key is a lock, or if the saved value would lower its number or that of a field.
-[[nodiscard]] bool may_overwrite(const raft_value& present, const raft_value& saved) {
+[[nodiscard]] bool may_replace_key(const raft_value& present, const raft_value& saved) {
     if (present.visible() != redis_value::type::hash) {
         return !present.expiry && !would_lower(present.string(), saved.string());
     }
@@ -124,7 +124,7 @@ struct consensus_restore {
         const replication::result<> current = co_await to.group.catch_up();
         current.throw_if_failed();
         const raft_value* const present = to.keys.find(key);
-        if (present != nullptr && !(overwrite && may_overwrite(*present, saved))) {
+        if (present != nullptr && !(overwrite && may_replace_key(*present, saved))) {
             ++counts.present;
             co_return;
         }

@@ -1,6 +1,5 @@
 // Raft groups with a peer that has a bug, a disk that was rolled back, or an entry that cannot be applied.
 #include <phoenix/net/file_system.hpp>
-#include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/raft/core/input_checks.hpp>
 #include <phoenix/replication/raft/group/detail/applied_state.hpp>
@@ -340,6 +339,15 @@ BOOST_AUTO_TEST_CASE(a_command_that_the_proposer_or_the_leader_finds_invalid_is_
     BOOST_TEST(here.has_converged());
 }
 
+namespace {
+
+net::task<> copy_saved_texts(const text_list* from, texts* to) {
+    *to = from->all();
+    co_return;
+}
+
+} // namespace
+
 BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_recovered) {
     service_lab here;
     here.write(1, "tea");
@@ -357,8 +365,7 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     texts saved;
     const auto read_texts = [&saved](const state_machine& state, log_index, const restore_options&,
                                      restore_result&) {
-        saved = static_cast<const text_list&>(state).all();
-        return net::when_all(std::vector<net::task<>>());
+        return copy_saved_texts(&static_cast<const text_list&>(state), &saved);
     };
     enable_restore(stuck, here.status(follower).name,
                    {[] { return std::make_unique<text_list>(); }, read_texts});
