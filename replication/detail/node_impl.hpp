@@ -263,9 +263,9 @@ private:
     member_list list_;
     member_exchange members_;
     clock_exchange clocks_;
-    /// Null without node_options::directory.
     directory_stamp stamp_;
     std::function<void(std::uint64_t)> separated_;
+    /// Null without node_options::directory.
     const std::unique_ptr<shard_log> log_;
     shard shard_;
     placed_shards placed_;

@@ -81,23 +81,23 @@ def try_debian(work, build):
     make_root(root)
     run("cpack", "--config", Path(build).resolve() / "CPackConfig.cmake", "-B", work / "packages")
     for package in (work / "packages").glob("*.deb"):
-        shutil.copy(package, root / "root")
+        shutil.copy(package, root / "srv")
     install = "DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends"
 
-    run("chroot", root, "bash", "-c", f"{install} /root/phoenix-peer_*.deb redis-tools iproute2")
+    run("chroot", root, "bash", "-c", f"{install} /srv/phoenix-peer_*.deb redis-tools iproute2")
     guide = (ROOT / "docs/operating/README.md").read_text()
     # The lines before the secret build the peer from the sources.
     recipe = re.search(r"^\(umask 077.*?^```", guide, re.M | re.S)[0].removesuffix("```")
-    output = run_isolated(f"ip link set lo up; cd /root\n{{ {recipe} }} 2> log", "chroot", root)
+    output = run_isolated(f"ip link set lo up; cd /srv\n{{ {recipe} }} 2> log", "chroot", root)
     if output.splitlines()[-4:] != ["1", "1", "OK", ""]:
         sys.exit(f"expected the replies that the guide names, found:\n{output}")
 
-    run("chroot", root, "bash", "-c", f"{install} /root/libphoenix-dev_*.deb g++ cmake make pkg-config")
-    shutil.copy(work / "hits.cpp", root / "root")
-    (root / "root/CMakeLists.txt").write_text(CMAKE_PROJECT.format("find_package(phoenix REQUIRED)"))
-    run("chroot", root, "env", "-u", "CXX", "bash", "-ec", "cd /root; cmake -B build; cmake --build build; "
+    run("chroot", root, "bash", "-c", f"{install} /srv/libphoenix-dev_*.deb g++ cmake make pkg-config")
+    shutil.copy(work / "hits.cpp", root / "srv")
+    (root / "srv/CMakeLists.txt").write_text(CMAKE_PROJECT.format("find_package(phoenix REQUIRED)"))
+    run("chroot", root, "env", "-u", "CXX", "bash", "-ec", "cd /srv; cmake -B build; cmake --build build; "
         "g++ -std=c++20 hits.cpp -o hits $(pkg-config --cflags --libs phoenix_replication)")
-    for program in ("/root/build/hits", "/root/hits"):
+    for program in ("/srv/build/hits", "/srv/hits"):
         run_isolated(COUNT_TO_TWO.format(program), "chroot", root)
 
 
