@@ -109,6 +109,10 @@ def keys_of_one_request_need_one_tag(peer, has_scripts):
     if has_scripts:
         for declared, used in (["p:a"], "p:b"), (["p:a"], "b"), (["b"], "p:b"), ([], "p:b"):
             expect_error(peer, "CROSSSLOT", "EVAL", "return redis.call('incr', ARGV[1])", len(declared), *declared, used)
+        with peer.client() as client:
+            # The first command has no key, and so must not choose the tag.
+            found = run_block(client, ("SINTERCARD", 0, "p:{b}"), ("EVAL", "return redis.call('incr', 'p:{b}n')", 1, "p:{a}"))
+            expect("CROSSSLOT" in str(found[1]), f"expected the script to be refused, found {found}")
 
 
 def permissions_hold_at_the_replica(peers, has_scripts):

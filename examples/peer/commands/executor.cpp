@@ -901,7 +901,7 @@ std::unique_ptr<transaction> executor::admit_on_shard(const raft_request& wanted
         }
         refuse_if_full(*what);
         if (const auto first = static_cast<std::size_t>(what->first_key);
-            !shard_tag_ && first != 0 && first < request.size()) {
+            !shard_tag_ && first != 0 && first < what->end_of_keys(request) && first < request.size()) {
             shard_tag_ = hash_tag(request[first]);
         }
         if (wanted.is_block) {

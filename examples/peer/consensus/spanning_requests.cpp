@@ -406,7 +406,8 @@ private:
         }
         std::vector<std::string> kept;
         for (std::string& key : names) {
-            if (equals_nocase(take_reply_line(types[placed_->shard_of(key)]).substr(1), type)) {
+            const std::string_view line = take_reply_line(types[placed_->shard_of(key)]);
+            if (line.starts_with('+') && equals_nocase(line.substr(1), type)) {
                 kept.push_back(std::move(key));
             }
         }

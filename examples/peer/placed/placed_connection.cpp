@@ -122,6 +122,10 @@ net::task<std::string> placed_connection::send(std::uint32_t shard, raft_request
     }
     if (done || done.outcome == replication::outcome::unconfirmed) {
         const std::vector<std::byte>& answer = done.value.value;
+        if (answer.empty()) {
+            ++failures_;
+            co_return "-UNKNOWN the command may have been applied: a replica has sent an empty reply\r\n";
+        }
         co_return std::string(reinterpret_cast<const char*>(answer.data()), answer.size());
     }
     if (has_missed_token(done)) {

@@ -18,6 +18,9 @@ namespace {
 /// Maximum number of intervals of one origin that splits may cause. Each interval can hold a copy of the same object.
 constexpr std::ptrdiff_t split_intervals_max = 8;
 
+/// Above this size of the kept batches, an acknowledgement is enough. The disk of another copy may have failed.
+constexpr std::size_t unsynced_bytes_max = 1024UL * 1024;
+
 } // namespace
 
 unsent_changes::unsent_changes(delta_context& context) noexcept
@@ -109,7 +112,7 @@ void unsent_changes::update_held(const crdt::replica_id& origin) {
         return;
     }
     std::uint64_t held = held_by_survivors(acks.peers(), acks.members(), origin);
-    if (on_disk_ && !acks.members().is_cluster()) {
+    if (on_disk_ && !acks.members().is_cluster() && batches_.bytes() < unsynced_bytes_max) {
         for (const node_id node : awaited_members(acks.peers(), acks.members())) {
             held = std::min(held, on_disk_(node, origin));
         }

@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
-#include <limits>
 
 namespace phoenix::replication {
 
@@ -144,7 +143,7 @@ std::uint64_t durable_vectors::last_durable_at(node_id node, const crdt::replica
     // The latest process of the node comes last.
     for (const auto& [peer, link] : peers_) {
         if (peer.node == node) {
-            last = link->has_disk ? link->has.at(origin) : std::numeric_limits<std::uint64_t>::max();
+            last = link->has.at(origin);
         }
     }
     return last;

@@ -63,8 +63,7 @@ public:
     [[nodiscard]] bool is_durable_at(const crdt::replica_id& peer,
                                      const batch_vector& batches) const noexcept;
 
-    /// Returns the last batch of `origin` that a node would have after a crash: 0 unless the node is linked, and
-    /// `2^64 - 1` if it has reported no disk.
+    /// Returns the last batch of `origin` that a linked node has reported as durable; otherwise 0.
     [[nodiscard]] std::uint64_t last_durable_at(node_id node, const crdt::replica_id& origin) const noexcept;
 
     /// Increases whenever the result of is_durable_here() or is_durable_at() may have changed.

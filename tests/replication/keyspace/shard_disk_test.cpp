@@ -510,7 +510,11 @@ BOOST_AUTO_TEST_CASE(a_change_is_kept_until_it_is_on_the_disk_of_the_other_repli
     lab.assign(2, "removed", "tea");
     lab.world().run_for(2s);
     lab.world().change_disk(lab.peer(1).machine(), {.write_error_rate = 1'000'000});
-    lab.assign(2, "kept", "rum");
+    // The later writes exceed the part of the log that is kept after an acknowledgement.
+    for (const std::size_t bytes : {3, 10'000, 10'001, 4}) {
+        lab.assign(2, "kept", std::string(bytes, 'x'));
+        lab.world().run_for(200ms);
+    }
     lab.churn(2);
     lab.lose_power();
     lab.world().change_disk(lab.peer(1).machine(), {});
@@ -523,6 +527,18 @@ BOOST_AUTO_TEST_CASE(a_change_is_kept_until_it_is_on_the_disk_of_the_other_repli
     lab.start(2);
     lab.wait_until([&] { return lab.held(1) > 0; });
     BOOST_TEST(lab.space(1).find_here<text_set>("removed") == nullptr);
+}
+
+BOOST_AUTO_TEST_CASE(the_changes_that_are_kept_for_a_failed_disk_have_a_bound) {
+    disk_lab lab(2, 2, 1);
+    lab.settle();
+    lab.world().change_disk(lab.peer(1).machine(), {.write_error_rate = 1'000'000});
+    for (int key = 0; key < 80; ++key) {
+        lab.assign(2, std::to_string(key), std::string(100'000, 'x'));
+        lab.world().run_for(100ms);
+    }
+    BOOST_TEST(lab.held(1) == 80U);
+    BOOST_TEST(lab.space(2).status(0).gc.unsent_deltas == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(the_changes_that_are_kept_for_an_absent_replica_have_a_bound) {
