@@ -115,6 +115,16 @@ def keys_of_one_request_need_one_tag(peer, has_scripts):
             expect("CROSSSLOT" in str(found[1]), f"expected the script to be refused, found {found}")
 
 
+def a_key_that_is_too_long_refuses_the_whole_command(peer):
+    for short in "{t}short", "p:{t}short":
+        long = short + "x" * 70_000
+        expect_equal(ask(peer, "SADD", short + "set", "tea"), 1)
+        for command in ("MSET", short, 1, long, 1), ("MSETNX", short, 1, long, 1), ("SMOVE", short + "set", long, "tea"):
+            expect_error(peer, "expected a key of at most", *command)
+        with peer.client() as client:
+            expect_equal(client.pipeline([("EXISTS", short), ("DEL", short + "set"), ("WAIT", 1, 20_000)])[:2], [0, 1])
+
+
 def permissions_hold_at_the_replica(peers, has_scripts):
     for peer in peers:
         with peer.client() as client:
@@ -182,6 +192,7 @@ def wait_counts_only_replicas_that_have_the_write(peers):
     frozen = peers[-1]
     with peers[0].client() as client:
         expect_equal(client.pipeline([("SET", KEYS[0], KEYS[0]), ("WAIT", FACTOR, 300), ("WAITAOF", 1, 1, 20_000)]), ["OK", 1, [1, 1]])
+        expect_equal(client.pipeline([("SET", "a", 1), ("WAIT", 3, 20_000), ("DEL", "a"), ("WAIT", 3, 20_000)]), ["OK", 3, 1, 3])
     # A peer carries out the requests on its own shards itself, so these never wait for the frozen one.
     writer = max(peers[:-1], key=lambda peer: len(set(peer.held) & set(frozen.held)))
     shared, others = set(writer.held) & set(frozen.held), set(writer.held) - set(frozen.held)
@@ -207,9 +218,31 @@ def find_held_keys(peer):
     return held
 
 
+def begin_scans(peer, keys):
+    """Fills a hash beside each key, in the same shard. Returns a function that ends their scans, and deletes them."""
+    fields = {str(number) for number in range(600)}
+    names = [f"p:{{{key}}}hash" for key in keys]
+    with peer.client() as client:
+        client.pipeline([("HSET", name, *[word for field in fields for word in (field, 1)]) for name in names] + [("WAIT", 1, 20_000)])
+        pages = {name: client("HSCAN", name, 0, "COUNT", 300) for name in names}
+
+    def finish():
+        with peer.client() as client:
+            for name, (cursor, found) in pages.items():
+                while cursor != "0":
+                    cursor, more = client("HSCAN", name, cursor, "COUNT", 300)
+                    found += more
+                expect_equal(len(fields - set(found[::2])), 0)
+                client("DEL", name)
+
+    return finish
+
+
 def a_replica_is_killed(peers):
     dead = peers[-1]
+    finish_scans = begin_scans(peers[0], dead.held)
     dead.kill()
+    finish_scans()
     for peer in peers[:-1]:
         expect_all_keys(peer)
     with peers[0].client() as client:
@@ -271,6 +304,7 @@ def one_round(cluster, random, sessions):
     until_settled(peers)
     has_scripts = replies.Client(peers[0].port).ask(["EVAL", "return 1", "0"]) == (b":", b"1")
     keys_of_one_request_need_one_tag(peers[0], has_scripts)
+    a_key_that_is_too_long_refuses_the_whole_command(peers[0])
     permissions_hold_at_the_replica(peers, has_scripts)
     large_values_travel_in_pieces(peers)
     commands_cover_all_kinds(peers)

@@ -244,8 +244,8 @@ void run_mset(Call& c) {
         refuse_count("mset");
     }
     if constexpr (Call::is_ordinary) {
-        for (std::size_t index = 1; index < c.count() && c.keys().is_time_provisional(); index += 2) {
-            c.keys().check_start_anew(c[index]);
+        for (std::size_t index = 1; index < c.count(); index += 2) {
+            c.keys().check_change(c[index]);
         }
     }
     const auto set_some = [](Call& on, std::size_t from, std::size_t to) {
@@ -272,7 +272,7 @@ void run_msetnx(Call& c) {
             return c.reply.integer(0);
         }
         if constexpr (Call::is_ordinary) {
-            c.keys().check_start_anew(c[index]);
+            c.keys().check_change(c[index]);
         }
     }
     for (std::size_t index = 1; index < c.count(); index += 2) {

@@ -760,7 +760,10 @@ outcome executor::run(client_state& client, const command& what, std::span<const
             // A removal or renewal would ignore a hidden key, which may then reappear unchanged.
             keys_->check_start_anew(request[1]);
         }
-        client.has_written = client.has_written || what.has(command_flag::write);
+        if (what.has(command_flag::write)) {
+            client.has_written = true;
+            client.is_last_write_placed = false;
+        }
         call under_way{{request, reply}, *this, client};
         const replication::operation_label label(updates_, what.name);
         stats_.run_timed(what, under_way);

@@ -146,6 +146,8 @@ struct client_state {
     bool needs_barrier = false;
     /// The log entry of the client's last write to consensus keys; 0 if there was none.
     replication::raft::log_index last_raft_write;
+    /// True if the client's last write was to placed keys.
+    bool is_last_write_placed = false;
     /// True if the client has written since its last replies were sent.
     bool needs_commit = false;
     /// True if the reply to a write is still to be sent. It waits while the node is throttled (--lag-max).

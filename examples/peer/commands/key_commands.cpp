@@ -247,33 +247,70 @@ template void run_randomkey(raft_call&);
 template void run_scan(call&);
 template void run_scan(raft_call&);
 
+namespace {
+
+/// The cursor of SSCAN or HSCAN. Each process has its own order of the elements, and another replica can take over a
+/// placed key at any time. So the upper bits name the replica, and the cursor of another one restarts the scan.
+class element_cursor {
+public:
+    template <class Call>
+    explicit element_cursor(const Call& c) : position_(cursor_argument(c[2])) {
+        if constexpr (Call::is_ordinary) {
+            if (c.owner.is_on_shard()) {
+                const crdt::replica_id& self = c.keys().self();
+                const std::uint64_t hash = crdt::bytes_hash(crdt::bytes_hash(self.incarnation) + self.node);
+                replica_ = hash % replicas_max * positions_max;
+                position_ = position_ - replica_ < positions_max ? position_ - replica_ : 0;
+            }
+        }
+    }
+
+    [[nodiscard]] std::uint64_t position() const noexcept { return position_; }
+
+    /// Returns the client's cursor for a position. 0 ends the scan.
+    [[nodiscard]] std::uint64_t at(std::uint64_t next) const noexcept {
+        return next != 0 ? replica_ + next : 0;
+    }
+
+private:
+    static constexpr std::uint64_t positions_max = std::uint64_t{1} << 32;
+    /// Some clients keep only 14 digits.
+    static constexpr std::uint64_t replicas_max = 100'000'000'000'000 / positions_max;
+
+    std::uint64_t position_;
+    std::uint64_t replica_ = 0;
+};
+
+} // namespace
+
 template <class Call>
 void run_sscan(Call& c) {
-    const std::size_t cursor = cursor_argument(c[2]);
+    const element_cursor cursor(c);
     const auto* const found = c.find(c[1], redis_value::type::set);
     if (found == nullptr) {
         reply_with(c, 0, {});
         return;
     }
     const scan_options options(c.arguments, 3);
-    redis_value::page page = found->scan_members(cursor, std::min(options.count, indices_per_step));
+    redis_value::page page =
+        found->scan_members(cursor.position(), std::min(options.count, indices_per_step));
     std::erase_if(page.names, [&](std::string_view each) { return !matches_glob(options.pattern, each); });
-    reply_with(c, page.next_cursor, page.names);
+    reply_with(c, cursor.at(page.next_cursor), page.names);
 }
 
 template <class Call>
 void run_hscan(Call& c) {
-    const std::size_t cursor = cursor_argument(c[2]);
+    const element_cursor cursor(c);
     const auto* const found = c.find(c[1], redis_value::type::hash);
     if (found == nullptr) {
         reply_with(c, 0, {});
         return;
     }
     const scan_options options(c.arguments, 3);
-    redis_value::page page = found->scan_fields(cursor, std::min(options.count, indices_per_step));
+    redis_value::page page = found->scan_fields(cursor.position(), std::min(options.count, indices_per_step));
     std::erase_if(page.names, [&](std::string_view each) { return !matches_glob(options.pattern, each); });
     c.reply.array(2);
-    c.reply.bulk(std::to_string(page.next_cursor));
+    c.reply.bulk(std::to_string(cursor.at(page.next_cursor)));
     c.reply.array(2 * page.names.size());
     for (const std::string_view name : page.names) {
         c.reply.bulk(name);

@@ -261,6 +261,7 @@ net::task<> raft_connection::reply_next(reply_writer& reply) {
             }
             if (!proposed_.front().is_read) {
                 client_.last_raft_write = std::max(client_.last_raft_write, found.value.index);
+                client_.is_last_write_placed = false;
             }
             reply_outcome(found, reply, &run_);
         } catch (...) {

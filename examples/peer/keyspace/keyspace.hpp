@@ -85,6 +85,16 @@ public:
         }
     }
 
+    /// Throws the error that a change of this key would cause, such as that for its length. A command that changes
+    /// several keys calls this first, so that it is not applied in part.
+    void check_change(std::string_view key) {
+        objects_.check_change(type_, key);
+        check_start_anew(key);
+    }
+
+    /// The process, or the copy of a shard, that has these keys.
+    [[nodiscard]] const crdt::replica_id& self() const noexcept { return objects_.self(); }
+
     [[nodiscard]] bool is_time_provisional() const noexcept { return objects_.is_time_provisional(); }
 
     /// Deletes a key (DEL). Returns false if the key was not visible. A key that a provisional time hides is deleted

@@ -118,6 +118,7 @@ net::task<std::string> placed_connection::send(std::uint32_t shard, raft_request
     if (kind != placement::operation_kind::query && done.outcome != replication::outcome::rejected) {
         written_.set_part(part, seen_.part(part));
         last_write_ = requests_;
+        client_.is_last_write_placed = true;
         written_shards_[shard] = {.request = requests_};
     }
     if (done || done.outcome == replication::outcome::unconfirmed) {
@@ -175,7 +176,10 @@ net::task<bool> placed_connection::wait(std::size_t wanted, bool needs_disk, net
         co_await net::when_all(std::move(questions));
         copies = std::numeric_limits<std::size_t>::max();
         for (const auto& each : written_shards_) {
-            copies = std::min(copies, each.second.*count);
+            // Otherwise, one placed write would limit the counts for all later writes to other keys.
+            if (client_.is_last_write_placed || each.second.*count < space_.options().factor) {
+                copies = std::min(copies, each.second.*count);
+            }
         }
         if (copies >= wanted) {
             co_return true;
