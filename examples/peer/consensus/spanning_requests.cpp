@@ -138,7 +138,10 @@ private:
     }
 
     [[nodiscard]] net::task<> run_locally(std::span<const std::string_view> request, reply_writer& reply) {
+        // This is a part of the same write as that to placed keys.
+        const bool has_placed_part = call_.client.is_last_write_placed;
         outcome done = call_.owner.run_locally(call_.client, request, reply);
+        call_.client.is_last_write_placed = has_placed_part;
         while (done.what == outcome::kind::pause) {
             co_await net::next_turn();
             done = call_.owner.resume(call_.client, reply);
@@ -511,6 +514,9 @@ private:
 net::task<> answer_spanning(raft::group group, const raft_keyspace& keys, placed_connection* placed,
                             call request) {
     const std::size_t begin = request.reply.size();
+    if (request.client.last->has(command_flag::write)) {
+        request.client.is_last_write_placed = false;
+    }
     spanning_request both(group, keys, placed, request);
     try {
         co_await both.answer();
