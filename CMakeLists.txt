@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(phoenix VERSION 0.1.0 LANGUAGES C CXX
+project(phoenix VERSION 1.0.0 LANGUAGES C CXX
   DESCRIPTION "Typed state that stays consistent across many machines")
 
 include(CMakeDependentOption)

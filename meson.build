@@ -1,6 +1,6 @@
 # Builds the same libraries and examples as CMakeLists.txt, and most of its tests, from the same sources.txt files.
 project('phoenix', 'c', 'cpp',
-  version: '0.1.0', license: 'Apache-2.0', meson_version: '>=1.0',
+  version: '1.0.0', license: 'Apache-2.0', meson_version: '>=1.0',
   default_options: ['cpp_std=c++20', 'buildtype=debugoptimized', 'warning_level=2', 'default_library=static'])
 
 fs = import('fs')

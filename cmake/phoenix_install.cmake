@@ -64,7 +64,7 @@ endif()
 
 configure_package_config_file("${PROJECT_SOURCE_DIR}/cmake/phoenix-config.cmake.in"
   "${PROJECT_BINARY_DIR}/phoenix-config.cmake" INSTALL_DESTINATION "${package_dir}")
-write_basic_package_version_file("${PROJECT_BINARY_DIR}/phoenix-config-version.cmake" COMPATIBILITY SameMinorVersion)
+write_basic_package_version_file("${PROJECT_BINARY_DIR}/phoenix-config-version.cmake" COMPATIBILITY SameMajorVersion)
 install(FILES
   "${PROJECT_BINARY_DIR}/phoenix-config.cmake" "${PROJECT_BINARY_DIR}/phoenix-config-version.cmake"
   "${PROJECT_SOURCE_DIR}/cmake/FindLiburing.cmake" "${PROJECT_SOURCE_DIR}/cmake/FindLibfmt.cmake"

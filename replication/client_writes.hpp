@@ -23,6 +23,8 @@
 
 namespace phoenix::replication {
 
+class format_catalog;
+
 /// Sees each write on the client's member, and rejects it by throwing std::system_error.
 using client_check = std::function<void(const codec::client_write&)>;
 
@@ -42,13 +44,18 @@ struct client_field {
         write = {};
 };
 
-/// The parts of a node that the functions below need.
+class service_host;
+
+/// The parts of a node that the functions below and those of backup.hpp need.
 struct client_access {
     using placed_writer = void (*)(const placement::operation_call&, const codec::client_write&);
 
     static void accept(node& member, const placement::keyspace& space, const object_type& type,
                        placed_writer body, client_check check);
     static void offer(node& member, const std::string& name, client_field field);
+    [[nodiscard]] static service_host& services(node& member) noexcept;
+    [[nodiscard]] static change_feed& changes(node& member) noexcept;
+    [[nodiscard]] static const format_catalog& formats(node& member) noexcept;
 };
 
 /// Replaces the timestamps of an operation, also within variants and the updates of maps.

@@ -2,6 +2,7 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/turn_budget.hpp>
+#include <phoenix/replication/backup/kv_restorer.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
@@ -133,6 +134,7 @@ raft::kv node::open_kv(const std::string& name) {
     if (!services_->maps.contains(name)) {
         const auto machine = std::make_shared<raft::kv_machine>();
         services_->maps.try_emplace(name, open_group(name, machine), machine);
+        services_->backups.group_restorers[name] = detail::kv_restorer(services_->maps.at(name), machine);
     }
     return services_->maps.at(name);
 }

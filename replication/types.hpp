@@ -224,6 +224,102 @@ private:
     [[nodiscard]] typename content::view view() const noexcept { return {this->store(), this->context()}; }
 };
 
+/// Tells a restore (backup.hpp) how to write the content of a saved T again. A removable type needs this, since the
+/// removal would cancel a join with the saved state. Specialize it for a type of your own:
+///
+///   template <>
+///   struct phoenix::replication::restore_traits<cart> {
+///       static constexpr bool is_idempotent = true;     // no harm is done if two nodes write the same content
+///       static void write(auto editor, const cart& saved) { ... }
+///   };
+///
+/// The editor belongs to an empty state. For a type without an editor, write(state, writer, saved) returns the delta.
+template <class T>
+struct restore_traits;
+
+template <>
+struct restore_traits<counter> {
+    static constexpr bool is_idempotent = false;
+
+    static void write(auto editor, const counter& saved) {
+        if (const std::int64_t total = saved.value(); total >= 0) {
+            editor.increment(total);
+        } else {
+            // Two steps, since the lowest total cannot be negated.
+            editor.decrement(-(total + 1));
+            editor.decrement(1);
+        }
+    }
+};
+
+template <class Element>
+struct restore_traits<set<Element>> {
+    static constexpr bool is_idempotent = true;
+
+    static void write(auto editor, const set<Element>& saved) {
+        for (const auto& each : saved) {
+            editor.add(each);
+        }
+    }
+};
+
+template <class Value>
+struct restore_traits<value<Value>> {
+    static constexpr bool is_idempotent = true;
+
+    static void write(auto editor, const value<Value>& saved) {
+        if (const Value* const content = saved.get()) {
+            editor.set(*content);
+        }
+    }
+};
+
+template <class Key, class Value>
+struct restore_traits<map<Key, Value>> {
+    static constexpr bool is_idempotent = true;
+
+    static void write(auto editor, const map<Key, Value>& saved) {
+        for (const auto& each : saved) {
+            editor.put(each.first, each.second);
+        }
+    }
+};
+
+/// A type that a restore can write. One that cannot be removed is joined with its saved state.
+template <class T>
+concept restorable = !crdt::removable<T> || requires { restore_traits<T>::is_idempotent; };
+
+namespace detail {
+
+template <restorable T>
+[[nodiscard]] constexpr bool is_restore_idempotent() noexcept {
+    if constexpr (crdt::removable<T>) {
+        return restore_traits<T>::is_idempotent;
+    }
+    return true;
+}
+
+/// Replaces the content of `state` by that of `saved`, and joins the change into `delta`.
+template <restorable T, class Clock>
+void write_again(Clock& clock, T& state, const crdt::replica_id& here, T& delta, const T& saved) {
+    if constexpr (!crdt::removable<T>) {
+        state.join(saved);
+        delta.join(saved);
+    } else {
+        if (!state.is_removed()) {
+            delta.join(state.remove_all(here));
+        }
+        if constexpr (has_editor<T>) {
+            edit_with_clock(clock, state, here, delta,
+                            [&saved](auto editor) { restore_traits<T>::write(editor, saved); });
+        } else {
+            delta.join(restore_traits<T>::write(state, here, saved));
+        }
+    }
+}
+
+} // namespace detail
+
 // Registering a type instantiates most of its code. For the common types, types.cpp does this once.
 extern template void type_registry::add<counter>(durability);
 extern template void type_registry::add<set<std::string>>(durability);

@@ -1,6 +1,6 @@
 # An image with phoenix-peer, phoenix-admin and phoenix-top. In the top folder of the source tree:
 #
-#   docker build -f examples/deploy/Dockerfile -t phoenix-peer:0.1 .
+#   docker build -f examples/deploy/Dockerfile -t phoenix-peer:1.0 .
 FROM debian:12-slim AS build
 WORKDIR /src
 COPY scripts/install-dependencies scripts/

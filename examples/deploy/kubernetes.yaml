@@ -63,7 +63,7 @@ spec:
             matchLabels: {app: phoenix}
       containers:
         - name: peer
-          image: phoenix-peer:0.1
+          image: phoenix-peer:1.0
           env:
             - name: POD_NAME
               valueFrom:

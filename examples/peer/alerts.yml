@@ -49,6 +49,15 @@ groups:
         for: 30s
         annotations:
           summary: "A Raft group at {{ $labels.instance }} is {{ $labels.state }}"
+      - alert: PhoenixShardsStuck
+        expr: phoenix_placement_shards{role="loading"} > 0 and on (instance, job, space) changes(phoenix_placement_moved_bytes_total[5m]) + on (instance, job, space) changes(phoenix_placement_copies_total{event="loaded"}[5m]) == 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} waits for {{ $value }} shards that do not arrive"
+      - alert: PhoenixPeerFenced
+        expr: phoenix_node_fenced == 1
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes, since a later process has its id"
       - alert: PhoenixPeerDown
         # Concerns the targets that have answered as peers within the last day, whatever the name of their job.
         expr: up == 0 and on (instance, job) count_over_time(phoenix_loop_responsive[1d])

@@ -14,6 +14,7 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/telemetry/json_log.hpp>
 
+#include <peer/backup/restorers.hpp>
 #include <peer/commands/command.hpp>
 #include <peer/commands/executor.hpp>
 #include <peer/commands/heap.hpp>
@@ -280,8 +281,8 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     if (options.bootstrap_expect == 0) {
         group.follow_members(0); // the operator chooses the members, with PHOENIX.RAFT
     }
-    raft_frontend consensus(node, group, *raft_values, options.consensus_prefixes, options.data,
-                            node.members());
+    raft_frontend consensus(node, group, *raft_values,
+                            options.backups.empty() ? options.data : options.backups, node.members());
     prefix_change prefixes(options.consensus_prefixes, options.placed, options.data);
     std::optional<placed_keys> placed;
     if (const std::optional<placed_layout> layout = prefixes.layout()) {
@@ -302,6 +303,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     if (placed) {
         placed->run_requests_with(run);
     }
+    enable_restores(node, run, around, "keys", group, *raft_values);
     run.access().configure(options.access);
     node.set_client_handler(node.objects().types().at<redis_value>(),
                             [&run](const auto& write) { run_client_write(run, write); });
@@ -375,9 +377,6 @@ void operator delete(void* block, std::size_t /*bytes*/) noexcept {
 
 int main(int argc, char** argv) try {
     keep_standard_streams();
-    if (const std::optional<int> exit_code = run_maintenance(argc, argv)) {
-        return *exit_code;
-    }
     parsed_options parsed = parse_options(argc, argv);
     if (parsed.exit_code) {
         return *parsed.exit_code;

@@ -1,6 +1,7 @@
 #include <phoenix/replication/agents/agent_service.hpp>
 
 #include <phoenix/replication/agents/core/field_service.hpp>
+#include <phoenix/replication/agents/field_backup.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
 #include <phoenix/replication/detail/service_host.hpp>
@@ -44,6 +45,14 @@ public:
         place_fields(host.options().placement.field_shards, std::bind_front(&node::open_keyspace, &host));
     }
 
+    void take_part_in(detail::backup_catalog& backups) {
+        backups.spaces[detail::fields_space] = std::make_unique<agents::detail::field_backup>(
+            context(), declared(), [this](std::string_view key) { return open_key(key); });
+        for (const auto& field : declared().fields()) {
+            backups.delegated_types.insert(field->stored->id());
+        }
+    }
+
 private:
     bool is_loading() const noexcept override { return node_.is_loading(); }
 
@@ -82,6 +91,7 @@ node::node(net::loop& owner, const node_options& options, const agents::schema& 
     const auto added = std::make_shared<hosted_agents>(owner, *this, changes_, impl_->data().tracing(),
                                                        services_->groups(), schema);
     add(added);
+    added->take_part_in(services_->backups);
     services_->agents = added.get();
 }
 

@@ -69,7 +69,7 @@ public:
 
     [[nodiscard]] virtual agents::cache_status cache_status() const = 0;
 
-    /// The fields' Raft group, for its status, leader, backups and recovery.
+    /// The fields' Raft group, for its status, leader and recovery.
     [[nodiscard]] virtual raft::group group() noexcept = 0;
 
 private:

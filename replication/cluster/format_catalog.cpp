@@ -133,8 +133,8 @@ void format_catalog::use(const format_declaration& declared) {
 
 void format_catalog::restore(std::span<const codec::data_format> rows, const std::string& directory) {
     for (const codec::data_format& each : rows) {
-        if (const auto declared = declared_.find(each.name); declared != declared_.end()) {
-            expect_format(each, "the directory " + directory, assumed_formats(declared->second));
+        if (const std::string why = why_unreadable(each, "the directory " + directory); !why.empty()) {
+            throw_error(errc::schema_mismatch, why);
         }
     }
     for (const codec::data_format& each : rows) {
@@ -173,6 +173,15 @@ void format_catalog::merge(std::span<const codec::data_format> rows, const std::
     if (changes_ != before) {
         notify();
     }
+}
+
+std::string format_catalog::why_unreadable(const codec::data_format& row, const std::string& holder) const {
+    const auto declared = declared_.find(row.name);
+    if (declared == declared_.end()) {
+        return {};
+    }
+    const std::vector<codec::data_format> own = assumed_formats(declared->second);
+    return find_mismatch({holder, {&row, 1}}, {"this release", own});
 }
 
 void format_catalog::finalize() {

@@ -70,6 +70,9 @@ public:
     void restore(std::span<const codec::data_format> rows, const std::string& directory);
     void merge(std::span<const codec::data_format> rows, const std::string& peer);
 
+    /// Returns the reason why this release cannot read the data that `holder` has in this format; otherwise "".
+    [[nodiscard]] std::string why_unreadable(const codec::data_format& row, const std::string& holder) const;
+
     /// Switches all pending upgrades to their latest version.
     void finalize();
 

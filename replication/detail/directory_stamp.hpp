@@ -1,7 +1,7 @@
 // Recognizes a copy of a node's directory, and carries out node_options::on_copy.
 //
 // The file `stamp` records its own net::file::origin(), which a copy does not share. A directory without an intact
-// stamp, such as a new or a restored one, counts as an original. Simulated files have no origin, and get no stamp.
+// stamp, such as a new one, counts as an original. Simulated files have no origin, and get no stamp.
 #pragma once
 
 #include <phoenix/net/event.hpp>

@@ -241,7 +241,7 @@ net::task<> node_impl::read_directory() {
         }
         separated_(past->former_disk);
         if (stamp_.is_copy()) {
-            log_->request_release(); // a backup takes the name of its cluster from the snapshot
+            log_->request_release(); // so that the snapshot, too, names the new cluster
         }
     }
 }
@@ -872,6 +872,9 @@ node_options with_memory_shares(node_options options) {
             limit = std::min(limit, options.memory_max / divisor);
         };
         lower(options.delta.buffer_bytes_max, 8);
+        // That limit counts only frames. A small batch takes several times their size.
+        constexpr std::size_t small_batch_bytes = 768;
+        lower(options.delta.buffer_batches_max, 8 * small_batch_bytes);
         lower(options.durability.journal.backlog_bytes_max, 8);
         lower(options.recording.buffer_bytes_max, 8);
         lower(options.gc.copies_bytes_max, 64);

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <phoenix/net/scope.hpp>
+#include <phoenix/replication/backup/backup_catalog.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
@@ -52,6 +53,7 @@ public:
     placement::placement_service* keyspaces = nullptr;
     /// The results of node::open_kv().
     std::map<std::string, raft::kv> maps;
+    backup_catalog backups;
 
 private:
     [[nodiscard]] static net::task<> run_services(net::scope& children, service_host* host);

@@ -2,6 +2,7 @@
 #include <phoenix/replication/client_writes.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
 #include <phoenix/replication/detail/service_host.hpp>
+#include <phoenix/replication/keyspace/detail/keyspace_backup.hpp>
 #include <phoenix/replication/keyspace/detail/keyspace_clients.hpp>
 #include <phoenix/replication/keyspace/placement_service.hpp>
 #include <phoenix/replication/node.hpp>
@@ -18,8 +19,10 @@ placement::keyspace& node::open_keyspace(const placement::space_options& layout)
         services_->keyspaces = added.get();
     }
     placement::keyspace& opened = services_->keyspaces->add_space(layout);
-    // Clients reach the cells of fields only through the fields.
+    // Clients and backups reach the cells of fields only through the fields.
     if (!layout.name.starts_with(codec::client_subscribe::agent_fields)) {
+        services_->backups.spaces[layout.name] =
+            std::make_unique<placement::detail::keyspace_backup>(opened, services_->backups);
         impl_->clients().add_space(layout.name,
                                    std::make_unique<placement::detail::keyspace_clients>(opened));
     }

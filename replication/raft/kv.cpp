@@ -11,25 +11,31 @@ namespace phoenix::replication::raft {
 
 namespace {
 
-/// The only command of a kv. Its result is the revision that the key had before.
+/// The only command of a kv. Its result is the revision that the key had before, and the offset of revisions unless 0.
 struct kv_write {
     std::string key;
     /// Nullopt deletes the key.
     std::optional<std::string> value;
     std::optional<log_index> expected;
     kv::time_to_live ttl;
+    /// Unless 0, the command changes no key, and makes later revisions exceed this number.
+    std::uint64_t floor = 0;
 
     void write(crdt::byte_writer& out) const {
         out.write_string(key);
         crdt::write_value(out, value);
         crdt::write_value(out, expected ? std::optional(expected->value) : std::nullopt);
         crdt::write_value(out, ttl ? std::optional(ttl->count()) : std::nullopt);
+        if (floor != 0) {
+            out.write_fixed64(floor);
+        }
     }
 
     [[nodiscard]] static kv_write read(crdt::byte_reader& in) {
         return {crdt::read_value<std::string>(in), crdt::read_value<std::optional<std::string>>(in),
                 std::optional<log_index>(crdt::read_value<std::optional<std::uint64_t>>(in)),
-                kv::time_to_live(crdt::read_value<std::optional<std::int64_t>>(in))};
+                kv::time_to_live(crdt::read_value<std::optional<std::int64_t>>(in)),
+                in.remaining() > 0 ? in.read_fixed64() : 0};
     }
 
     [[nodiscard]] bool accepts(log_index revision) const noexcept {
@@ -43,13 +49,16 @@ struct kv_write {
     if (!sent) {
         co_return result<log_index>(std::move(sent), kv::absent);
     }
-    const log_index found(crdt::decode<std::uint64_t>(sent.value.reply));
+    crdt::byte_reader reply(sent.value.reply);
+    static_cast<void>(reply.read_byte()); // crdt::bytes_version
+    const log_index found(reply.read_varint());
+    const std::uint64_t offset = reply.remaining() > 0 ? reply.read_varint() : 0;
     if (!write.accepts(found)) {
         std::string reason =
             fmt::format("expected revision {}, found {}", write.expected->value, found.value);
         co_return result<log_index>(result<>::rejected(errc::conflict, std::move(reason)), found);
     }
-    co_return result<log_index>::ok(write.value ? sent.value.index : found);
+    co_return result<log_index>::ok(write.value ? log_index(sent.value.index.value + offset) : found);
 }
 
 /// Returns `read()` once this node has applied all writes that were committed before the call.
@@ -69,16 +78,39 @@ std::vector<std::byte> kv_machine::apply(const command& next) {
     // A majority has validated the command. If this node cannot decode it, stopping is better than diverging.
     auto write = crdt::decode<kv_write>(next.data);
     const log_index found = revision(write.key);
-    if (write.accepts(found)) {
+    if (write.floor != 0) {
+        revision_offset_ += write.floor - std::min(write.floor, revision_at(next.index).value);
+    } else if (write.accepts(found)) {
         if (!write.value || (write.ttl && write.ttl->count() <= 0)) {
             erase(write.key);
         } else {
-            edit(write.key, next.index) = std::move(*write.value);
+            edit(write.key, revision_at(next.index)) = std::move(*write.value);
             set_deadline(write.key,
                          write.ttl ? next.time + std::min(*write.ttl, log_deadline_max) : log_deadline());
         }
     }
-    return crdt::encode(found.value);
+    crdt::byte_writer reply;
+    crdt::encode(reply, found.value);
+    if (revision_offset_ != 0) {
+        reply.write_varint(revision_offset_);
+    }
+    return reply.take();
+}
+
+void kv_machine::snapshot(crdt::byte_writer& out) const {
+    kv_store::snapshot(out);
+    if (revision_offset_ != 0) {
+        out.write_varint(revision_offset_);
+    }
+}
+
+void kv_machine::restore(crdt::byte_reader& in) {
+    kv_store::restore(in);
+    revision_offset_ = in.remaining() > 0 ? in.read_varint() : 0;
+}
+
+std::vector<std::byte> kv_machine::raise_command(log_index floor) {
+    return crdt::encode(kv_write{{}, {}, {}, {}, std::max<std::uint64_t>(floor.value, 1)});
 }
 
 net::task<result<std::optional<kv::item>>> kv::get(std::string key, net::nanoseconds timeout) const {

@@ -6,8 +6,10 @@
 //   if (read && read.value) { ... read.value->value, read.value->revision ... }
 //   const auto locked = co_await settings.compare_and_set("lock", raft::kv::absent, "alice", 3s);
 //
-// The revision of a key is the log index of its last write. Revisions only grow, even across deletions, so they can
-// serve as fencing numbers. A time to live (TTL) runs on the group's time, which stops while there is no leader: a key
+// The revision of a key is the log index of its last write, plus an offset if a backup from a longer log was restored.
+// Revisions only grow, even across deletions, so they can serve as fencing numbers.
+//
+// A time to live (TTL) runs on the group's time, which stops while there is no leader: a key
 // may expire late, but never early. A key and its value must fit into one command (`command_bytes_max`).
 //
 // All functions work on every member. A write that fails is `rejected` or `unknown`, as for group::propose(). A read
@@ -75,7 +77,7 @@ public:
                                                      std::optional<log_index> expected = std::nullopt,
                                                      net::nanoseconds timeout = default_timeout);
 
-    /// The group, for its status, leader, members and backups.
+    /// The group, for its status, leader and members.
     [[nodiscard]] raft::group group() const noexcept { return group_; }
 
 private:

@@ -164,6 +164,20 @@ public:
 
     [[nodiscard]] std::vector<std::byte> apply(const command& next) override;
     void validate(std::span<const std::byte> data) const override;
+    void snapshot(crdt::byte_writer& out) const override;
+    void restore(crdt::byte_reader& in) override;
+
+    /// Returns a command after which all new revisions exceed `floor`.
+    [[nodiscard]] static std::vector<std::byte> raise_command(log_index floor);
+
+    /// Returns the revision that a write at this index gets.
+    [[nodiscard]] log_index revision_at(log_index index) const noexcept {
+        return log_index(index.value + revision_offset_);
+    }
+
+private:
+    /// Not 0 after the restore of a backup from a group with a longer log. It never decreases.
+    std::uint64_t revision_offset_ = 0;
 };
 
 } // namespace phoenix::replication::raft

@@ -25,7 +25,7 @@ constexpr std::size_t visited_bytes_a_turn = 64UL * 1024;
     return series == journal_series::first ? 1U << 24 : 1U << 31;
 }
 
-/// Generations below both series can belong to any journal. Restored backups have them.
+/// Generations below both series can belong to any journal.
 [[nodiscard]] constexpr bool is_foreign(std::uint32_t generation, journal_series own) noexcept {
     const bool is_second = generation >= first_generation(journal_series::second);
     return generation >= first_generation(journal_series::first) &&

@@ -16,7 +16,7 @@ from installed_headers import LIST
 
 GROUND = ("net", "crdt", "codec")
 # The layers of replication/, from the lowest to the highest. Layers on the same line must not include each other. Files directly in
-# replication/, such as node.hpp, and those in replication/detail/ are above all layers. Only threads/ is above them.
+# replication/, such as node.hpp, and those in its folders backup/ and detail/ are above all layers. Only threads/ is above them.
 REPLICATION = (
     ("core",),
     ("telemetry",),
@@ -38,9 +38,11 @@ TOP = len(REPLICATION)
 VOCABULARY = {"result": "core", "consistency_level": "core", "causal_token": "core", "peer_event": "core",
               "rpc": "transport", "change": "shard/store", "types": "shard/store", "object": "shard/store",
               "pubsub": "pubsub", "update_log": "shard", "node_status": "shard", "lag_status": "shard"}
-# Sources that define members of `node` in the optional libraries. They are above all layers, like node.cpp.
+# Files that define members of `node`, or parts of its backups, in the optional libraries. They are above all layers, like node.cpp.
 NODE_MEMBERS = ("replication/agents/agent_service.cpp", "replication/causal/open_causal.cpp",
-                "replication/keyspace/open_keyspace.cpp")
+                "replication/keyspace/open_keyspace.cpp", "replication/keyspace/detail/keyspace_backup.hpp",
+                "replication/keyspace/detail/keyspace_backup.cpp", "replication/agents/field_backup.hpp",
+                "replication/agents/field_backup.cpp")
 DRIVERS = ("uring", "asio", "sim")
 DRIVER_FACTORY = "net/default_driver.cpp"
 # Headers of other libraries, each with the only folder that may include them.
@@ -56,7 +58,7 @@ def replication_layer(path):
     parts = path.split("/")
     if parts[1] == "threads":
         return TOP + 1, "threads"
-    if len(parts) == 2 or parts[1] == "detail" or path in NODE_MEMBERS:
+    if len(parts) == 2 or parts[1] in ("backup", "detail") or path in NODE_MEMBERS:
         name = VOCABULARY.get(parts[1].partition(".")[0])
         if name is None:
             return TOP, "node"

@@ -2,7 +2,7 @@
 if(TARGET example_phoenix_peer)
   foreach(judge IN ITEMS counters partitions overflow hostile operation rolling blocks replies differences traffic kills agreement
       admin_leave alerts health pods_in_order systemd_unit
-      moving_data refused_commands_leave_no_trace
+      moving_data restore_after_flushall refused_commands_leave_no_trace
       raft_expiry_after_day_off copy_joins_production volumes_moved
       locks prefixes recovery forgetting metrics top large members bootstrap presence pubsub access config_file_is_not_toml arguments
       library_block_too_large raft_pipeline_one_by_one throttle placed_keys)
@@ -38,6 +38,9 @@ if(TARGET example_phoenix_peer)
   target_link_libraries(agent_node PRIVATE phoenix_warnings phoenix::replication)
   phoenix_command_test(peers/agent_kills "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/agent_kills.py"
     "$<TARGET_FILE:agent_node>" "$<TARGET_FILE:example_phoenix_peer>" --rounds 3)
+  phoenix_command_test(peers/baseline "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/baseline.py"
+    "$<TARGET_FILE:example_phoenix_peer>" --agent-node "$<TARGET_FILE:agent_node>")
+  set_tests_properties(peers/baseline PROPERTIES COST 10)
 endif()
 if(TARGET example_http-service)
   phoenix_command_test(peers/http_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/http_example.py"

@@ -189,12 +189,11 @@ def check_stray_passwords(base, top, raft, bench, diff):
     for command, words in (
             ((*base, "--requirepass", "open", "sesame"), "Argument 9 was not expected"),
             ((*base, "--requirepas=sesame"), "Argument 7 was not expected"),
-            ((base[0], "--data", "d", "--backup", "b", "--requirepass", "sesame"), "Argument 5 was not expected"),
             ((top, "-asesame", HOST), "Argument 1 was not expected"),
             ((top, "redis://admin:sesame@db1:6379"), "expected only hosts"),
             ((*raft, "status", "--pass=sesame", "db1:6379"), "Argument 3 was not expected"),
             ((*raft, "status", "db1:6379", "sesame"), "address 2: expected"),
-            ((*raft, "backup", "monday", "sesame"), "address 1: expected"),
+            ((raft[0], "backup", "monday", "sesame"), "ADDRESS: expected"),
             ((bench, "-c", HOST, "resp", "-a", "sesame"), "Argument 4 was not expected"),
             ((bench, "-c", HOST, "--user", "admin", "sesame"), "unknown workload"),
             ((*diff, "--cluster", "c", "a:1", "b:1", "--secret=sesame"), "Argument 6 was not expected")):

@@ -27,15 +27,23 @@ def check_runbook():
     expect(alerts and alerts == entries, f"expected the runbook to agree with the alerts about {sorted(alerts ^ entries)}")
 
 
-def case(name, peers, minute, firing):
-    """Returns a test for promtool. `firing` has the number of alerts of each name that must fire at `minute`."""
+def case(name, peers, minute, firing, more=()):
+    """Returns a test for promtool. `firing` has the number of alerts of each name that must fire at `minute`.
+    `more` has further series of the first peer, each with its labels and its values."""
     series = [{"series": 'up{job="other",instance="unrelated"}', "values": "0x30"}]
     for number, values in enumerate(peers):
         series += [{"series": f'{metric}{{job="tea",instance="{number}"}}', "values": each}
                    for metric, each in zip(("up", "phoenix_loop_responsive"), values)]
+    series += [{"series": f'{metric}{{job="tea",instance="0",{labels}}}', "values": values} for metric, labels, values in more]
     samples = [{"labels": f'{{alertname="{alert}"}}', "value": count} for alert, count in firing.items()]
     check = {"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": f"{minute}m", "exp_samples": samples}
     return {"name": name, "interval": "1m", "input_series": series, "promql_expr_test": [check]}
+
+
+def loading(moved_bytes):
+    return [("phoenix_placement_shards", 'space="keys",role="loading"', "2x30"),
+            ("phoenix_placement_copies_total", 'space="keys",event="loaded"', "7x30"),
+            ("phoenix_placement_moved_bytes_total", 'space="keys"', moved_bytes)]
 
 
 def main(*_):
@@ -45,7 +53,10 @@ def main(*_):
              case("all restart", [RESTARTS] * 3, 5, {}),
              case("one dies", [RUNS, RUNS, DIES], 10, {"PhoenixPeerDown": 1}),
              case("all die", [DIES] * 3, 10, {"PhoenixPeerDown": 3, "PhoenixAllPeersGone": 1}),
-             case("all vanish", [VANISHES] * 3, 10, {"PhoenixAllPeersGone": 1})]
+             case("all vanish", [VANISHES] * 3, 10, {"PhoenixAllPeersGone": 1}),
+             case("shards arrive", [RUNS] * 3, 20, {}, loading("0+100x30")),
+             case("shards stop arriving", [RUNS] * 3, 20, {"PhoenixShardsStuck": 1}, loading("0+100x5 500x25")),
+             case("fenced", [RUNS] * 3, 10, {"PhoenixPeerFenced": 1}, [("phoenix_node_fenced", "", "0x4 1x25")])]
     with tempfile.TemporaryDirectory() as folder:
         tests = Path(folder) / "tests.yml"
         tests.write_text(json.dumps({"rule_files": [str(ALERTS)], "tests": cases}))

@@ -34,7 +34,7 @@ def check(given, _):
     with Cluster(given.program) as cluster:
         peer = (given.program, "--check-config", "--id", "1", "--cluster", "tea", "--secret-file", cluster.secret_file)
         top, bench, admin = (judge.program_beside(given.program, name) for name in ("top", "bench", "admin"))
-        subcommands = [(admin, name) for name in ("diff", "export", "frames", "journal", "raft")]
+        subcommands = [(admin, name) for name in ("backup", "diff", "export", "frames", "journal", "raft", "restore", "verify")]
         for command in ((admin,), *subcommands):
             run("phoenix-admin ", *command, "--version")
         run("subcommand is required", admin)

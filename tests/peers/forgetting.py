@@ -19,6 +19,7 @@ from judge import expect, say
 from peers.contents import until_equal
 from peers.processes import Cluster, within
 from peers.resp import ReplyError
+from raft_group import start_group
 
 DRIVERS = ("uring", "asio", "auto")
 TOLERANCE = 1.10
@@ -175,9 +176,23 @@ def judge_limit(given):
         say(f"-OOM after {written:,} values of 1,000 bytes, at {used:,} of {limit:,} bytes")
 
 
+def judge_small_batches(given):
+    """A peer with a disk keeps its log of batches full. PHOENIX.TOKEN ends a batch."""
+    limit = 16 << 20
+    with Cluster(given.program) as cluster:
+        peer, _ = start_group(cluster, 2, ("--memory-max", "16MiB"))
+        before = peer.status()["memory"]["used"]
+        with peer.client() as client:
+            for _ in range(12):
+                client.pipeline([("SET", "key", "x"), ("PHOENIX.TOKEN",)] * 1000 + [("WAIT", 1, 20_000)])
+        grown = peer.status()["memory"]["used"] - before
+        expect(grown < limit / 4, f"expected the batches of one key to take about an eighth of the limit, found {grown:,} bytes")
+
+
 def judge_forgetting(given, _):
     judge_return(given)
     judge_limit(given)
+    judge_small_batches(given)
     judge_costs(given)
 
 

@@ -2,7 +2,7 @@
 if is_variable('phoenix_peer')
   foreach judge : ['counters', 'partitions', 'overflow', 'throttle', 'hostile', 'operation', 'rolling', 'blocks', 'replies',
       'admin_leave', 'alerts', 'health', 'pods_in_order', 'systemd_unit',
-      'moving_data', 'refused_commands_leave_no_trace',
+      'moving_data', 'restore_after_flushall', 'refused_commands_leave_no_trace',
       'raft_expiry_after_day_off', 'copy_joins_production', 'volumes_moved',
       'differences', 'traffic', 'kills', 'agreement', 'locks', 'prefixes', 'recovery', 'forgetting', 'metrics', 'top', 'large', 'members',
       'access', 'config_file_is_not_toml', 'arguments', 'library_block_too_large', 'raft_pipeline_one_by_one',
@@ -27,6 +27,8 @@ if is_variable('phoenix_peer')
   agent_node = executable('agent_node', 'agent_node.cpp', dependencies: phoenix_replication_dep)
   test('peers/agent_kills', python, args: ['-B', files('agent_kills.py'), agent_node, phoenix_peer, '--rounds', '3'],
     timeout: 300, suite: 'peers')
+  test('peers/baseline', python, args: ['-B', files('baseline.py'), phoenix_peer, '--agent-node', agent_node],
+    timeout: 300, suite: 'peers', is_parallel: false)
 endif
 if is_variable('http_service')
   test('peers/http_example', python, args: ['-B', files('http_example.py'), http_service], timeout: 300, suite: 'peers')

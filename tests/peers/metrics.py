@@ -95,6 +95,7 @@ def check_output(peer, text):
     differing = {name for name, _ in served.items() ^ rows.items() if not name.startswith(FLEETING)}
     expect(not differing, f"expected {TABLE.name} to agree with the peer about {sorted(differing)}")
     unknown = set(re.findall(r"phoenix_\w+", ALERTS.read_text())) - set(rows)
+    unknown -= set(re.findall(r"^\| `(phoenix_\w+)`", (ROOT / "docs/guides/keyspaces.md").read_text(), re.M))
     expect(not unknown, f"expected the alerts to use only known metrics, found {sorted(unknown)}")
     say(f"promtool accepts {len(served)} metrics in {len(text)} bytes, and all are documented")
 

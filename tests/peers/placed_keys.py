@@ -6,7 +6,7 @@
 Four peers with disks keep two copies of each key. One of them is killed, a fifth one joins, and all are restarted.
 """
 
-import shutil
+import re
 import signal
 import subprocess
 import time
@@ -174,6 +174,7 @@ def commands_cover_all_kinds(peers):
 def each_peer_holds_its_share(peers):
     until(lambda: total(peers, "stored_keys") == len(KEYS) * FACTOR, f"{FACTOR} copies of each key, and nothing else")
     shares = [placement_of(peer)["stored_keys"] for peer in peers]
+    expect_equal(re.findall(r"db0:keys=(\d+)", ask(peers[0], "INFO", "keyspace")), [str(shares[0])])
     expect(0 < min(shares) and max(shares) < len(KEYS), f"expected each peer to hold a part, found {shares}")
 
 
@@ -274,13 +275,6 @@ def a_change_hides_no_key(cluster, peers):
     until(lambda: '--placed-prefix ["p:", "q:"]' in peers[1].log_text(), "the other peers to refuse one that differs")
     restart(peers[:1], ("--placed-prefix", "p:", "--placed-shards", SHARDS))
     expect(peers[0].process.wait(20) == 1 and "--placed-factor 2, as before" in peers[0].log_text(), "expected the factor to be refused")
-    backup, restored = cluster.folder / "backup", cluster.folder / "restored"
-    subprocess.run([cluster.program, "--data", peers[0].data, "--backup", backup], check=True, capture_output=True)
-    subprocess.run([cluster.program, "--data", restored, "--restore", backup], check=True, capture_output=True)
-    command = [str(restored) if word == str(peers[0].data) else word for word in peers[0].plain]
-    expect("has shards of placed keys" in subprocess.run(command, capture_output=True, text=True, timeout=20).stderr,
-           "expected a backup with placed keys to need their flags")
-    shutil.rmtree(restored)
     for flags, hidden in ((), 'placed key "p:'), (("--placed-prefix", "", *LAYOUT), 'ordinary key "a"'):
         restart(peers, flags)
         for peer in peers:

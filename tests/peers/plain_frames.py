@@ -24,11 +24,12 @@ SCHEMA = ROOT / "codec" / "schema" / "phoenix.fbs"
 
 
 class Recorder(threading.Thread):
-    """A proxy for one connection. `frames` lists the kind and the payload of each frame, of both directions."""
+    """A proxy for one connection. `frames` lists the kind and the payload of each frame, of both directions.
+    `dialled` has the bytes that the dialer has sent."""
 
     def __init__(self, target):
         super().__init__(daemon=True)
-        self.target, self.frames = target, []
+        self.target, self.frames, self.dialled = target, [], bytearray()
         self.door = socket.create_server((HOST, 0))
         self.port = self.door.getsockname()[1]
         self.start()
@@ -41,6 +42,8 @@ class Recorder(threading.Thread):
             try:
                 while data := (source := select.select(streams, [], [])[0][0]).recv(1 << 16):
                     streams[source] += data
+                    if source is dialer:
+                        self.dialled += data
                     while found := first_frame(streams[source]):
                         kind, payload, streams[source] = found
                         self.frames.append((KINDS[kind], payload))

@@ -4,9 +4,7 @@
   prefixes.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 """
 
-import shutil
 import signal
-import subprocess
 
 import judge
 from judge import expect
@@ -152,27 +150,28 @@ def a_change_hides_no_key(peers):
 def all_keys_can_be_consensus_keys(peers):
     restart(peers, [""])
     until_open(peers)
-    ask(peers[0], "PHOENIX.RAFT", "BACKUP", "all")
+    ask(peers[0], "PHOENIX.BACKUP", "SAVE", "all")
     with peers[1].client() as client:
         client("WATCH", "a", "")
         expect_equal(run_block(client, ("KEYS", "*"), ("FLUSHDB",), ("SET", "a", 4), ("DBSIZE",), ("RANDOMKEY",), ("SCAN", 0)),
                      [["lock.a"], "OK", "OK", 1, "a", ["0", ["a"]]])
 
 
-def a_backup_hides_no_key(cluster, peers):
+def a_backup_hides_no_key(peers):
     restart(peers, ["a"])
     until_open(peers)
+    until_served(peers[0], "PHOENIX.RAFT", "BARRIER")
+    expect_equal(ask(peers[0], "PHOENIX.BACKUP", "RESTORE", "all")[-1],
+                 ["1 of the consensus keys: the prefixes now give the key another kind"])
     ask(peers[0], "SET", "raft:ordinary", 1)
-    shutil.copy(peers[0].data / "all.raft", cluster.folder)
-    subprocess.run([cluster.program, "--data", peers[0].data, "--backup", cluster.folder / "backup"], check=True)
-    for peer in peers:
-        peer.kill()
-        shutil.rmtree(peer.data)
-    subprocess.run([cluster.program, "--data", peers[0].data, "--restore", cluster.folder / "backup"], check=True)
-    shutil.copy(cluster.folder / "all.raft", peers[0].data)
-    restart(peers, [])
-    until_refusing(peers[0], 'ordinary key "raft:ordinary"')
-    expect_error(peers[0], 'hides the key "lock.a"', "PHOENIX.RAFT", "FOUND", "all")
+    ask(peers[0], "PHOENIX.BACKUP", "SAVE", "ordinary")
+    with peers[0].client() as client:
+        client.pipeline([("DEL", "raft:ordinary"), ("WAITAOF", 1, 2, 20_000)])
+    restart(peers, ["a", "raft:"])
+    until_open(peers)
+    until_served(peers[0], "PHOENIX.RAFT", "BARRIER")
+    expect_equal(ask(peers[0], "PHOENIX.BACKUP", "RESTORE", "ordinary")[-1],
+                 ["1 of type redis_value: the prefixes now give the key another kind"])
 
 
 def one_round(cluster):
@@ -199,7 +198,7 @@ def one_round(cluster):
     a_minority_gives_no_partial_answer(peers[0])
     a_change_hides_no_key(peers)
     all_keys_can_be_consensus_keys(peers)
-    a_backup_hides_no_key(cluster, peers)
+    a_backup_hides_no_key(peers)
 
 
 def main(given, _):

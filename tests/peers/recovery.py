@@ -83,7 +83,7 @@ def check_commands(peers, operator):
     leader_of(peers)
     operator.expect(0, "leader", "status")
     operator.expect(1, "a majority of the voters answers (nodes 1,2,3 of 1,2,3)", "recover")
-    operator.expect(1, "exists already", "restore", "monday", at=[first])
+    expect("exists already" in refusal_of(first, "PHOENIX.RAFT", "FOUND"), "expected a second group to be refused")
     operator.expect(2, "address 1: expected HOST:PORT", "recover", "nowhere")
     operator.expect(2, "ADDRESS is required", "status", at=[])
     operator.expect(0, "HOST:PORT", "--help", at=[])
@@ -170,12 +170,13 @@ def add_to(member, peers):
 
 
 def lose_all(peers, operator):
-    operator.expect(0, "Saved monday.raft", "backup", "monday", at=peers[:1])
+    ask(peers[0], "PHOENIX.BACKUP", "SAVE", "monday")
     fence = ask(peers[0], "PHOENIX.RAFT", "REVISION", "raft:last")
     empty_directories(peers)
     operator.expect(1, "no peer that answers has data", "recover")
-    operator.expect(1, "tuesday", "restore", "tuesday", at=peers[:1])
-    operator.expect(0, "Restored monday.raft", "restore", "monday", at=peers[:1])
+    ask(peers[0], "PHOENIX.RAFT", "FOUND")
+    expect("tuesday" in refusal_of(peers[0], "PHOENIX.BACKUP", "RESTORE", "tuesday"), "expected a missing backup to be named")
+    until_served(peers[0], "PHOENIX.BACKUP", "RESTORE", "monday")
     add_to(peers[0], peers[1:])
     until_all_vote(peers)
     ask(peers[1], "SET", "raft:last", "2")

@@ -298,6 +298,21 @@ BOOST_AUTO_TEST_CASE(the_connections_of_a_deleted_user_are_closed_even_while_the
     BOOST_TEST(at.ask(admin, "PING\r\n") == "+PONG\r\n");
 }
 
+BOOST_AUTO_TEST_CASE(client_kill_closes_the_connections_that_match_all_filters) {
+    site at(with_password());
+    visitor& admin = at.connect(at.elsewhere);
+    BOOST_TEST(at.ask(admin, "AUTH pw\r\nACL SETUSER ann on nopass +@all\r\n") == "+OK\r\n+OK\r\n");
+    visitor& waiting = at.connect(at.elsewhere);
+    visitor& killing = at.connect(at.elsewhere);
+    BOOST_TEST(at.ask(waiting, "AUTH ann x\r\nWAIT 5 0\r\n") == "+OK\r\n");
+    BOOST_TEST(at.ask(admin, "CLIENT KILL USER ann ID 1\r\nCLIENT KILL USER bob\r\nCLIENT KILL a:1\r\n") ==
+               ":0\r\n-ERR No such user 'bob'\r\n-ERR No such client\r\n");
+    BOOST_TEST(at.ask(killing, "AUTH ann x\r\nCLIENT KILL USER ann\r\n") == "+OK\r\n:1\r\n");
+    BOOST_TEST(waiting.received == "<end>");
+    BOOST_TEST(at.ask(killing, "CLIENT KILL USER ann SKIPME no\r\nPING\r\n") == ":1\r\n<end>");
+    BOOST_TEST(at.ask(admin, "PING\r\n") == "+PONG\r\n");
+}
+
 BOOST_AUTO_TEST_CASE(a_file_is_loaded_completely_or_not_at_all) {
     access_options access = with_password();
     access.acl_file = "/users.acl";

@@ -287,7 +287,7 @@ BOOST_AUTO_TEST_CASE(connection_commands_reply_as_in_redis) {
     BOOST_TEST(run({"CLIENT", "LIST"}).find("name=ann age=0 idle=0 db=0 sub=0 psub=0 ssub=0 multi=-1 ") !=
                std::string::npos);
     BOOST_TEST(run({"CLIENT", "ID", "x"}) == count_error("client|id"));
-    BOOST_TEST(run({"CLIENT", "KILL"}) == "-ERR unknown subcommand 'KILL'. Try CLIENT HELP.\r\n");
+    BOOST_TEST(run({"CLIENT", "PAUSE"}) == "-ERR unknown subcommand 'PAUSE'. Try CLIENT HELP.\r\n");
     BOOST_TEST(run({"QUIT"}) == ok);
     BOOST_TEST((run.last.what == outcome::kind::close));
 }

@@ -6,6 +6,7 @@
 #include <array>
 #include <chrono>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -23,6 +24,8 @@ constexpr auto client_help_lines = std::to_array<std::string_view>({
     "    Returns the id of this connection.",
     "INFO | LIST",
     "    Describes this connection, or all connections to this peer.",
+    "KILL <address> | [ID <id>] [ADDR <address>] [USER <user>] [SKIPME YES|NO]",
+    "    Closes the connections to this peer that match all filters.",
     "SETINFO LIB-NAME|LIB-VER <value>",
     "    Records the name or version of the client's library.",
     "HELP",
@@ -113,6 +116,72 @@ void answer_hello(call& c, hello_request wanted) {
     c.reply.key("modules").array(0);
 }
 
+[[nodiscard]] std::string_view user_name_of(const client_state& client) {
+    return client.login.user->is_anonymous() ? default_user_name
+                                             : std::string_view(client.login.user->name());
+}
+
+struct client_filter {
+    std::optional<std::int64_t> id = {};
+    std::optional<std::string_view> address = {};
+    std::optional<std::string_view> user = {};
+    bool skips_caller = true;
+
+    [[nodiscard]] bool matches(const client_state& client) const {
+        return (!id || std::cmp_equal(*id, client.id)) && (!address || *address == client.address) &&
+               (!user || *user == user_name_of(client));
+    }
+};
+
+[[nodiscard]] client_filter parse_client_filter(const call& c) {
+    if (c.count() == 3) {
+        return {.address = c[2], .skips_caller = false};
+    }
+    if (c.count() % 2 != 0) {
+        refuse_syntax();
+    }
+    client_filter made;
+    for (std::size_t next = 2; next < c.count(); next += 2) {
+        if (c.is(next, "ID")) {
+            made.id = parse_integer(c[next + 1]);
+            if (made.id.value_or(0) <= 0) {
+                refuse("ERR client-id should be greater than 0");
+            }
+        } else if (c.is(next, "ADDR")) {
+            made.address = c[next + 1];
+        } else if (c.is(next, "USER")) {
+            made.user = c[next + 1];
+            if (c.owner.access().find(*made.user) == nullptr) {
+                refuse(fmt::format("ERR No such user '{}'", *made.user));
+            }
+        } else if (c.is(next, "SKIPME") && (c.is(next + 1, "YES") || c.is(next + 1, "NO"))) {
+            made.skips_caller = c.is(next + 1, "YES");
+        } else {
+            refuse_option("CLIENT KILL " + std::string(c[next]), "the filters are ID, ADDR, USER and SKIPME");
+        }
+    }
+    return made;
+}
+
+void kill_clients(call& c) {
+    const client_filter wanted = parse_client_filter(c);
+    std::int64_t killed = 0;
+    for (const auto& [id, client] : c.owner.clients()) {
+        if (!client->login.is_revoked && wanted.matches(*client) &&
+            !(wanted.skips_caller && client == &c.client)) {
+            c.owner.disconnect(id, c.client);
+            ++killed;
+        }
+    }
+    if (c.count() > 3) {
+        c.reply.integer(killed);
+    } else if (killed > 0) {
+        c.reply.ok();
+    } else {
+        refuse("ERR No such client");
+    }
+}
+
 } // namespace
 
 std::string describe_client(const client_state& client, net::nanoseconds now) {
@@ -130,9 +199,8 @@ std::string describe_client(const client_state& client, net::nanoseconds now) {
         client.id, client.address, client.name, seconds_since(client.connected), seconds_since(client.heard),
         count(subscription_kind::channel), count(subscription_kind::pattern), count(subscription_kind::shard),
         client.block != nullptr ? static_cast<std::int64_t>(client.block->size()) : -1,
-        client.last != nullptr ? client.last->name : "NULL",
-        client.login.user->is_anonymous() ? std::string(default_user_name) : client.login.user->name(),
-        client.protocol, client.library, client.library_version);
+        client.last != nullptr ? client.last->name : "NULL", user_name_of(client), client.protocol,
+        client.library, client.library_version);
 }
 
 void run_quit(call& c) {
@@ -229,6 +297,8 @@ void run_client(call& c) {
         c.reply.integer(static_cast<std::int64_t>(c.client.id));
     } else if (c.is(1, "INFO")) {
         c.reply.text(describe_client(c.client, c.owner.peers().uptime()) + "\n");
+    } else if (c.is(1, "KILL")) {
+        kill_clients(c);
     } else if (c.is(1, "LIST")) {
         if (c.count() > 2) {
             refuse_option("CLIENT LIST " + std::string(c[2]), "the command always lists all clients");

@@ -2,6 +2,7 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
+#include <peer/backup/backup_command.hpp>
 #include <peer/commands/collection_commands.hpp>
 #include <peer/commands/data_commands.hpp>
 #include <peer/commands/pubsub_commands.hpp>
@@ -148,6 +149,8 @@ constexpr std::array commands{
             "Sets when a key expires, in milliseconds since 1970.", run_expire<unix_millis>},
     command{"pexpiretime", 2, fast_reading, 1, 1, 1, run_ttl<unix_millis>, "generic",
             "Returns when a key expires, in milliseconds since 1970.", run_ttl<unix_millis>},
+    command{"phoenix.backup", -3, static_cast<unsigned>(flag::admin), 0, 0, 0, run_phoenix_backup, "cluster",
+            "Saves or restores all keys: SAVE name, or RESTORE name [PREFIX text] [OVERWRITE]."},
     command{"phoenix.conflicts", -3, administrative, 0, 0, 0, run_phoenix_conflicts, "cluster",
             "Manages conflicts of agents: LIST host:port, or RESOLVE host:port field agent ticket number."},
     command{"phoenix.forget", -2, administrative, 0, 0, 0, run_phoenix_forget, "cluster",
@@ -478,15 +481,20 @@ void executor::add(client_state& client) {
     clients_.emplace(client.id, &client);
 }
 
+void executor::disconnect(std::uint64_t id, const client_state& caller) {
+    client_state& client = *clients_.at(id);
+    client.subscriptions = nullptr;
+    client.login.is_revoked = client.login.has_changed = true;
+    if (&client != &caller && client.login.disconnect) {
+        client.login.disconnect();
+    }
+}
+
 void executor::disconnect_revoked(const client_state& caller) {
     for (const auto& [id, client] : clients_) {
-        client_login& login = client->login;
+        const client_login& login = client->login;
         if (!login.is_revoked && (access_.has_lost_user(login) || has_forbidden_subscription(*client))) {
-            client->subscriptions = nullptr;
-            login.is_revoked = login.has_changed = true;
-            if (client != &caller && login.disconnect) {
-                login.disconnect();
-            }
+            disconnect(id, caller);
         }
     }
 }

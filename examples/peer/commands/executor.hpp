@@ -316,8 +316,10 @@ public:
     /// Applies executor_options::strict_nx to a SET with NX and an expiry.
     void check_lock_attempt(std::string_view key);
 
-    /// Disconnects the clients of deleted users, and those that have lost the permission for a subscription. `caller` is
-    /// left to get its reply first.
+    /// Disconnects one of clients(). If that is `caller`, it is left to get its reply first.
+    void disconnect(std::uint64_t id, const client_state& caller);
+
+    /// Disconnects the clients of deleted users, and those that have lost the permission for a subscription.
     void disconnect_revoked(const client_state& caller);
 
     [[nodiscard]] access_control& access() noexcept { return access_; }

@@ -152,6 +152,10 @@ std::string describe_keyspace(const call& c) {
         keys += consensus->size();
         expiring += consensus->expiring();
     }
+    // As in Redis Cluster, a peer counts only the placed keys that it holds.
+    for (const replication::placement::space_status& space : c.owner.peers().brief_status().keyspaces) {
+        keys += space.objects - space.removed_objects;
+    }
     return keys > 0 ? line("db0", fmt::format("keys={},expires={},avg_ttl=0", keys, expiring)) : "";
 }
 

@@ -6,7 +6,6 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/service.hpp>
-#include <phoenix/replication/shard/persistence/backup.hpp>
 #include <phoenix/replication/telemetry/json_log.hpp>
 
 #include <peer/config/access_flags.hpp>
@@ -16,7 +15,6 @@
 #include <peer/config/link_flags.hpp>
 #include <peer/config/number_options.hpp>
 #include <peer/config/secret_file.hpp>
-#include <peer/consensus/prefix_change.hpp>
 #include <peer/server/metrics_server.hpp>
 
 #include <fmt/format.h>
@@ -119,21 +117,6 @@ phoenix::replication::member_options complete_member_options(phoenix::replicatio
     return given;
 }
 
-namespace replication = phoenix::replication;
-
-net::task<> back_up(std::string directory, std::string file, phoenix::codec::compression algorithm) {
-    const replication::backup_size size = co_await replication::write_backup(directory, file, algorithm);
-    std::cout << "phoenix-peer: wrote " << file << ": " << size.bytes << " bytes\n";
-}
-
-net::task<> restore(std::string directory, std::string file) {
-    std::filesystem::create_directories(directory);
-    co_await replication::restore_backup(file, directory);
-    co_await prefix_change::require_check(directory);
-    std::cout << "phoenix-peer: restored " << directory << "; start the peer with --data " << directory
-              << '\n';
-}
-
 /// A number format (number_options.hpp) that reads whole milliseconds into a count of nanoseconds.
 struct whole_milliseconds : whole_number {
     void parse(const std::string& text, net::nanoseconds::rep& value) const {
@@ -175,10 +158,9 @@ CLI::Option* add_snapshot_compression(CLI::App& app, phoenix::codec::compression
             available.emplace(to_string(each), each);
         }
     }
-    return bind_choice(
-        app, "--snapshot-compression", algorithm,
-        "The algorithm for snapshots and backups. Every build can read zlib; the others are faster",
-        available);
+    return bind_choice(app, "--snapshot-compression", algorithm,
+                       "The algorithm for snapshots. Every build can read zlib; the others are faster",
+                       available);
 }
 
 void add_script_flags(CLI::App& app, peer_options& made) {
@@ -312,8 +294,6 @@ parsed_options parse_options(int argc, char** argv) {
     bool only_checks = false;
 
     CLI::App app("phoenix-peer: a replicated in-memory key-value server for Redis clients");
-    app.footer("Backups of a directory: phoenix-peer --data DIR --backup FILE, and later\n"
-               "phoenix-peer --data NEW_DIR --restore FILE");
     app.set_version_flag("--version", "phoenix-peer " PHOENIX_VERSION_STRING);
     config_file config(app);
     bind_number(app, "--id", made.id, "This node's number, unique in the cluster, at least 1",
@@ -462,6 +442,10 @@ parsed_options parse_options(int argc, char** argv) {
                    "A directory for this peer's keys, which is created if it does not exist. By default, "
                    "keys are kept only "
                    "in memory");
+    app.add_option("--backup-directory", made.backups,
+                   "The directory to which backups are saved, and from which they are restored. By default, "
+                   "that of --data")
+        ->check(CLI::ExistingDirectory);
     using phoenix::replication::copied_data;
     bind_choice(
         app, "--copied-data", made.on_copy,
@@ -605,35 +589,6 @@ parsed_options parse_options(int argc, char** argv) {
         return {std::move(made), 0};
     }
     return {std::move(made), std::nullopt};
-}
-
-std::optional<int> run_maintenance(int argc, char** argv) {
-    const bool is_asked =
-        std::ranges::any_of(std::span(argv, static_cast<std::size_t>(argc)), [](std::string_view each) {
-            return each.starts_with("--backup") || each.starts_with("--restore");
-        });
-    if (!is_asked) {
-        return std::nullopt;
-    }
-    std::string directory;
-    std::string to;
-    std::string from;
-    CLI::App app("phoenix-peer: backups");
-    app.add_option("--data", directory, "The peer's directory")->required();
-    CLI::Option* const backup =
-        app.add_option("--backup", to, "Write a backup to this file; the peer may be running");
-    app.add_option("--restore", from, "Create the directory from this backup, before the peer is started")
-        ->excludes(backup);
-    auto algorithm = phoenix::codec::compression::zlib;
-    add_snapshot_compression(app, algorithm)->needs(backup);
-    try {
-        parse_command_line(app, argc, argv);
-    } catch (const CLI::ParseError& e) {
-        return app.exit(e) == 0 ? 0 : 2;
-    }
-    net::loop here;
-    here.run(to.empty() ? restore(directory, from) : back_up(directory, to, algorithm));
-    return 0;
 }
 
 } // namespace resp

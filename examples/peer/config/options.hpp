@@ -57,7 +57,8 @@ struct peer_options {
     std::chrono::seconds repair_interval{30};
     bool repairs_by_tree_only = false;
     phoenix::replication::absence_policy on_absence = phoenix::replication::absence_policy::exclude;
-    std::string data; ///< the directory for the keys; empty to keep them only in memory
+    std::string data;    ///< the directory for the keys; empty to keep them only in memory
+    std::string backups; ///< the directory for backups; empty for that of the keys
     phoenix::replication::copied_data on_copy = phoenix::replication::copied_data::refuse;
     phoenix::replication::durability durability = phoenix::replication::durability::interval;
     phoenix::codec::compression snapshot_compression = phoenix::codec::compression::zlib;
@@ -90,9 +91,5 @@ struct parsed_options {
 
 /// Prints help to standard output, and errors to standard error.
 [[nodiscard]] parsed_options parse_options(int argc, char** argv);
-
-/// Writes or restores a backup if the command line asks for it. Returns the exit code, or nothing if the command line
-/// asks for neither.
-[[nodiscard]] std::optional<int> run_maintenance(int argc, char** argv);
 
 } // namespace resp

@@ -4,7 +4,6 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
-#include <phoenix/replication/shard/persistence/inspection.hpp>
 
 #include <peer/commands/command.hpp>
 
@@ -20,9 +19,6 @@
 namespace resp {
 
 namespace {
-
-/// Stands for the settings of the placed keys in a restored backup.
-constexpr std::string_view unrecorded_placement = "not recorded";
 
 [[nodiscard]] std::string prefix_file_in(const std::string& directory) {
     return directory + "/consensus-prefixes";
@@ -82,14 +78,6 @@ prefix_change::prefix_change(key_prefixes wanted, placed_settings placed, const 
 
 std::optional<placed_layout> prefix_change::layout() const {
     return placed_.is_enabled() ? placed_.layout : placed_layout::parse(former_placed_);
-}
-
-net::task<> prefix_change::require_check(std::string directory) {
-    const std::function<void(const replication::record&)> ignore = [](const replication::record&) {
-    };
-    const replication::directory_report found = co_await replication::inspect_directory(directory, ignore);
-    const std::string lines = found.shards.empty() ? "" : fmt::format("\n{}", unrecorded_placement);
-    co_await record_prefixes(directory, lines);
 }
 
 net::task<> prefix_change::settle(const keyspace& ordinary, const raft_frontend& consensus,

@@ -24,9 +24,6 @@ public:
     /// the directory has placed keys whose layout differs from the wanted one.
     prefix_change(key_prefixes wanted, placed_settings placed, const std::string& directory);
 
-    /// Makes the next start check all keys of a directory, whatever its prefixes are.
-    [[nodiscard]] static net::task<> require_check(std::string directory);
-
     /// The layout with which the keyspace of the placed keys must be opened, if at all. After --placed-prefix was
     /// dropped, the check still needs that keyspace.
     [[nodiscard]] std::optional<placed_layout> layout() const;

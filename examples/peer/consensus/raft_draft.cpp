@@ -86,7 +86,8 @@ std::vector<std::vector<std::byte>> raft_draft::prepare(const raft::command& nex
         is_exact_ = false;
         return {};
     }
-    begin_entry(next.index);
+    const raft::log_index written = applied_.revision_at(next.index);
+    begin_entry(written);
     advance_to(wanted->time);
     effects_ = {wanted->protocol, time()};
     writable_bytes_ = std::max(run_.options().multi_bytes_max, transaction::default_bytes_max);
@@ -97,7 +98,7 @@ std::vector<std::vector<std::byte>> raft_draft::prepare(const raft::command& nex
     if (!wanted->scripts && wanted->watched.empty()) {
         return {};
     }
-    effects_.evaluation = {publications_ + reply.bytes(), next.index.value, part ? part->upload : 0};
+    effects_.evaluation = {publications_ + reply.bytes(), written.value, part ? part->upload : 0};
     // Connections use odd ids.
     auto entries = raft_part::split(std::exchange(effects_, {}).encode(), 2 * next.index.value);
     is_exact_ = is_exact_ && entries.size() == 1; // an upload can fail

@@ -2,6 +2,7 @@
 
 #include <phoenix/replication/core/error.hpp>
 
+#include <peer/backup/backup_command.hpp>
 #include <peer/commands/command.hpp>
 #include <peer/commands/member_commands.hpp>
 #include <peer/protocol/failure_reply.hpp>
@@ -78,6 +79,8 @@ net::task<> raft_frontend::answer(std::span<const std::string_view> request, rep
     try {
         if (equals_nocase(request[0], "phoenix.raft")) {
             co_await administer(request, reply);
+        } else if (equals_nocase(request[0], "phoenix.backup")) {
+            co_await answer_backup(node_, backups_, request, reply);
         } else {
             co_await answer_members(members_, node_, group_, request, reply);
         }
@@ -85,7 +88,7 @@ net::task<> raft_frontend::answer(std::span<const std::string_view> request, rep
         reply_failure(reply, begin, [&](const std::system_error& e) {
             // CLUSTERDOWN promises that nothing was applied. A membership change may still complete, so reply with ERR.
             const bool is_down =
-                e.code() == replication::errc::unavailable && !equals_nocase(request[0], "phoenix.raft");
+                e.code() == replication::errc::unavailable && equals_nocase(request[0], "phoenix.members");
             return is_down ? cluster_down(e.what()) : "ERR " + std::string(e.what());
         });
     }
@@ -100,16 +103,10 @@ net::task<> raft_frontend::administer(std::span<const std::string_view> request,
         reply_status(reply);
         co_return;
     }
-    if (equals_nocase(wanted, "found") && request.size() <= 3) {
-        const std::string backup = has_argument ? backup_path(request[2]) : std::string();
-        co_await group_.bootstrap(backup);
-        if (has_argument) {
-            co_await check_restored_keys();
-        }
+    if (equals_nocase(wanted, "found") && request.size() == 2) {
+        co_await group_.bootstrap();
     } else if (equals_nocase(wanted, "barrier") && request.size() == 2) {
         co_await replication::or_throw(group_.catch_up());
-    } else if (equals_nocase(wanted, "backup") && has_argument) {
-        co_await group_.backup(backup_path(request[2]));
     } else if (equals_nocase(wanted, "add") && request.size() >= 3) {
         co_await add_member(request);
     } else if (equals_nocase(wanted, "remove") && has_argument) {
@@ -122,20 +119,10 @@ net::task<> raft_frontend::administer(std::span<const std::string_view> request,
         co_await resolve(request[2], reply);
         co_return;
     } else {
-        refuse("ERR expected PHOENIX.RAFT STATUS, FOUND [backup], ADD id [LEARNER] [PRIORITY n], REMOVE id, "
-               "TRANSFER id, BACKUP name, BARRIER, "
-               "RECOVER, REVISION key or RESOLVE token");
+        refuse("ERR expected PHOENIX.RAFT STATUS, FOUND, ADD id [LEARNER] [PRIORITY n], REMOVE id, "
+               "TRANSFER id, BARRIER, RECOVER, REVISION key or RESOLVE token");
     }
     reply.ok();
-}
-
-net::task<> raft_frontend::check_restored_keys() {
-    co_await replication::or_throw(group_.catch_up());
-    if (const std::string* const hidden = keys_.find_outside(prefixes_)) {
-        refuse(fmt::format("ERR the backup was restored, but it needs other prefixes: stop all peers, and "
-                           "correct --consensus-prefix. The list {} hides the key {}",
-                           prefixes_.to_string(), quote_key(*hidden)));
-    }
 }
 
 net::task<> raft_frontend::add_member(std::span<const std::string_view> request) {
@@ -154,17 +141,6 @@ net::task<> raft_frontend::add_member(std::span<const std::string_view> request)
         refuse(fmt::format("ERR expected a priority from 0 to 4294967295, found {}", priority));
     }
     return group_.add_member(node_argument(request[2]), kind, static_cast<std::uint32_t>(priority));
-}
-
-std::string raft_frontend::backup_path(std::string_view name) const {
-    constexpr std::string_view allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
-    if (backups_.empty()) {
-        refuse("ERR expected a peer with --data: backups are stored in the --data directory");
-    }
-    if (name.empty() || name.find_first_not_of(allowed) != std::string_view::npos) {
-        refuse("ERR expected a name of letters, digits, _ and -, found " + std::string(name));
-    }
-    return fmt::format("{}/{}.raft", backups_, name);
 }
 
 net::task<> raft_frontend::resolve(std::string_view token, reply_writer& reply) {

@@ -1,4 +1,4 @@
-// Gives connections access to the consensus keys, and answers PHOENIX.RAFT and PHOENIX.MEMBERS.
+// Gives connections access to the consensus keys, and answers PHOENIX.RAFT, PHOENIX.MEMBERS and PHOENIX.BACKUP.
 //
 // Clients may use any peer. Writes are passed to the leader of the peers' Raft group. Before a read, this peer catches
 // up with all committed writes, unless the client has sent READONLY.
@@ -27,10 +27,10 @@ class raft_frontend {
 public:
     /// `backups` is the directory for backups, or empty if there is none. `members` may be null. All other arguments
     /// must outlive this object.
-    raft_frontend(replication::node& node, raft::group group, raft_keys& keys, const key_prefixes& prefixes,
-                  std::string backups, replication::member_service* members)
-        : node_(node), group_(group), keys_(keys), prefixes_(prefixes), backups_(std::move(backups)),
-          members_(members), copies_(node.rpc(), group) {}
+    raft_frontend(replication::node& node, raft::group group, raft_keys& keys, std::string backups,
+                  replication::member_service* members)
+        : node_(node), group_(group), keys_(keys), backups_(std::move(backups)), members_(members),
+          copies_(node.rpc(), group) {}
 
     /// Both arguments must outlive the result.
     [[nodiscard]] std::unique_ptr<raft_connection> connect(executor& run, client_state& client) {
@@ -62,17 +62,13 @@ public:
 
 private:
     [[nodiscard]] net::task<> administer(std::span<const std::string_view> request, reply_writer& reply);
-    /// Refuses to report success if the restored backup has keys that clients cannot reach.
-    [[nodiscard]] net::task<> check_restored_keys();
     [[nodiscard]] net::task<> add_member(std::span<const std::string_view> request);
     [[nodiscard]] net::task<> resolve(std::string_view token, reply_writer& reply);
-    [[nodiscard]] std::string backup_path(std::string_view name) const;
     void reply_status(reply_writer& reply) const;
 
-    const replication::node& node_;
+    replication::node& node_;
     raft::group group_;
     raft_keys& keys_;
-    const key_prefixes& prefixes_;
     const std::string backups_;
     replication::member_service* members_;
     raft_copies copies_;

@@ -12,6 +12,18 @@ namespace resp {
 
 namespace {
 
+constexpr std::string_view raise_command_name = "PHOENIX.RAISE";
+
+/// Returns the argument of raft_keys::raise_request(); nothing for other requests.
+[[nodiscard]] std::optional<std::uint64_t> revision_floor_of(const raft_request& wanted) {
+    if (wanted.is_block || wanted.commands.size() != 1 || wanted.commands[0].size() != 2 ||
+        wanted.commands[0][0] != raise_command_name) {
+        return std::nullopt;
+    }
+    const std::int64_t floor = parse_integer(wanted.commands[0][1]).value_or(0);
+    return static_cast<std::uint64_t>(std::max<std::int64_t>(floor, 0));
+}
+
 void dispatch(raft_call& c) {
     if (is_revision_request(c.arguments)) {
         c.reply.integer(static_cast<std::int64_t>(c.keys().revision(c[2]).value));
@@ -50,7 +62,7 @@ void raft_keys::validate(std::span<const std::byte> data) const {
 }
 
 std::vector<std::byte> raft_keys::apply(const raft::command& next) {
-    begin_entry(next.index);
+    begin_entry(revision_at(next.index));
     uploads_.remove_abandoned(next.time);
     std::string reply;
     try {
@@ -80,6 +92,10 @@ std::string raft_keys::apply_request(const raft_request& wanted) {
         return "-ERR the request was not applied: the leader could not run its script\r\n";
     }
     advance_to(wanted.time);
+    if (const std::optional<std::uint64_t> floor = revision_floor_of(wanted)) {
+        revision_offset_ += *floor - std::min(*floor, last_entry().value);
+        return "+OK\r\n";
+    }
     if (!wanted.evaluation) {
         reply_writer reply(wanted.protocol, raft_reply_bytes_max);
         run_request(*this, wanted, reply);
@@ -110,6 +126,12 @@ const raft_keys::record* raft_keys::lookup(std::string_view key) const {
     return unless_expired(records().find(key), read_at_);
 }
 
+raft_request raft_keys::raise_request(raft::log_index floor) {
+    raft_request request;
+    request.commands.push_back({std::string(raise_command_name), std::to_string(floor.value)});
+    return request;
+}
+
 std::unique_ptr<raft::draft> raft_keys::begin_draft() const {
     return run_ != nullptr ? std::make_unique<raft_draft>(*this, *run_) : nullptr;
 }
@@ -117,14 +139,18 @@ std::unique_ptr<raft::draft> raft_keys::begin_draft() const {
 void raft_keys::snapshot(crdt::byte_writer& out) const {
     raft_keyspace::snapshot(out);
     // The snapshots of earlier releases end here.
-    if (!uploads_.empty()) {
+    if (!uploads_.empty() || revision_offset_ != 0) {
         uploads_.write(out);
+    }
+    if (revision_offset_ != 0) {
+        out.write_varint(revision_offset_);
     }
 }
 
 void raft_keys::restore(crdt::byte_reader& in) {
     raft_keyspace::restore(in);
     uploads_ = in.remaining() > 0 ? raft_uploads::read(in) : raft_uploads();
+    revision_offset_ = in.remaining() > 0 ? in.read_varint() : 0;
 }
 
 void run_raft(raft_call c) {

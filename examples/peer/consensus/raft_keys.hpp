@@ -33,6 +33,14 @@ public:
 
     [[nodiscard]] const raft_uploads& uploads() const noexcept { return uploads_; }
 
+    /// Returns a request after which all new revisions exceed `floor`. Clients cannot send it.
+    [[nodiscard]] static raft_request raise_request(raft::log_index floor);
+
+    /// Returns the revision that a write at this index gets.
+    [[nodiscard]] raft::log_index revision_at(raft::log_index index) const noexcept {
+        return raft::log_index(index.value + revision_offset_);
+    }
+
     void snapshot(crdt::byte_writer& out) const override;
     void restore(crdt::byte_reader& in) override;
 
@@ -45,6 +53,8 @@ private:
     executor* run_ = nullptr;
     /// 0 except during read().
     std::chrono::microseconds read_at_{0};
+    /// Not 0 after the restore of a backup from a group with a longer log. It never decreases.
+    std::uint64_t revision_offset_ = 0;
 };
 
 /// Runs a command. Errors become the reply. Only raft_keys::apply() and a raft_draft may run a command that changes keys.

@@ -56,9 +56,13 @@ placed_keys::placed_keys(net::loop& here, replication::node& node, placed_layout
         [&here](replication::object_store& objects) { return std::make_unique<shard_keys>(here, objects); });
 }
 
+keyspace& placed_keys::keys_of(placement::shard_companion& companion) {
+    return dynamic_cast<shard_keys&>(companion).keys();
+}
+
 placement::operation_effect placed_keys::carry_out(const placement::operation_call& input) const {
     const raft_request wanted = raft_request::decode(input.argument);
-    keyspace& keys = dynamic_cast<shard_keys&>(*input.companion).keys();
+    keyspace& keys = keys_of(*input.companion);
     // The peer of the client accepts no larger result.
     reply_writer reply(wanted.protocol, keys.delta_bytes_max());
     run_->run_on_shard(keys, wanted, reply);

@@ -38,6 +38,9 @@ public:
     /// The id of the operation. Its argument is an encoded raft_request, and its result is the reply to the client.
     [[nodiscard]] std::uint64_t operation() const noexcept { return operation_; }
 
+    /// Returns the keys in the copy of a shard that has this companion.
+    [[nodiscard]] static keyspace& keys_of(placement::shard_companion& companion);
+
     /// Returns the lines of INFO about the keyspace.
     [[nodiscard]] std::string describe() const;
 

@@ -13,11 +13,14 @@ enum exit_code : int { succeeded = 0, found_problem = 1, failed = 2 };
 using action = std::function<exit_code()>;
 
 // Each of these adds its help and its options to `command`. The returned action owns the values of the options.
+[[nodiscard]] action define_backup(CLI::App& command);
 [[nodiscard]] action define_diff(CLI::App& command);
 [[nodiscard]] action define_export(CLI::App& command);
 [[nodiscard]] action define_frames(CLI::App& command);
 [[nodiscard]] action define_journal(CLI::App& command);
 [[nodiscard]] action define_leave(CLI::App& command);
 [[nodiscard]] action define_raft(CLI::App& command);
+[[nodiscard]] action define_restore(CLI::App& command);
+[[nodiscard]] action define_verify(CLI::App& command);
 
 } // namespace admin

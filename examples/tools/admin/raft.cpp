@@ -1,4 +1,4 @@
-// phoenix-admin raft: shows, recovers, backs up and restores the Raft group of phoenix-peer, through PHOENIX.RAFT.
+// phoenix-admin raft: shows and recovers the Raft group of phoenix-peer, through PHOENIX.RAFT.
 #include <phoenix/net/loop.hpp>
 
 #include "commands.hpp"
@@ -27,11 +27,9 @@ namespace net = phoenix::net;
 struct raft_arguments {
     login_options login;
     std::vector<std::string> addresses;
-    std::string backup;
 };
 
 constexpr std::chrono::seconds status_timeout = 3s;
-constexpr std::chrono::seconds file_timeout = 1h;
 
 /// A group member: the id of a node, and the id of its data directory (`disk`). A copied directory gets another id.
 struct member {
@@ -195,8 +193,8 @@ const peer& choose_survivor(const survey& found) {
         }
     }
     if (best == nullptr) {
-        throw refusal("no peer that answers has data for the group. If there is a backup, use `phoenix-admin "
-                      "raft restore`");
+        throw refusal("no peer that answers has data for the group. Create a new one, and use "
+                      "`phoenix-admin restore` if there is a backup");
     }
     // A leader that cannot apply an entry hands over if it can. It refuses the recovery unless the others have failed.
     const auto stuck = std::ranges::find_if(
@@ -257,25 +255,14 @@ exit_code manage_group(const std::string& verb, const raft_arguments& options) {
     if (verb == "status") {
         return show_status(survey(login, addresses));
     }
-    if (verb == "recover") {
-        recover(login, survey(login, addresses));
-    } else if (verb == "backup") {
-        login.ask(addresses[0], {"PHOENIX.RAFT", "BACKUP", options.backup}, file_timeout);
-        std::cout << "Saved " << options.backup << ".raft in the --data directory of " << addresses[0]
-                  << ".\n";
-    } else {
-        login.ask(addresses[0], {"PHOENIX.RAFT", "FOUND", options.backup}, file_timeout);
-        std::cout << "Restored " << options.backup << ".raft: " << addresses[0]
-                  << " is the only member of a new group.\n"
-                  << "Next, send it PHOENIX.RAFT ADD with the id of each other peer.\n";
-    }
+    recover(login, survey(login, addresses));
     return succeeded;
 }
 
 } // namespace
 
 action define_raft(CLI::App& command) {
-    command.description("Show, recover, back up or restore the Raft group behind the consensus keys");
+    command.description("Show or recover the Raft group behind the consensus keys");
     command.footer(
         "An ADDRESS is the HOST:PORT at which a peer serves clients (--resp or --tls-port), or unix:PATH.\n"
         "Exit status: 0 on success; 1 if the request was refused or `status` found a problem; 2 on other "
@@ -289,11 +276,6 @@ action define_raft(CLI::App& command) {
                                  "Writes that only the lost peers had are gone.\n"
                                  "If no peer can apply an entry, their leader continues without it")}) {
         each->fallthrough()->add_option("ADDRESS", options->addresses, "All peers")->required();
-    }
-    for (CLI::App* const each : {command.add_subcommand("backup", "Save the keys in a file"),
-                                 command.add_subcommand("restore", "Start a new group from such a file")}) {
-        each->add_option("NAME", options->backup, "Stands for NAME.raft in the --data directory")->required();
-        each->fallthrough()->add_option("ADDRESS", options->addresses, "The peer")->required()->expected(1);
     }
     command.require_subcommand(1);
     return [options, &command] {

@@ -6,6 +6,7 @@
 #include <phoenix/replication/types.hpp>
 
 #include <concepts>
+#include <memory>
 #include <utility>
 
 namespace phoenix::replication::agents::detail {
@@ -74,6 +75,26 @@ private:
 
         crdt_slot& slot_;
     };
+
+    class restoration final : public any_operation {
+    public:
+        restoration(crdt_slot& slot, encoded_view saved)
+            : any_operation(slot), saved_(decode_state<T>(saved)) {}
+
+    private:
+        void change(T& state, T& delta, const crdt::replica_id& writer) override {
+            replication::detail::write_again(this->slot_, state, writer, delta, saved_);
+        }
+
+        T saved_;
+    };
+
+    [[nodiscard]] std::unique_ptr<field_operation> write_again([[maybe_unused]] encoded_view saved) override {
+        if constexpr (restorable<T>) {
+            return std::unique_ptr<field_operation>(new restoration(*this, saved));
+        }
+        return nullptr;
+    }
 
     [[nodiscard]] encoded_state export_local(const crdt::replica_id& /*writer*/,
                                              crdt::timestamp /*changed_at*/) override {

@@ -147,6 +147,11 @@ net::task<result<>> move_field(detail::field_slot* slot, tier to, move_phase dir
 
 } // namespace
 
+net::task<result<>> detail::move_to(field_slot& slot, tier to, net::nanoseconds timeout) {
+    const bool is_promotion = slot.tiers().cell.epoch().where < to;
+    return move_field(&slot, to, is_promotion ? move_phase::promoting : move_phase::demoting, timeout);
+}
+
 net::task<result<>> field_base::promote(tier to, net::nanoseconds timeout) {
     return move_field(&any_slot(), to, move_phase::promoting, timeout);
 }

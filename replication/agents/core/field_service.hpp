@@ -37,6 +37,13 @@ protected:
     place_fields(std::uint32_t shards,
                  const std::function<placement::keyspace&(const placement::space_options&)>& open_keyspace);
 
+    [[nodiscard]] field_context& context() noexcept { return context_; }
+
+    [[nodiscard]] const schema& declared() const noexcept { return schema_; }
+
+    /// Returns null if the schema has no field for this key.
+    [[nodiscard]] std::shared_ptr<field_slot> open_key(std::string_view key);
+
 private:
     // --- service
     void attach(const node_context& node) override;
@@ -78,8 +85,6 @@ private:
     /// Returns the slot of a field, and creates it if the field is not open.
     [[nodiscard]] std::shared_ptr<field_slot> open(const field_definition& field, std::string_view agent);
 
-    /// Returns null if the schema has no field for this key.
-    [[nodiscard]] std::shared_ptr<field_slot> open_key(std::string_view key);
     [[nodiscard]] net::task<> find_conflict(std::string key, std::map<std::string, field_conflict>* found);
     [[nodiscard]] static net::task<> serve(net::scope& children, field_service* self);
     [[nodiscard]] net::task<> watch_members();

@@ -35,4 +35,7 @@ struct field_tiers {
     raft_backend consensus;
 };
 
+/// Promotes or demotes a field: see field_base::promote().
+[[nodiscard]] net::task<result<>> move_to(field_slot& slot, tier to, net::nanoseconds timeout);
+
 } // namespace phoenix::replication::agents::detail

@@ -283,6 +283,33 @@ net::task<result<>> any_value_slot::decide(std::uint64_t ticket, encoded_value c
                   timeout);
 }
 
+// --- Restores.
+
+/// Replaces any writes, even those of an unresolved conflict.
+class any_value_slot::restoration final : public any_operation {
+public:
+    restoration(any_value_slot& slot, encoded_value saved) : any_operation(slot), saved_(std::move(saved)) {}
+
+private:
+    void apply_locally(const crdt::replica_id& /*writer*/) override { slot_.set_local_bytes(saved_); }
+
+    void check(const overwritten& /*old*/) override {}
+
+    [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
+        return saved_;
+    }
+
+    encoded_value saved_;
+};
+
+std::unique_ptr<field_operation> any_value_slot::write_again(encoded_view saved) {
+    resolved_value found = resolve(decode_state<value_register>(saved), definition().values, key());
+    if (!found.bytes || !found.has_expected_type) {
+        throw refusal(errc::unknown_type, "the saved value has another type");
+    }
+    return std::make_unique<restoration>(*this, *std::move(found.bytes));
+}
+
 // --- The tier `local`.
 
 encoded_state any_value_slot::export_local(const crdt::replica_id& writer, crdt::timestamp changed_at) {

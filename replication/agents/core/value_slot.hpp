@@ -133,7 +133,9 @@ protected:
 
 private:
     class decision;
+    class restoration;
 
+    [[nodiscard]] std::unique_ptr<field_operation> write_again(encoded_view saved) final;
     [[nodiscard]] encoded_state export_local(const crdt::replica_id& writer,
                                              crdt::timestamp changed_at) final;
     void reset_local(const stored_object* object) final;

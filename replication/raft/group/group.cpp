@@ -86,12 +86,12 @@ raft::watch group::watch(log_index from) {
     return {*hosted_, std::max(from, log_index(1))};
 }
 
-net::task<> group::bootstrap(std::string backup, net::nanoseconds timeout) {
-    return bootstrap_group(hosted_, std::move(backup), false, timeout);
+net::task<> group::bootstrap(net::nanoseconds timeout) {
+    return bootstrap_group(hosted_, false, timeout);
 }
 
-net::task<> group::force_bootstrap(std::string backup) {
-    return bootstrap_without_asking(hosted_, std::move(backup));
+net::task<> group::force_bootstrap() {
+    return bootstrap_without_asking(hosted_);
 }
 
 void group::follow_members(std::size_t voters_max) noexcept {
@@ -115,10 +115,6 @@ net::task<> group::remove_member(node_id node, net::nanoseconds timeout) {
 
 net::task<> group::transfer(node_id node, net::nanoseconds timeout) {
     return transfer_leadership(hosted_, node, timeout);
-}
-
-net::task<> group::backup(std::string to) {
-    return write_backup(hosted_, std::move(to), default_timeout);
 }
 
 void group::recover() {

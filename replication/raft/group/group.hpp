@@ -203,14 +203,11 @@ public:
     /// node's peers and members are linked, and have confirmed that they do not have the group. Refused if any node has
     /// it. If several nodes call this at once, one succeeds. Most programs use node_options::bootstrap_expect or
     /// node::bootstrap().
-    ///
-    /// If `backup` is the path of a backup, the group starts from the saved state, and continues after the backup's
-    /// last index. In that case, bootstrap() also throws errc::unreadable_data and the errors of net::file.
-    [[nodiscard]] net::task<> bootstrap(std::string backup = {}, net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout = default_timeout);
 
     /// Like bootstrap(), but asks no other node. The caller must know that no other group of this name can still
     /// commit.
-    [[nodiscard]] net::task<> force_bootstrap(std::string backup = {});
+    [[nodiscard]] net::task<> force_bootstrap();
 
     /// Makes the leader add all members of the cluster, let up to `voters_max` of them vote, and remove former members
     /// (member_plan.hpp). It undoes manual changes that contradict this. The default is service_options::voters_max;
@@ -231,13 +228,6 @@ public:
 
     /// Makes a voter the leader.
     [[nodiscard]] net::task<> transfer(node_id node, net::nanoseconds timeout = default_timeout);
-
-    /// Replaces the file `to` with a backup of all commands that were committed before the call. Also throws the
-    /// errors of net::file. A call that fails or is cancelled leaves no unfinished file.
-    ///
-    /// If this node cannot apply an entry (group_status::failure), the backup holds the state before that entry, and a
-    /// warning is logged. Prefer a member that has not failed.
-    [[nodiscard]] net::task<> backup(std::string to);
 
     /// Lets this node continue alone after a majority of the voters has been lost for good. Any command that is missing
     /// from this node's log is discarded, so do this on the survivor with the highest `group_status::last_term`; break

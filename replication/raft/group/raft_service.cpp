@@ -3,6 +3,7 @@
 #include <phoenix/codec/raft_messages.hpp>
 #include <phoenix/codec/state_compression.hpp>
 #include <phoenix/config.hpp>
+#include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -13,6 +14,7 @@
 #include <phoenix/replication/raft/group/detail/group_metrics.hpp>
 #include <phoenix/replication/raft/group/detail/group_runner.hpp>
 #include <phoenix/replication/raft/group/detail/member_changes.hpp>
+#include <phoenix/replication/raft/group/detail/survey.hpp>
 #include <phoenix/replication/raft/group/service_options.hpp>
 #include <phoenix/replication/raft/log/disk_id.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
@@ -271,13 +273,55 @@ net::task<std::string> raft_service::run_as_member(std::string doubt) {
     co_return co_await runner.run();
 }
 
+// --- Backups.
+
+std::vector<std::string> raft_service::group_names() const {
+    std::vector<std::string> names;
+    for (const auto& each : groups_) {
+        names.push_back(each.second->name());
+    }
+    return names;
+}
+
+net::task<group_snapshot> raft_service::snapshot_of(std::string name, net::nanoseconds timeout) {
+    const auto found =
+        std::ranges::find_if(groups_, [&](const auto& each) { return each.second->name() == name; });
+    PHOENIX_ASSERT(found != groups_.end(), "the group is open");
+    hosted_group& group = *found->second;
+    group_snapshot taken;
+    if (group.is_running() && !group.has_data()) {
+        survey peers(group);
+        std::string obstacle;
+        co_await net::with_deadline(peers.complete(&obstacle), timeout);
+        taken.holder = node_id(peers.find(&codec::raft_survey::has_group));
+        if (!group.has_data() && (taken.holder == 0 || group.voters_wanted == 0)) {
+            co_return taken;
+        }
+    }
+    if (group.is_stuck()) {
+        taken.failure = group.failure();
+    } else {
+        const result<> current = co_await group.catch_up(timeout);
+        current.throw_if_failed();
+    }
+    taken.parts = group.state().snapshot();
+    taken.last = group.applied();
+    co_return taken;
+}
+
+std::function<void(std::span<const std::byte>)> snapshot_loader(state_machine& machine) {
+    return [state = std::make_shared<applied_state>(machine),
+            is_first = true](std::span<const std::byte> part) mutable {
+        state->restore(part, std::exchange(is_first, false));
+    };
+}
+
 // --- Joining and leaving.
 
 net::task<> raft_service::bootstrap_groups(std::string_view skipped, net::nanoseconds timeout) {
     for (const auto& each : groups_) {
         if (hosted_group* const group = each.second.get(); group->name() != skipped) {
-            const std::string no_backup;
-            co_await bootstrap_group(group, no_backup, true, timeout);
+            co_await bootstrap_group(group, true, timeout);
         }
     }
 }

@@ -28,11 +28,27 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace phoenix::replication::raft {
 
 class group_runner;
 class service_context;
+
+struct group_snapshot {
+    /// Null if no linked node has the group, or if it has chosen members and this node is not among them.
+    std::unique_ptr<snapshot_parts> parts;
+    /// In the second case, a node that has the group; otherwise 0.
+    node_id holder = 0;
+    /// The last entry that the state includes.
+    log_index last;
+    /// Not empty if this node cannot apply the entry after `last`.
+    std::string failure;
+};
+
+/// Returns a function that restores `machine` from the parts of a group_snapshot, one part in each call. The function
+/// throws crdt::decode_error and the errors of the machine, and must not outlive it.
+[[nodiscard]] std::function<void(std::span<const std::byte>)> snapshot_loader(state_machine& machine);
 
 class raft_service final : public protocol {
 public:
@@ -65,6 +81,12 @@ public:
     [[nodiscard]] bool is_running() const noexcept;
 
     [[nodiscard]] const service_settings& options() const noexcept;
+
+    [[nodiscard]] std::vector<std::string> group_names() const;
+
+    /// Returns the state of an open group, with all commands that were committed before the call. Throws
+    /// errc::unavailable.
+    [[nodiscard]] net::task<group_snapshot> snapshot_of(std::string name, net::nanoseconds timeout);
 
     /// Creates each open group that no node has, except the one named `skipped`. Throws like group::bootstrap().
     [[nodiscard]] net::task<> bootstrap_groups(std::string_view skipped, net::nanoseconds timeout);

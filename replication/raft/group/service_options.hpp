@@ -34,7 +34,7 @@ struct service_options {
     /// Maximum rate at which this node writes snapshots to the disk and sends them to other members. All groups share
     /// this limit. It counts the bytes before compression.
     std::uint64_t snapshot_bytes_per_second = 100UL * 1000 * 1000;
-    /// The algorithm for this node's snapshot files and backups. Members may differ in it. Every build can read zlib.
+    /// The algorithm for this node's snapshot files. Members may differ in it. Every build can read zlib.
     codec::compression snapshot_compression = codec::compression::zlib;
 
     /// The number of groups that get metrics of their own, with the label `group`. Up to the same number of failed or

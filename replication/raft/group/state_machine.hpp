@@ -71,7 +71,7 @@ public:
 
     /// Applies a committed command, and returns its result for the caller of propose(). If this throws, the node
     /// applies no further commands of the group, so report an invalid command in the result instead. Changes made
-    /// before the exception remain in the state that group::backup() and group::recover() use.
+    /// before the exception remain in the state that backups and group::recover() use.
     [[nodiscard]] virtual std::vector<std::byte> apply(const command& next) = 0;
 
     /// Throws a std::exception if `data` is not a well-formed command. The proposal is then rejected, and never enters

@@ -39,12 +39,12 @@ struct gc_options {
     net::nanoseconds absence_min = std::chrono::seconds(5);
 
     /// The number of this node's former incarnations that keep their own entries in the version vector; at least 1.
-    /// Above twice as many, the older ones are retired. Backups and causal tokens from their time are then refused by
+    /// Above twice as many, the older ones are retired. Copied directories and causal tokens from their time are then refused by
     /// the running cluster (docs/reference/guarantees.md).
     std::size_t incarnations_kept = 64;
 
     /// Up to 256 incarnations also keep their entries for this long after their end, so that a crash loop does not
-    /// outdate recent backups and tokens.
+    /// outdate recent copies and tokens.
     net::nanoseconds incarnation_retention = std::chrono::days(30);
 
     /// Throws errc::invalid_options with the name of the invalid field.

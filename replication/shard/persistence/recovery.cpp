@@ -105,7 +105,7 @@ void recovery::check_journal() {
     }
     expect_own(records.owner);
     const std::optional<snapshot_head>& head = stored_.copies.at(0).head;
-    // This is no error, since a backup may be restored on any node.
+    // This is no error, since a directory may be moved to any node.
     const node_id writer = records.owner.node == 0 && head ? head->owner.node : records.owner.node;
     if (writer != 0 && writer != self_.node) {
         loop_.log(net::log_level::warning, disk_component, "directory_of_other_node",

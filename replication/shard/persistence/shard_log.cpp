@@ -219,7 +219,7 @@ void shard_log::journal_progressed() {
         for (const auto& [id, shard] : shards_) {
             shard->journal_interrupted(is_slow);
         }
-        // No backup can be made of a journal with a gap.
+        // A snapshot covers the gap in the journal.
         request_release();
     }
     std::erase_if(waiting_, [](persistence* each) { return !each->journal_progressed(); });

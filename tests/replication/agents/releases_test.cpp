@@ -10,7 +10,6 @@
 #include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/keyspace/keyspace.hpp>
 #include <phoenix/replication/raft/kv_store.hpp>
-#include <phoenix/replication/shard/persistence/backup.hpp>
 
 #include "../node/sim_client.hpp"
 #include "state_lab.hpp"
@@ -293,22 +292,6 @@ BOOST_AUTO_TEST_CASE(an_incompatible_release_is_refused_at_the_start_and_changes
     BOOST_TEST(says(lab.refusal_of(3, [](schema&) {}), {"version 1 of the type features"}));
     lab.deploy({3}, with_features<first::feature>());
     BOOST_TEST(lab.get<first::feature>(3, "dark").on);
-}
-
-net::task<bool> restore_into_copy() {
-    [[maybe_unused]] const backup_size written = co_await write_backup("/", "/backup");
-    co_await net::create_directory("/copy");
-    co_await restore_backup("/backup", "/copy");
-    co_return true;
-}
-
-BOOST_AUTO_TEST_CASE(a_backup_has_the_shapes_of_fields) {
-    release_lab lab(with_agents<first::feature>);
-    lab.settle();
-    lab.finish(3, restore_into_copy());
-    lab.at(3).options.directory = "/copy";
-    lab.deploy({3}, with_agents<second::feature>);
-    BOOST_TEST(says(lab.machine(3).failure(), {"field service.audit", "/copy", "on (bool)"}));
 }
 
 BOOST_AUTO_TEST_CASE(an_incompatible_newcomer_keeps_loading_and_harms_nobody) {

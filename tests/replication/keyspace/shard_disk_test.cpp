@@ -1,9 +1,8 @@
-// The shards of a keyspace share their node's journal, and survive restarts, disk trouble and backups.
+// The shards of a keyspace share their node's journal, and survive restarts and disk trouble.
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/keyspace/placement_service.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
-#include <phoenix/replication/shard/persistence/backup.hpp>
 #include <phoenix/replication/shard/persistence/inspection.hpp>
 #include <phoenix/replication/shard/shard.hpp>
 #include <phoenix/replication/storage/file_io.hpp>
@@ -230,11 +229,24 @@ private:
     [[maybe_unused]] const auto synced = co_await space->serving_copy(0)->request_full_sync(from);
 }
 
-[[nodiscard]] net::task<bool> copy_by_backup(std::string from, std::string to) {
-    const std::string backup = "/backup";
-    co_await net::create_directory(to);
-    co_await write_backup(from, backup);
-    co_await restore_backup(backup, to);
+/// Copies the files of the root directory.
+[[nodiscard]] net::task<bool> copy_files_to(std::string directory) {
+    const std::string root = "/";
+    const std::vector<std::string> names = co_await net::list_directory(root);
+    co_await net::create_directory(directory);
+    for (const std::string& name : names) {
+        const std::string from = root + name;
+        const std::string to = directory + from;
+        const net::file original = co_await net::file::open(from);
+        const std::uint64_t size = co_await original.size();
+        std::vector<std::byte> content(size);
+        [[maybe_unused]] const std::size_t taken = co_await original.read_at(0, content);
+        net::file copy = co_await net::file::open(to, write_truncated);
+        co_await copy.write_at(0, content);
+        co_await copy.sync_data();
+    }
+    co_await net::sync_directory(directory);
+    co_await net::sync_directory(root);
     co_return true;
 }
 
@@ -609,21 +621,11 @@ BOOST_AUTO_TEST_CASE(peers_replace_damaged_snapshots) {
     BOOST_TEST(!lab.disk(2).is_damaged);
 }
 
-BOOST_AUTO_TEST_CASE(a_backup_has_all_shards) {
-    disk_lab lab(1, 1);
-    lab.settle();
-    lab.fill();
-    lab.await(1, copy_by_backup("/", "/copy"));
-    lab.peer(1).options.directory = "/copy";
-    lab.restart_all();
-    BOOST_TEST(lab.held(1) == 12U);
-}
-
 BOOST_AUTO_TEST_CASE(a_repair_rebuilds_the_manifest_and_keeps_the_intact_shards) {
     disk_lab lab(1, 1);
     lab.settle();
     lab.fill();
-    lab.await(1, copy_by_backup("/", "/copy"));
+    lab.await(1, copy_files_to("/copy"));
     const std::vector<std::string> files = lab.snapshots(1);
     lab.await(1, overwrite("/copy/" + files.at(0), 0));
     lab.await(1, overwrite("/copy/" + files.at(1), 5000));

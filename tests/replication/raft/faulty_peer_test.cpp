@@ -1,5 +1,6 @@
 // Raft groups with a peer that has a bug, a disk that was rolled back, or an entry that cannot be applied.
 #include <phoenix/net/file_system.hpp>
+#include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/raft/core/input_checks.hpp>
 #include <phoenix/replication/raft/group/detail/applied_state.hpp>
 #include <phoenix/replication/raft/group/detail/state_comparison.hpp>
@@ -338,6 +339,15 @@ BOOST_AUTO_TEST_CASE(a_command_that_the_proposer_or_the_leader_finds_invalid_is_
     BOOST_TEST(here.has_converged());
 }
 
+namespace {
+
+net::task<> copy_saved_texts(const text_list* from, texts* to) {
+    *to = from->all();
+    co_return;
+}
+
+} // namespace
+
 BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_recovered) {
     service_lab here;
     here.write(1, "tea");
@@ -350,11 +360,17 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     here.all.run_for(6s);
     const node_id leader = here.leader();
     const node_id follower = node_id(leader % 3 + 1);
-    here.await(follower, here.group(follower).backup("/saved"));
-    service_lab restored({.nodes = 1, .is_bootstrapped = false});
-    restored.restart(1, disk_image{{"saved", here.copy_disk(follower).at("saved")}});
-    restored.await(1, restored.group(1).bootstrap("/saved"));
-    BOOST_TEST(restored.state(1).all() == texts{"tea"});
+    node& stuck = here.at(follower).running->self;
+    BOOST_TEST(here.await(follower, write_backup(stuck, "/saved")).omitted.size() == 1U);
+    texts saved;
+    const auto read_texts = [&saved](const state_machine& state, log_index, const restore_options&,
+                                     restore_result&) {
+        return copy_saved_texts(&static_cast<const text_list&>(state), &saved);
+    };
+    enable_restore(stuck, here.status(follower).name,
+                   {[] { return std::make_unique<text_list>(); }, read_texts});
+    BOOST_TEST(here.await(follower, restore_backup(stuck, "/saved")).skipped.empty());
+    BOOST_TEST(saved == texts{"tea"});
 
     BOOST_CHECK_THROW(here.group(follower).recover(), std::system_error);
     here.group(leader).recover();

@@ -198,16 +198,14 @@ BOOST_AUTO_TEST_CASE(a_start_under_a_wrong_node_id_can_be_undone) {
     }
 }
 
-// --- Backups.
+// --- New groups.
 
-BOOST_AUTO_TEST_CASE(a_restored_group_is_not_overwritten_by_a_snapshot_of_the_old_one) {
+BOOST_AUTO_TEST_CASE(a_new_group_is_not_overwritten_by_a_snapshot_of_the_old_one) {
     service_lab here({.nodes = 5, .snapshot_after = 20});
     here.await(1, here.group(1).transfer(5));
     here.write(1, "tea");
-    here.await(1, here.group(1).backup("/monday"));
-    const disk_image saved{{"monday", here.copy_disk(1).at("monday")}};
     here.write(5, "old", 100);
-    // Nodes 3 to 5 cannot be reached, so an operator restores the backup on nodes 1 and 2.
+    // Nodes 3 to 5 cannot be reached, so an operator creates a new group on nodes 1 and 2.
     const auto each_link = [&](auto change) {
         for (const node_id one : {1, 2}) {
             for (const node_id other : {3, 4, 5}) {
@@ -216,16 +214,16 @@ BOOST_AUTO_TEST_CASE(a_restored_group_is_not_overwritten_by_a_snapshot_of_the_ol
         }
     };
     each_link(&net::sim::world::cut);
-    here.restart(1, saved);
+    here.restart(1, disk_image());
     here.restart(2, disk_image());
-    here.await(1, here.group(1).force_bootstrap("/monday"));
+    here.await(1, here.group(1).force_bootstrap());
     here.await(1, here.group(1).add_member(2));
     here.write(1, "new");
     each_link(&net::sim::world::heal);
     here.all.run_for(30s);
     here.all.reset_connection(here.machine(5), here.machine(2));
     here.all.run_for(10s);
-    BOOST_TEST((here.state(2).all() == texts{"tea", "new"}));
+    BOOST_TEST((here.state(2).all() == texts{"new"}));
     BOOST_TEST(here.propose(1, "milk").is_ok());
 }
 

@@ -1,7 +1,6 @@
-// The log of Raft groups on disk: crashes, damage, checkpoints and backups.
+// The log of Raft groups on disk: crashes, damage and checkpoints.
 #include <phoenix/replication/core/error.hpp>
 
-#include "../persistence/cancellation.hpp"
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -238,9 +237,9 @@ BOOST_AUTO_TEST_CASE(a_member_with_a_full_disk_does_not_delay_the_others_and_cat
     BOOST_TEST(here.has_converged());
 }
 
-// --- Backups.
+// --- Compression.
 
-BOOST_AUTO_TEST_CASE(snapshots_and_backups_are_compressed_unless_that_is_turned_off) {
+BOOST_AUTO_TEST_CASE(snapshots_are_compressed_unless_that_is_turned_off) {
     for (const bool compresses : {true, false}) {
         lab_options options{.snapshot_after = 20};
         if (!compresses) {
@@ -255,55 +254,10 @@ BOOST_AUTO_TEST_CASE(snapshots_and_backups_are_compressed_unless_that_is_turned_
         BOOST_TEST(here.has_converged());
         BOOST_TEST(here.status(3).counters.snapshots_installed == 1U);
         for (const node_id id : {1, 3}) {
-            here.await(id, here.group(id).backup("/monday"));
             const disk_image disk = here.copy_disk(id);
-            BOOST_TEST((disk.at("monday").size() < 50'000) == compresses);
             BOOST_TEST((disk.at(files_in(disk, "snapshot-").at(0)).size() < 50'000) == compresses);
         }
     }
-}
-
-BOOST_AUTO_TEST_CASE(a_new_group_can_begin_with_a_backup) {
-    for (const bool has_disks : {true, false}) {
-        service_lab here({.has_disks = has_disks});
-        here.write(1, std::string(50'000, 'x'), 5);
-        here.await(2, here.group(2).backup("/monday"));
-        const log_index last = here.status(2).last;
-        BOOST_TEST(here.propose(1, "lost").is_ok());
-        disk_image saved{{"monday", here.copy_disk(2).at("monday")}};
-        saved["broken"] = saved["monday"];
-        saved["broken"].resize(saved["monday"].size() / 2);
-        here.kill(2);
-        here.kill(3);
-        for (const node_id id : {1, 2, 3}) {
-            here.restart(id, saved);
-        }
-        BOOST_TEST((here.failure_of(1, here.group(1).bootstrap("/broken")).code() == errc::unreadable_data));
-        here.await(1, here.group(1).bootstrap("/monday"));
-        for (const node_id id : {2, 3}) {
-            here.await(1, here.group(1).add_member(id));
-        }
-        here.write(2, "tea");
-        BOOST_TEST(here.status(1).last.value > last.value);
-        here.restart(1);
-        BOOST_TEST(here.has_converged());
-    }
-}
-
-BOOST_AUTO_TEST_CASE(a_backup_that_is_cancelled_or_fails_leaves_no_file) {
-    service_lab here({.adjust = without_compression});
-    here.write(1, std::string(50'000, 'x'), 5);
-    here.await(2,
-               replication::testing::cancel_once_it_exists(here.group(2).backup("/monday"), "/monday.new"));
-    BOOST_TEST(files_in(here.copy_disk(2), "monday").empty());
-
-    std::uint64_t used_bytes = 0;
-    for (const auto& [name, content] : here.copy_disk(2)) {
-        used_bytes += content.size();
-    }
-    here.all.change_disk(here.machine(2), {.capacity_bytes = used_bytes + 100'000});
-    BOOST_TEST((here.failure_of(2, here.group(2).backup("/monday")).code() == std::errc::no_space_on_device));
-    BOOST_TEST(files_in(here.copy_disk(2), "monday").empty());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

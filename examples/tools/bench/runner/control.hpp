@@ -1,6 +1,6 @@
 // The connection over which a client controls a phoenix-bench server. Requests and replies are lines of JSON.
 //
-//   client: {"program": "phoenix-bench 0.1.0", "plan": {...}}    server: {"connection": TOKEN, "machine": {...}, ...}
+//   client: {"program": "phoenix-bench 1.0.0", "plan": {...}}    server: {"connection": TOKEN, "machine": {...}, ...}
 //   client: {"clock": true}                                      server: {"ns": TIME}
 //   client: {"sample": true}                                     server: {"at_s": ..., "cpu_s": ..., ...}
 //   client: {"end": true}                                        server: {}

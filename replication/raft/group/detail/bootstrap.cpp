@@ -152,9 +152,8 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
         return id == context_.self ? context_.has_damaged_files : answers.at(id.node).has_damaged_files;
     };
     if (first.has_quorum(is_damaged)) {
-        return "the group's data may be in the initial members' files damaged-*. Restore a backup, or remove "
-               "these "
-               "files and start the nodes again";
+        return "the group's data may be in the initial members' files damaged-*. To give it up, remove "
+               "these files and start the nodes again. Restore a backup afterwards";
     }
     return {};
 }

@@ -293,7 +293,7 @@ net::task<> group_driver::run_bootstrap(std::shared_ptr<bootstrap_request> reque
         --group_.claims;
     });
     try {
-        co_await store_.found(request->backup);
+        co_await store_.found();
     } catch (const std::system_error&) {
         request->failure = std::current_exception();
     }

@@ -37,8 +37,6 @@ class survey;
 
 /// A request to found a group. The caller and the host share ownership, since either may finish first.
 struct bootstrap_request {
-    /// The path of a backup, or empty.
-    std::string backup;
     bool is_done = false;
     std::exception_ptr failure;
 };
@@ -189,8 +187,6 @@ public:
     /// True from discard() until the group has started again, without its data.
     bool is_discarded = false;
     group_counters counters;
-    /// Allows only one backup at a time.
-    net::semaphore backups{1};
 
     // --- Requests.
 

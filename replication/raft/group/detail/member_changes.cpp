@@ -321,8 +321,7 @@ bool may_be_voter(hosted_group& group) {
            find_node(log.members().voters, self) != nullptr || (learner != nullptr && learner->is_joining);
 }
 
-net::task<> bootstrap_group(hosted_group* group, std::string backup, bool may_exist,
-                            net::nanoseconds timeout) {
+net::task<> bootstrap_group(hosted_group* group, bool may_exist, net::nanoseconds timeout) {
     const service_context& context = group->context();
     const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
     const hosted_group::obstacle none = [] {
@@ -341,15 +340,14 @@ net::task<> bootstrap_group(hosted_group* group, std::string backup, bool may_ex
                     fmt::format("bootstrapping group {}: {}", group->name(), claim.obstacle()));
     }
     if (holder == 0) {
-        co_await bootstrap_without_asking(group, std::move(backup));
+        co_await bootstrap_without_asking(group);
     } else if (!may_exist) {
         refuse_request(*group, "bootstrapping", fmt::format("it exists already, on node {}", holder));
     }
 }
 
-net::task<> bootstrap_without_asking(hosted_group* group, std::string backup) {
+net::task<> bootstrap_without_asking(hosted_group* group) {
     const auto request = std::make_shared<bootstrap_request>();
-    request->backup = std::move(backup);
     bool has_asked = false;
     const hosted_group::obstacle saving = [&]() -> std::string {
         if (!std::exchange(has_asked, true)) {

@@ -12,10 +12,9 @@
 namespace phoenix::replication::raft {
 
 /// If `may_exist` is true, an existing group is no error.
-[[nodiscard]] net::task<> bootstrap_group(hosted_group* group, std::string backup, bool may_exist,
-                                          net::nanoseconds timeout);
+[[nodiscard]] net::task<> bootstrap_group(hosted_group* group, bool may_exist, net::nanoseconds timeout);
 
-[[nodiscard]] net::task<> bootstrap_without_asking(hosted_group* group, std::string backup);
+[[nodiscard]] net::task<> bootstrap_without_asking(hosted_group* group);
 
 /// While this member leads, adapts the group to the members of the cluster. Runs until it is cancelled.
 [[nodiscard]] net::task<> follow_cluster(hosted_group* group);

@@ -64,23 +64,6 @@ namespace {
     }
 }
 
-/// The records of a backup, with the first record replaced.
-class refounded_records final : public record_source {
-public:
-    refounded_records(file_records backup, const snapshot_point& point)
-        : backup_(std::move(backup)), first_(first_snapshot_record(point)) {}
-
-    [[nodiscard]] net::task<std::span<const std::byte>> next() override {
-        const std::span<const std::byte> original = co_await backup_.next();
-        co_return std::exchange(is_first_, false) ? std::span<const std::byte>(first_) : original;
-    }
-
-private:
-    file_records backup_;
-    std::vector<std::byte> first_;
-    bool is_first_ = true;
-};
-
 } // namespace
 
 std::string snapshot_store::path() const {
@@ -183,33 +166,6 @@ net::task<std::unique_ptr<record_source>> snapshot_store::open() {
     co_return std::make_unique<file_records>(std::move(saved));
 }
 
-net::task<> write_backup(hosted_group* of, std::string to, net::nanoseconds timeout) {
-    const net::semaphore::permit only = co_await of->backups.acquire();
-    if (of->is_stuck()) {
-        of->context().loop.log(net::log_level::warning, raft_component, "raft_backup_incomplete",
-                               fmt::format("the backup of group {} ends where this node has failed, {}",
-                                           of->name(), of->failure()),
-                               {{"group", of->name()}, {"reason", of->failure()}});
-    } else {
-        co_await or_throw(of->catch_up(timeout));
-    }
-    snapshot_encoder records(of->point(), of->state().snapshot());
-    if (to.empty()) {
-        throw_error(errc::invalid_request, "writing a backup of group " + of->name() + ": expected a path");
-    }
-    std::exception_ptr failure;
-    try {
-        co_await write_records(&of->context(), &records, to);
-    } catch (...) {
-        failure = std::current_exception();
-    }
-    if (failure) {
-        // Unfinished files are removed at the next start only if they are in the directory of the groups.
-        co_await discard_file(to + std::string(unfinished_ending));
-        std::rethrow_exception(failure);
-    }
-}
-
 // --- Restoring.
 
 void snapshot_store::restore_own() {
@@ -285,45 +241,28 @@ net::task<> snapshot_store::install(partial_snapshot* arrived, member_id from, s
 
 // --- Bootstrapping.
 
-net::task<> snapshot_store::copy_backup(std::string backup, const snapshot_point* as) {
-    file_records original = co_await file_records::open(std::move(backup));
-    refounded_records records(std::move(original), *as);
-    co_await write_records(&group_.context(), &records, path());
-}
-
-net::task<> snapshot_store::found(std::string backup) {
+net::task<> snapshot_store::found() {
     service_context& context = group_.context();
-    net::semaphore::permit permit = co_await busy_.acquire();
+    const net::semaphore::permit permit = co_await busy_.acquire();
     if (group_.has_data()) {
         throw_error(errc::invalid_request, "bootstrapping group " + group_.name() + ": it exists already");
     }
-    if (context.has_damaged_files && backup.empty()) {
+    if (context.has_damaged_files) {
         throw_error(
             errc::invalid_request,
-            fmt::format("bootstrapping group {}: its data may be in the files {}/damaged-*. Restore a "
-                        "backup, or remove these files and start this node again",
+            fmt::format("bootstrapping group {}: its data may be in the files {}/damaged-*. To give it "
+                        "up, remove these files and start this node again. Restore a backup afterwards",
                         group_.name(), context.options.directory));
     }
     saved_state first;
-    if (!backup.empty()) {
-        first.snapshot = co_await verify_snapshot(backup);
-    }
-    first.snapshot.members = {};
     first.snapshot.members.cluster_id = context.loop.random() | 1;
     first.snapshot.members.voters.push_back({context.self});
-    if (!backup.empty() && log_ != nullptr) {
-        co_await copy_backup(backup, &first.snapshot);
-    }
     if (!group_.is_running()) {
         throw_error(errc::unavailable, "bootstrapping group " + group_.name() + ": this node is stopping");
     }
-    first.vote.term = first.snapshot.term;
     group_.start(group_.host(), std::move(first));
     if (log_ != nullptr) {
         log_->append_checkpoint(group_.id());
-    }
-    if (group_.is_restoring()) {
-        co_await run_restore(std::move(permit), nullptr, backup);
     }
     group_.core().campaign(context.loop.now());
     group_.wake();

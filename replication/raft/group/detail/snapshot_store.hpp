@@ -42,8 +42,8 @@ public:
     /// once the snapshot is durable; the state is restored afterwards. Throws the errors of net::file.
     [[nodiscard]] net::task<> install(partial_snapshot* arrived, member_id from, std::uint64_t session);
 
-    /// Bootstraps the group with this node as its only member. `backup` is the path of the initial state, or empty.
-    [[nodiscard]] net::task<> found(std::string backup);
+    /// Bootstraps the group with this node as its only member.
+    [[nodiscard]] net::task<> found();
 
 private:
     [[nodiscard]] std::string path() const;
@@ -53,7 +53,6 @@ private:
     /// Restores the state from `records`, or from the file at `from` if `records` is null.
     [[nodiscard]] net::task<> run_restore(net::semaphore::permit, std::unique_ptr<record_source> records,
                                           std::string from);
-    [[nodiscard]] net::task<> copy_backup(std::string backup, const snapshot_point* as);
 
     hosted_group& group_;
     shared_log* const log_;
@@ -66,8 +65,5 @@ private:
     /// The snapshot index and the term at the time when this member last asked all members to save their state.
     std::optional<std::pair<log_index, term>> asked_at_;
 };
-
-/// Replaces a file with a snapshot of a group's state. See group::backup().
-[[nodiscard]] net::task<> write_backup(hosted_group* of, std::string to, net::nanoseconds timeout);
 
 } // namespace phoenix::replication::raft

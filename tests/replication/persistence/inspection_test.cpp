@@ -1,4 +1,4 @@
-// Backups of a directory, its inspection, and the repair of damaged files.
+// The inspection of a directory, and the repair of damaged files.
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/or_set.hpp>
@@ -7,7 +7,6 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/shard/persistence/backup.hpp>
 #include <phoenix/replication/shard/persistence/inspection.hpp>
 #include <phoenix/replication/shard/persistence/snapshot.hpp>
 #include <phoenix/replication/state_compression.hpp>
@@ -15,7 +14,6 @@
 #include <phoenix/replication/storage/segment.hpp>
 
 #include "../../net/temporary_folder.hpp"
-#include "cancellation.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -32,7 +30,7 @@
 
 namespace phoenix::replication::testing {
 
-BOOST_AUTO_TEST_SUITE(backup_test)
+BOOST_AUTO_TEST_SUITE(inspection_test)
 
 namespace {
 
@@ -125,18 +123,15 @@ void rewrite_record(const std::string& path, std::size_t offset, void (*change)(
     std::ofstream(path, std::ios::binary) << content;
 }
 
-/// Changes a record in a snapshot and in a backup. Checks that all readers refuse them, and change no file.
+/// Changes a record in a snapshot. Checks that all readers refuse it, and change no file.
 void expect_unsupported(std::size_t offset, void (*change)(std::vector<std::byte>&),
                         const std::string& reason) {
     const net::testing::temporary_folder here;
     const std::string folder = make_folder(here, "node");
-    const std::string copy = make_folder(here, "copy");
     write_counters(folder, 100);
     count_hits(folder, 1);
     net::loop loop;
-    loop.run(write_backup(folder, here / "backup"));
     rewrite_record(snapshot_path(folder, 1), offset, change);
-    rewrite_record(here / "backup", offset, change);
     const auto all_files = [&] {
         std::map<std::string, std::string> files;
         for (const auto& each : std::filesystem::recursive_directory_iterator(here / ".")) {
@@ -151,32 +146,10 @@ void expect_unsupported(std::size_t offset, void (*change)(std::vector<std::byte
     };
     BOOST_CHECK_EXCEPTION(count_hits(folder, 1), std::system_error, is_refusal);
     BOOST_CHECK_EXCEPTION(loop.run(repair_directory(folder)), std::system_error, is_refusal);
-    BOOST_CHECK_EXCEPTION(loop.run(write_backup(folder, here / "backup")), std::system_error, is_refusal);
-    BOOST_CHECK_EXCEPTION(loop.run(restore_backup(here / "backup", copy)), std::system_error, is_refusal);
     BOOST_TEST((all_files() == before));
 }
 
 } // namespace
-
-BOOST_AUTO_TEST_CASE(a_backup_can_be_restored_and_the_copy_gets_an_identity_of_its_own) {
-    const net::testing::temporary_folder here;
-    const std::string original = make_folder(here, "original");
-    const std::string copy = make_folder(here, "copy");
-    BOOST_TEST(count_hits(original, 3) == 3U);
-    net::loop loop;
-    BOOST_TEST(loop.run(write_backup(original, here / "backup")).records > 3U);
-    loop.run(restore_backup(here / "backup", copy));
-    BOOST_TEST(inspect(copy).journal.owner.cluster == inspect(original).journal.owner.cluster);
-    const std::uint64_t before = inspect(copy).journal.owner.incarnation;
-    BOOST_TEST(count_hits(copy, 1) == 4U);
-    BOOST_TEST(inspect(copy).journal.owner.incarnation > before);
-    BOOST_CHECK_EXCEPTION(loop.run(restore_backup(here / "backup", copy)), std::system_error,
-                          [](const auto& e) { return e.code() == std::errc::directory_not_empty; });
-    std::filesystem::resize_file(here / "backup", std::filesystem::file_size(here / "backup") - 100);
-    const std::string incomplete = make_folder(here, "incomplete");
-    BOOST_CHECK_EXCEPTION(loop.run(restore_backup(here / "backup", incomplete)), std::system_error,
-                          [](const auto& e) { return e.code() == errc::unreadable_data; });
-}
 
 BOOST_AUTO_TEST_CASE(a_crdt_is_compressed_and_restored) {
     using names = crdt::or_set<std::string>;
@@ -192,31 +165,23 @@ BOOST_AUTO_TEST_CASE(a_crdt_is_compressed_and_restored) {
     BOOST_CHECK_THROW(static_cast<void>(decompress_state<names>(compressed, size - 1)), std::system_error);
 }
 
-BOOST_AUTO_TEST_CASE(a_backup_has_its_own_algorithm_whichever_the_snapshot_has) {
+BOOST_AUTO_TEST_CASE(a_snapshot_can_have_any_algorithm) {
     using enum codec::compression;
-    std::uint64_t zlib_bytes = 0;
     for (const codec::compression algorithm : {zlib, none, lz4, snappy, zstd}) {
         if (!codec::is_available(algorithm)) {
             continue;
         }
         const net::testing::temporary_folder here;
-        const std::string original = make_folder(here, "original");
-        const std::string copy = make_folder(here, "copy");
-        const snapshot_head head = write_counters(original, 500, algorithm);
+        const std::string folder = make_folder(here, "node");
+        const snapshot_head head = write_counters(folder, 500, algorithm);
         BOOST_TEST((head.bytes < head.raw_bytes * 3 / 4) == (algorithm != none));
-        zlib_bytes = algorithm == zlib ? head.bytes : zlib_bytes;
-        count_hits(original, 2);
-        net::loop loop;
-        BOOST_TEST(loop.run(write_backup(original, here / "backup", none)).bytes > head.raw_bytes);
-        loop.run(write_backup(original, here / "backup"));
-        loop.run(restore_backup(here / "backup", copy));
-        BOOST_TEST(inspect(copy).snapshot.value().bytes == zlib_bytes);
-        BOOST_TEST(inspect(copy).objects == 500U);
-        BOOST_TEST(count_hits(copy, 1) == 3U);
+        BOOST_TEST(inspect(folder).objects == 500U);
+        count_hits(folder, 2);
+        BOOST_TEST(count_hits(folder, 1) == 3U);
     }
 }
 
-BOOST_AUTO_TEST_CASE(snapshots_and_backups_of_an_older_format_are_refused_untouched) {
+BOOST_AUTO_TEST_CASE(snapshots_of_an_older_format_are_refused_untouched) {
     const auto make_older = [](std::vector<std::byte>& head) {
         head.at(0) = std::byte{3};
         head.resize(48); // its size in that format
@@ -268,29 +233,6 @@ BOOST_AUTO_TEST_CASE(damage_to_a_block_costs_only_its_item) {
     }
     loop.run(file.resize(ends[1]));
     BOOST_TEST((read_damaged(1, on_damage::skip) == sizes{10, 70'000}));
-}
-
-BOOST_AUTO_TEST_CASE(a_failed_backup_leaves_no_file) {
-    const net::testing::temporary_folder here;
-    const std::string empty = make_folder(here, "empty");
-    net::loop loop;
-    BOOST_CHECK_EXCEPTION(loop.run(write_backup(empty, here / "backup")), std::system_error,
-                          [](const auto& e) { return e.code() == errc::unreadable_data; });
-    BOOST_TEST(!std::filesystem::exists(here / "backup.new"));
-}
-
-BOOST_AUTO_TEST_CASE(a_cancelled_backup_or_restore_leaves_no_unfinished_file) {
-    const net::testing::temporary_folder here;
-    const std::string original = make_folder(here, "original");
-    const std::string copy = make_folder(here, "copy");
-    count_hits(original, 3);
-    net::loop loop;
-    loop.run(cancel_once_it_exists(write_backup(original, here / "backup"), here / "backup.new"));
-    BOOST_TEST(!std::filesystem::exists(here / "backup.new"));
-
-    loop.run(write_backup(original, here / "backup"));
-    loop.run(cancel_once_it_exists(restore_backup(here / "backup", copy), copy + "/restoring-snapshot"));
-    BOOST_TEST(!std::filesystem::exists(copy + "/restoring-snapshot"));
 }
 
 BOOST_AUTO_TEST_CASE(a_stop_while_the_directory_is_read_loses_no_write) {

@@ -1,0 +1,165 @@
+// Backups of a running cluster: one file with the ordinary objects, all keyspaces, the agents and all Raft groups.
+//
+//   const backup_summary saved = co_await write_backup(node, "/backup/monday");
+//   const backup_summary found = co_await verify_backup("/backup/monday");         // needs no node
+//   const restore_options wanted{.prefix = "cart:"};
+//   const restore_result done = co_await restore_backup(node, "/backup/monday", wanted);
+//
+// A restore makes new writes, so earlier removals cannot undo it. It never restores members or the keys of a Raft group
+// that have a deadline, such as locks, and it lowers no revision. See docs/operating/disks.md.
+//
+// The types counter, set<std::string>, value<std::string> and map<std::string, std::string> can always be restored. So
+// can the groups of node::open_kv(), and all fields with a plain value or a `restorable` type (types.hpp). Other objects
+// and groups need enable_restore(). Use these functions on the loop's thread, while the node runs. A node runs one
+// backup or restore at a time; further ones wait.
+#pragma once
+
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/node.hpp>
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+struct backup_summary {
+    std::string cluster;
+    /// The cluster time at which the backup began, in microseconds since 1970.
+    std::uint64_t time = 0;
+    std::uint64_t bytes = 0;
+    /// The number of ordinary objects.
+    std::uint64_t objects = 0;
+    /// The number of objects in each keyspace.
+    std::map<std::string, std::uint64_t> keyspaces;
+    /// The number of fields of agents. Those in the tiers `local` and `cache` are not saved.
+    std::uint64_t fields = 0;
+    /// The last log entry that the state of each Raft group includes.
+    std::map<std::string, std::uint64_t> groups;
+    /// Descriptions of the data that the node could not save, such as a Raft group that it does not belong to.
+    std::vector<std::string> omitted;
+};
+
+struct restore_options {
+    /// Selects the keys that begin with this text. The key of a field has the form "worker.settings/7".
+    std::string prefix = {};
+    /// Also replaces keys that exist. Keys that the backup lacks stay in any case.
+    bool overwrite = false;
+};
+
+/// Numbers of keys.
+struct restore_result {
+    std::uint64_t restored = 0;
+    /// Keys that exist, and were left as they are.
+    std::uint64_t present = 0;
+    /// Keys whose deadline has passed, and all keys of Raft groups and consensus fields that have a deadline.
+    std::uint64_t expired = 0;
+    /// Keys that could not be restored, by the reason, which names their type or keyspace. A Raft group counts as 1.
+    std::map<std::string, std::uint64_t> skipped;
+};
+
+/// Replaces the file `path` with a backup. It has all keyspaces and groups that are open on `source`, except the member
+/// list. Each object and each group is saved as of one moment, but these moments differ. Throws errc::unavailable if the
+/// node is loading or if a shard or a group cannot be read, and the errors of net::file. A call that fails or is
+/// cancelled leaves `path` as it was.
+[[nodiscard]] net::task<backup_summary> write_backup(node& source, std::string path);
+
+/// Reads a whole backup. Throws errc::unreadable_data if it is damaged or incomplete, errc::unsupported_format if it has
+/// a later format, and the errors of net::file.
+[[nodiscard]] net::task<backup_summary> verify_backup(std::string path);
+
+/// Verifies a backup, and then writes its keys to the cluster. Throws like verify_backup(), errc::unavailable unless a
+/// majority of the members answers, and the errors of writes.
+/// After a failure, the keys written so far stay, and the call can be repeated. Never run two restores at different
+/// nodes at once, since both could add to a counter.
+[[nodiscard]] net::task<restore_result> restore_backup(node& target, std::string path,
+                                                       restore_options options = {});
+
+// --- Types and state machines of your own.
+
+/// The store to which an object is restored: that of the ordinary objects, or a copy of a shard.
+struct restore_target {
+    object_store& objects;
+    change_feed& changes;
+    /// Null unless the store is a shard with a companion.
+    placement::shard_companion* companion = nullptr;
+};
+
+struct object_restorer {
+    /// Replaces the object that has the key of `saved`. Returns the reason if it skips the object, and otherwise "".
+    std::function<std::string(const restore_target& target, const stored_object& saved)> write;
+    /// True if it does no harm when two nodes write the same object. Otherwise, objects are skipped unless all members
+    /// answer, since an absent one may have the writes of an earlier restore.
+    bool is_idempotent = false;
+};
+
+struct group_restorer {
+    /// Returns a state machine in its initial state, which then receives the saved state.
+    std::function<std::unique_ptr<raft::state_machine>()> make_machine;
+    /// Proposes commands that bring back the content of `saved`, and counts the keys. `last` is the last log entry in
+    /// `saved`. It must leave out leases and locks, and lower no fencing number. The arguments outlive the task.
+    std::function<net::task<>(const raft::state_machine& saved, raft::log_index last,
+                              const restore_options& options, restore_result& counts)>
+        propose;
+};
+
+/// Lets this node restore a Raft group.
+void enable_restore(node& member, const std::string& group, group_restorer restorer);
+
+/// Lets this node restore the objects of a type. For objects in keyspaces, call it on all members.
+void enable_restore(node& member, const object_type& type, object_restorer restorer);
+
+namespace detail {
+
+inline constexpr const char* not_replaceable = "it cannot be overwritten, since its type cannot be removed";
+
+template <restorable T>
+[[nodiscard]] std::string restore_object(const restore_target& to, const stored_object& saved) {
+    const stored_type<T>& whole = typed_object<stored_type<T>>::from(saved).state();
+    object<T> target(to.objects, to.changes, std::string(saved.key()));
+    if constexpr (crdt::removable<stored_type<T>>) {
+        target.remove();
+    } else if (!crdt::is_bottom(target.read())) {
+        return not_replaceable;
+    }
+    const auto write = [&]<class Content>(const Content& content) {
+        target.update([&](Content& state, const crdt::replica_id& here) {
+            Content delta;
+            write_again(to.objects, state, here, delta, content);
+            return delta;
+        });
+    };
+    if constexpr (expirable<stored_type<T>>) {
+        write(whole.value());
+        if (whole.deadline() != stored_type<T>::never) {
+            target.expire_at(whole.deadline());
+        }
+    } else {
+        write(whole);
+    }
+    return {};
+}
+
+template <restorable T>
+[[nodiscard]] object_restorer default_restorer() {
+    return {&restore_object<T>, is_restore_idempotent<T>()};
+}
+
+} // namespace detail
+
+/// Like the function above, for any set, value or map, as in `enable_restore<set<int>>(node)`; for a type that cannot
+/// be removed; and for a type with restore_traits (types.hpp).
+template <crdt::delta_crdt T>
+void enable_restore(node& member) {
+    static_assert(restorable<T>, "a restore must write a removable type again: specialize restore_traits");
+    if constexpr (restorable<T>) {
+        type_registry::declare_opened<T>();
+        enable_restore(member, member.objects().types().at<stored_type<T>>(), detail::default_restorer<T>());
+    }
+}
+
+} // namespace phoenix::replication

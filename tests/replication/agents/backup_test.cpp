@@ -1,0 +1,253 @@
+// Backups of the fields of agents, and restores into the same cluster, a new one, and another release.
+#include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/crdt/rw_set.hpp>
+#include <phoenix/net/file.hpp>
+#include <phoenix/replication/backup.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
+
+#include "state_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+namespace phoenix::replication::agents::backup_tests {
+
+using namespace std::chrono_literals;
+using testing::says;
+
+struct order {
+    field<int> draft{policy::local};
+    field<std::string> name{policy::crdt.with_factor(1)};
+    field<int> everywhere{policy::crdt.on_all_nodes()};
+    field<int> agreed{policy::consensus};
+    field<int> lease{policy::consensus.with_ttl(1h)};
+    field<int> cached{policy::cache};
+    field<counter> hits{policy::persistent.with_factor(2)};
+    field<counter> agreed_hits{policy::consensus};
+    field<log<int>> history;
+};
+
+/// The same kind in a later release, with other tiers and factors, and another type for `name`.
+struct later_order {
+    field<int> name;
+    field<int> agreed{policy::persistent};
+    field<counter> hits{policy::consensus};
+};
+
+struct tally {
+    field<crdt::pn_counter> total;
+    field<crdt::rw_set<int>> members;
+};
+
+net::task<std::vector<std::byte>> read_monday() {
+    const std::string path = "/monday";
+    const net::file file = co_await net::file::open(path);
+    const std::uint64_t size = co_await file.size();
+    std::vector<std::byte> content(size);
+    [[maybe_unused]] const std::size_t taken = co_await file.read_at(0, content);
+    co_return content;
+}
+
+net::task<bool> write_monday(std::vector<std::byte> content) {
+    const std::string path = "/monday";
+    net::file file = co_await net::file::open(path, write_truncated);
+    co_await file.write_at(0, content);
+    co_return true;
+}
+
+template <class State>
+struct backup_lab : testing::state_lab<State> {
+    backup_lab() { this->bootstrap(); }
+
+    backup_summary save() { return this->finish(1, write_backup(this->node(1), "/monday")); }
+
+    restore_result restore(restore_options options = {}) {
+        restore_result done = this->finish(1, restore_backup(this->node(1), "/monday", std::move(options)));
+        this->settle();
+        return done;
+    }
+};
+
+constexpr int order_count = 30;
+/// The fields of an order that a backup has, and those of them that a restore writes.
+constexpr std::uint64_t saved_fields = 7;
+constexpr std::uint64_t restored_fields = 6;
+
+struct order_lab : backup_lab<order> {
+    void fill() {
+        for (int number = 0; number < order_count; ++number) {
+            agent<order>& each = open<order>(2, std::to_string(number));
+            for (field<int>* const plain :
+                 {&each.draft, &each.everywhere, &each.agreed, &each.lease, &each.cached}) {
+                apply(2, plain->set(number));
+            }
+            apply(2, each.name.set("tea"));
+            apply(2, each.hits.update([](auto hits) { hits.increment(5); }));
+            apply(2, each.agreed_hits.update([](auto hits) { hits.decrement(2); }));
+            apply(2, each.history.update([](auto history) {
+                history.append(1);
+                history.append(2);
+            }));
+        }
+        settle();
+    }
+
+    void expect_filled() {
+        for (int number = 0; number < order_count; ++number) {
+            agent<order>& each = open<order>(3, std::to_string(number));
+            BOOST_TEST(value_of(3, each.name.read()) == "tea");
+            BOOST_TEST(value_of(3, each.everywhere.read()) == number);
+            BOOST_TEST(value_of(3, each.agreed.read()) == number);
+            BOOST_TEST(value_of(3, each.hits.read()).value() == 5);
+            BOOST_TEST(value_of(3, each.agreed_hits.read()).value() == -2);
+            BOOST_TEST(std::ranges::equal(value_of(3, each.history.read()), std::vector{1, 2}));
+        }
+    }
+};
+
+BOOST_AUTO_TEST_SUITE(agent_backup_test)
+
+BOOST_AUTO_TEST_CASE(a_restore_undoes_the_removal_of_agents_once_and_revives_no_lease) {
+    order_lab lab;
+    lab.fill();
+    const backup_summary saved = lab.save();
+    BOOST_TEST(saved.fields == order_count * saved_fields);
+    BOOST_TEST(
+        (saved.objects == 0 && saved.keyspaces.empty() && saved.groups.empty() && saved.omitted.empty()));
+    for (int number = 0; number < order_count; ++number) {
+        lab.apply(2, lab.open<order>(2, std::to_string(number)).remove());
+    }
+
+    BOOST_TEST(lab.restore({.prefix = "worker.hits/2"}).restored == 11U);
+    const restore_result rest = lab.restore();
+    BOOST_TEST(rest.restored == order_count * restored_fields - 11);
+    BOOST_TEST((rest.present == 11 && rest.expired == order_count && rest.skipped.empty()));
+    BOOST_TEST(lab.restore().restored == 0U);
+    lab.world.run_for(20s);
+    lab.expect_filled();
+    BOOST_TEST(lab.value_of(1, lab[1].lease.read()) == 0);
+}
+
+BOOST_AUTO_TEST_CASE(overwrite_replaces_values_and_deadlines_but_no_consensus_field) {
+    order_lab lab;
+    lab.fill();
+    lab.value_of(1, lab[1].name.expire_after(1min));
+    lab.settle();
+    lab.save();
+    lab.value_of(1, lab[1].name.persist());
+    lab.apply(1, lab[1].name.set("coffee"));
+    lab.apply(1, lab[1].hits.update([](auto hits) { hits.increment(); }));
+    lab.value_of(1, lab[1].hits.expire_after(1min));
+    lab.apply(1, lab[1].agreed.set(100));
+
+    BOOST_TEST(lab.restore({.overwrite = true}).restored == order_count * 4U);
+    BOOST_TEST(lab.value_of(1, lab[1].agreed.read()) == 100);
+    lab.apply(1, lab[1].agreed.set(7));
+    lab.expect_filled();
+    lab.world.run_for(1min);
+    BOOST_TEST(lab.value_of(2, lab[2].name.read()).empty());
+    BOOST_TEST(lab.value_of(2, lab[2].hits.read()).value() == 5);
+}
+
+BOOST_AUTO_TEST_CASE(a_new_cluster_gets_the_values_and_the_tiers_of_moved_fields) {
+    std::vector<std::byte> file;
+    {
+        order_lab lost;
+        lost.fill();
+        lost.apply(2, lost.open<order>(2).draft.promote(tier::persistent));
+        lost.apply(1, lost[1].name.promote(tier::consensus));
+        lost.apply(1, lost[1].agreed_hits.demote(tier::crdt));
+        lost.settle();
+        BOOST_TEST(lost.save().fields == order_count * saved_fields + 1);
+        file = lost.finish(1, read_monday());
+    }
+    order_lab lab;
+    lab.finish(1, write_monday(file));
+    BOOST_TEST(lab.restore().restored == order_count * restored_fields + 1);
+    lab.expect_filled();
+    BOOST_TEST(lab.value_of(3, lab[3].draft.read()) == 7);
+    BOOST_TEST(to_string(lab[3].draft.status()) == "persistent");
+    BOOST_TEST(to_string(lab[3].name.status()) == "consensus");
+    BOOST_TEST(to_string(lab[3].agreed_hits.status()) == "crdt");
+}
+
+BOOST_AUTO_TEST_CASE(another_release_gets_the_fields_that_it_can_read) {
+    std::vector<std::byte> file;
+    {
+        order_lab lost;
+        lost.fill();
+        lost.save();
+        file = lost.finish(1, read_monday());
+    }
+    backup_lab<later_order> lab;
+    lab.finish(1, write_monday(file));
+    const restore_result done = lab.restore();
+    BOOST_TEST(done.restored == order_count * 2U);
+    BOOST_TEST(lab.value_of(2, lab[2].agreed.read()) == 7);
+    BOOST_TEST(lab.value_of(2, lab[2].hits.read()).value() == 5);
+    BOOST_TEST(done.skipped.at("field worker.everywhere: it is not in the schema") == 30U);
+    BOOST_TEST(std::ranges::any_of(done.skipped, [](const auto& each) {
+        return says(each.first, {"field worker.name", "the backup", "string", "int32"});
+    }));
+}
+
+BOOST_AUTO_TEST_CASE(counters_and_logs_wait_for_a_member_that_may_have_restored_them) {
+    order_lab lab;
+    lab.fill();
+    lab.save();
+    lab.apply(2, lab[2].remove());
+    lab.world.lose_power(lab.machine(3));
+    lab.world.run_for(10s);
+    const restore_result done = lab.restore({.prefix = "worker.hi"});
+    BOOST_TEST(done.restored == 0U);
+    BOOST_TEST(done.skipped.at("field worker.hits: it can be restored only while all members answer") == 1U);
+    BOOST_TEST(done.skipped.at("field worker.history: it can be restored only while all members answer") ==
+               1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_field_that_cannot_move_yet_does_not_stop_the_restore) {
+    order_lab lab;
+    lab.apply(1, lab[1].everywhere.set(1));
+    lab.apply(1, lab[1].everywhere.promote(tier::persistent));
+    lab.apply(1, lab[1].agreed.set(2));
+    lab.settle();
+    lab.save();
+    lab.world.lose_power(lab.machine(3));
+    lab.world.run_for(10s);
+
+    (void)lab.text_of(1, lab[1].remove());
+    const restore_result done = lab.restore();
+    BOOST_TEST((done.restored == 1 && done.skipped.size() == 1));
+    BOOST_TEST(lab.value_of(2, lab[2].agreed.read()) == 2);
+}
+
+BOOST_AUTO_TEST_CASE(a_group_that_does_not_exist_is_no_omission_but_an_absent_majority_is) {
+    testing::any_state_lab lab(3, [](schema&) {});
+    static_cast<void>(lab.node(1).open_kv("unused"));
+    lab.settle();
+    BOOST_TEST(lab.finish(1, write_backup(lab.node(1), "/monday")).omitted.empty());
+    lab.world.isolate(lab.machine(1));
+    lab.world.run_for(10s);
+    const backup_summary stale = lab.finish(1, write_backup(lab.node(1), "/monday"));
+    BOOST_TEST(says(stale.omitted.at(0), {"recent writes", "1 of 3 members"}));
+}
+
+BOOST_AUTO_TEST_CASE(a_type_without_removal_is_joined_and_any_other_needs_traits) {
+    std::vector<std::byte> file;
+    {
+        backup_lab<tally> lost;
+        lost.apply(1, lost[1].total.update([](auto total) { total.increment(4); }));
+        lost.apply(1, lost[1].members.update([](auto members) { members.add(1); }));
+        lost.save();
+        file = lost.finish(1, read_monday());
+    }
+    backup_lab<tally> lab;
+    lab.finish(1, write_monday(file));
+    BOOST_TEST(lab.restore().skipped.at("field worker.members: its type needs restore_traits") == 1U);
+    lab.apply(2, lab[2].total.update([](auto total) { total.increment(); }));
+    lab.settle();
+    BOOST_TEST(lab.value_of(3, lab[3].total.read()).value() == 5);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::agents::backup_tests

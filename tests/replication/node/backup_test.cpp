@@ -1,0 +1,294 @@
+// Backups of a running cluster, and restores into it and into a new one.
+#include <phoenix/net/file.hpp>
+#include <phoenix/replication/backup.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
+
+#include "../persistence/cancellation.hpp"
+#include "sim_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <optional>
+#include <string>
+#include <system_error>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(backup_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+
+using name_set = set<std::string>;
+using price_map = map<std::string, std::string>;
+
+constexpr int cart_count = 40;
+
+/// Three nodes with directories, a keyspace of counters with two copies of each, and a raft::kv.
+class backup_lab {
+public:
+    backup_lab() {
+        for (std::uint64_t id = 1; id <= 3; ++id) {
+            node_options options =
+                sim_lab::options(node_id(id), {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
+            options.directory = "/";
+            options.bootstrap_expect = 3;
+            sim_peer& added = *peers_.emplace_back(&lab_.add(options));
+            added.has_usual_types = false;
+            added.add_types = [](type_registry& types) {
+                types.add<counter>();
+                types.add<name_set>();
+                types.add<value<std::string>>();
+                types.add<price_map>();
+                types.add<crdt::grow_counter>("visits");
+            };
+        }
+        pass(100ms);
+        for (sim_peer* const each : peers_) {
+            placement::keyspace& space = (*each)->open_keyspace({.name = "carts", .shards = 8, .factor = 2});
+            spaces_.push_back(&space);
+            add_ = space.define<counter, std::int64_t>(
+                "add", [](auto editor, std::int64_t amount) { editor.increment(amount); });
+            static_cast<void>((*each)->open_kv("settings"));
+        }
+        pass(20s);
+    }
+
+    [[nodiscard]] node& at(std::size_t id) const { return **peers_.at(id - 1); }
+
+    [[nodiscard]] raft::kv settings() const { return at(1).open_kv("settings"); }
+
+    void pass(net::nanoseconds time) { lab_.all.run_for(time); }
+
+    void lose(std::size_t id) {
+        lab_.all.lose_power(peers_.at(id - 1)->machine());
+        pass(10s);
+    }
+
+    /// Runs a task on node 1, and passes its exception on.
+    template <class Result>
+    Result await(net::task<Result> work) {
+        std::optional<Result> outcome;
+        std::exception_ptr failure;
+        peers_.front()->machine().here().spawn(keep(std::move(work), &outcome, &failure));
+        BOOST_TEST_REQUIRE(lab_.all.run_until([&] { return outcome || failure; }, 120s));
+        if (failure) {
+            std::rethrow_exception(failure);
+        }
+        return *std::move(outcome);
+    }
+
+    restore_result restore(restore_options options = {}) {
+        restore_result done = await(restore_backup(at(1), "/monday", std::move(options)));
+        pass(1s);
+        return done;
+    }
+
+    /// Writes 4 ordinary objects, the carts, a setting and a lock. Returns the revision of the lock.
+    raft::log_index fill() {
+        at(2).open<counter>("hits").update([](auto hits) { hits.decrement(5); });
+        at(2).open<name_set>("guests").update([](auto guests) { guests.add("ann"); });
+        at(2).open<price_map>("prices").update([](auto prices) { prices.put("tea", "3"); });
+        at(2).open<value<std::string>>("motto").update([](auto motto) { motto.set("tea first"); });
+        at(2).open<name_set>("guests").expire_after(1h);
+        for (int number = 0; number < cart_count; ++number) {
+            await(spaces_[0]->update(*add_, cart_key(number), 2, consistency_level::all, 5s))
+                .throw_if_failed();
+            await(settings().put("serial", std::to_string(number))).throw_if_failed();
+        }
+        return await(settings().put("lock", "ann", 1h)).value_or_throw();
+    }
+
+    void remove_all() {
+        at(3).open<counter>("hits").remove();
+        at(3).open<name_set>("guests").remove();
+        at(3).open<price_map>("prices").remove();
+        at(3).open<value<std::string>>("motto").remove();
+        for (int number = 0; number < cart_count; ++number) {
+            await(spaces_[0]->remove<counter>(cart_key(number), consistency_level::all, 5s))
+                .throw_if_failed();
+        }
+        await(settings().erase("serial")).throw_if_failed();
+        await(settings().erase("lock")).throw_if_failed();
+    }
+
+    [[nodiscard]] std::int64_t total_in_carts() {
+        std::int64_t total = 0;
+        for (int number = 0; number < cart_count; ++number) {
+            const auto found =
+                await(spaces_[0]->read<counter>(cart_key(number), consistency_level::local, 5s));
+            total += found.value_or_throw().value();
+        }
+        return total;
+    }
+
+    [[nodiscard]] std::string setting(const std::string& key) {
+        const std::optional<raft::kv::item> found = await(settings().get(key)).value_or_throw();
+        return found ? found->value : "missing";
+    }
+
+private:
+    [[nodiscard]] static std::string cart_key(int number) { return "cart:" + std::to_string(number); }
+
+    template <class Result>
+    static net::task<> keep(net::task<Result> work, std::optional<Result>* outcome,
+                            std::exception_ptr* failure) {
+        try {
+            *outcome = co_await std::move(work);
+        } catch (...) {
+            *failure = std::current_exception();
+        }
+    }
+
+    sim_lab lab_;
+    std::vector<sim_peer*> peers_;
+    std::vector<placement::keyspace*> spaces_;
+    std::optional<placement::operation<counter, std::int64_t>> add_;
+};
+
+[[nodiscard]] net::task<std::vector<std::byte>> load_backup_file() {
+    const std::string path = "/monday";
+    const net::file file = co_await net::file::open(path);
+    const std::uint64_t size = co_await file.size();
+    std::vector<std::byte> content(size);
+    [[maybe_unused]] const std::size_t taken = co_await file.read_at(0, content);
+    co_return content;
+}
+
+[[nodiscard]] net::task<bool> store_backup_file(std::vector<std::byte> content) {
+    const std::string path = "/monday";
+    net::file file = co_await net::file::open(path, write_truncated);
+    co_await file.write_at(0, content);
+    co_return true;
+}
+
+[[nodiscard]] net::task<bool> cancel_a_backup(node* source) {
+    net::task<> work = cancel_once_it_exists(write_backup(*source, "/monday"), "/backup-1.new");
+    co_await std::move(work);
+    co_return true;
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_restore_undoes_removals_once_and_revives_no_lock) {
+    backup_lab lab;
+    lab.fill();
+    const auto deadline = lab.at(2).open<name_set>("guests").deadline();
+    const backup_summary saved = lab.await(write_backup(lab.at(1), "/monday"));
+    BOOST_TEST(saved.objects == 4U);
+    BOOST_TEST(saved.keyspaces.at("carts") == 40U);
+    BOOST_TEST((saved.groups.size() == 1 && saved.omitted.empty()));
+    lab.remove_all();
+
+    BOOST_TEST(lab.restore({.prefix = "cart:1"}).restored == 11U);
+    const restore_result rest = lab.restore();
+    BOOST_TEST((rest.restored == 34 && rest.present == 11 && rest.expired == 1 && rest.skipped.empty()));
+    BOOST_TEST(lab.restore().restored == 0U);
+    BOOST_TEST(lab.restore({.overwrite = true}).restored == 44U);
+    BOOST_TEST(lab.total_in_carts() == 80);
+    BOOST_TEST(lab.at(3).open<counter>("hits")->value() == -5);
+    BOOST_TEST(lab.at(3).open<name_set>("guests")->contains("ann"));
+    BOOST_TEST((lab.at(3).open<name_set>("guests").deadline() == deadline));
+    BOOST_TEST(lab.at(3).open<price_map>("prices")->contains("tea"));
+    BOOST_TEST(lab.at(3).open<value<std::string>>("motto")->get_or("") == "tea first");
+    BOOST_TEST(lab.setting("serial") == "39");
+    BOOST_TEST(lab.setting("lock") == "missing");
+}
+
+BOOST_AUTO_TEST_CASE(overwrite_lowers_no_number_in_a_group_and_expired_keys_stay_gone) {
+    backup_lab lab;
+    lab.fill();
+    lab.at(2).open<name_set>("guests").expire_after(10s);
+    lab.await(write_backup(lab.at(1), "/monday"));
+    lab.await(lab.settings().put("serial", "100")).throw_if_failed();
+    lab.pass(20s);
+    BOOST_TEST(lab.restore({.overwrite = true}).expired == 2U);
+    BOOST_TEST(lab.setting("serial") == "100");
+    BOOST_TEST(lab.at(1).open<name_set>("guests")->empty());
+}
+
+BOOST_AUTO_TEST_CASE(revisions_go_on_rising_in_a_new_cluster) {
+    std::vector<std::byte> file;
+    raft::log_index fence;
+    {
+        backup_lab lost;
+        fence = lost.fill();
+        lost.await(write_backup(lost.at(1), "/monday"));
+        file = lost.await(load_backup_file());
+    }
+    backup_lab lab;
+    lab.await(store_backup_file({file.begin(), file.end() - 8}));
+    BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error,
+                          [](const auto& e) { return e.code() == errc::unreadable_data; });
+    BOOST_TEST(lab.total_in_carts() == 0);
+    lab.await(store_backup_file(file));
+    BOOST_TEST(lab.restore().restored == 45U);
+    const raft::log_index next =
+        lab.await(lab.settings().compare_and_set("lock", raft::kv::absent, "bob", 1h)).value_or_throw();
+    BOOST_TEST(next.value > fence.value);
+    BOOST_TEST(lab.await(lab.settings().erase("lock", next)).is_ok());
+}
+
+BOOST_AUTO_TEST_CASE(a_type_is_named_until_it_opts_in) {
+    backup_lab lab;
+    const auto add_visits = [](object<crdt::grow_counter>& visits, std::uint64_t amount) {
+        visits.update([amount](auto& state, auto& here) { return state.increment(here, amount); });
+    };
+    auto visits = lab.at(1).open<crdt::grow_counter>("visits");
+    add_visits(visits, 3);
+    lab.await(write_backup(lab.at(1), "/monday"));
+    const std::vector<std::byte> file = lab.await(load_backup_file());
+    BOOST_TEST(lab.restore({.overwrite = true}).skipped.at("type visits: it needs enable_restore()") == 1U);
+
+    backup_lab other;
+    other.await(store_backup_file(file));
+    enable_restore<crdt::grow_counter>(other.at(1));
+    BOOST_TEST(other.restore().restored == 1U);
+    BOOST_TEST(other.at(2).open<crdt::grow_counter>("visits")->value() == 3U);
+    const std::string reason = "type visits: it cannot be overwritten, since its type cannot be removed";
+    BOOST_TEST(other.restore({.overwrite = true}).skipped.at(reason) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(counters_wait_for_a_member_that_may_have_restored_them) {
+    backup_lab lab;
+    lab.fill();
+    lab.await(write_backup(lab.at(1), "/monday"));
+    lab.remove_all();
+    lab.lose(3);
+    const restore_result done = lab.restore();
+    BOOST_TEST(done.restored == 4U);
+    BOOST_TEST(done.skipped.at("type counter: it can be restored only while all members answer") == 41U);
+}
+
+BOOST_AUTO_TEST_CASE(a_minority_restores_nothing) {
+    backup_lab lab;
+    lab.fill();
+    lab.await(write_backup(lab.at(1), "/monday"));
+    lab.remove_all();
+    lab.lose(2);
+    lab.lose(3);
+    BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error, [](const auto& e) {
+        return std::string(e.what()).find("1 of 3 members") != std::string::npos;
+    });
+    BOOST_TEST(lab.at(1).open<value<std::string>>("motto")->empty());
+}
+
+BOOST_AUTO_TEST_CASE(a_backup_that_is_cancelled_or_misses_a_shard_leaves_no_file) {
+    backup_lab lab;
+    lab.fill();
+    lab.await(cancel_a_backup(&lab.at(1)));
+    BOOST_TEST(!lab.await(exists("/backup-1.new")));
+    lab.lose(2);
+    lab.lose(3);
+    BOOST_CHECK_EXCEPTION(
+        lab.await(write_backup(lab.at(1), "/monday")), std::system_error,
+        [](const auto& e) { return std::string(e.what()).find("shard") != std::string::npos; });
+    BOOST_TEST(!lab.await(exists("/backup-1.new")));
+    BOOST_TEST(!lab.await(exists("/monday")));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
