@@ -7,6 +7,7 @@ Each scene (a function below) reproduces a problem that users of other servers h
 with each I/O driver.
 """
 
+import ctypes.util
 import fcntl
 import json
 import os
@@ -212,8 +213,17 @@ def json_log(cluster, driver):
     expect(failing.process.wait(10) == 1 and records(failing)[-1]["event"] == "failed", "expected a last line with the error")
 
 
+def other_allocators(cluster, driver):
+    for library in filter(None, map(ctypes.util.find_library, ("tcmalloc", "tcmalloc_minimal", "jemalloc"))):
+        peer = cluster.add(1, free_ports(1)[0], [], driver)
+        peer.command[:0] = ["env", f"LD_PRELOAD={library}"]
+        with peer.start().ready().client() as client:
+            expect(client("SET", "key", "x" * 100_000) == "OK", f"expected a peer to work with {library}")
+        expect(peer.stop() == 0, f"expected a peer with {library} to stop in order")
+
+
 SCENES = (hangup, log_without_reader, stalled_log, half_closed_client, load_balancer, secret_with_line_end, stop_before_it_is_open,
-          handover_without_a_peer, json_log)
+          handover_without_a_peer, json_log, other_allocators)
 
 
 def play(program, scene, driver):

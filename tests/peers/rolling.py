@@ -75,7 +75,7 @@ class Client(threading.Thread):
                 self.longest = max(self.longest, waited)
                 return reply
             except (OSError, ReplyError) as error:
-                if isinstance(error, ReplyError) and not str(error).startswith("LOADING") and "stopping" not in str(error):
+                if isinstance(error, ReplyError) and not str(error).startswith(("LOADING", "TRYAGAIN")):
                     raise
                 self.leave()
                 self.at = (self.at + 1) % len(self.peers)

@@ -744,7 +744,8 @@ outcome executor::reply_from(const command& what, std::size_t begin, reply_write
         reply_failure(reply, begin, [](const std::system_error& e) {
             using replication::errc;
             // MISCONF is Redis's error for a server that cannot write to its disk, so clients recognize it.
-            const std::string code = e.code() == errc::provisional_time ? "TRYAGAIN "
+            const bool may_retry = e.code() == errc::provisional_time || e.code() == errc::stopping;
+            const std::string code = may_retry                          ? "TRYAGAIN "
                                      : e.code() == errc::storage_full   ? "MISCONF "
                                      : e.code() == errc::reloading      ? "LOADING "
                                      : e.code() == errc::members_absent ? "OOM "

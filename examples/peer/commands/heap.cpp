@@ -42,7 +42,15 @@ using namespace std::chrono_literals;
 constinit std::atomic<std::size_t> counted_bytes{0};
 
 [[nodiscard]] std::size_t size_with_header(void* block) noexcept {
-    return ::malloc_usable_size(block) + sizeof(std::size_t);
+    // With tcmalloc preloaded, the first call of malloc_usable_size() uses operator new.
+    static constinit thread_local volatile bool is_measuring = false;
+    if (is_measuring) [[unlikely]] {
+        return 0;
+    }
+    is_measuring = true;
+    const std::size_t bytes = ::malloc_usable_size(block);
+    is_measuring = false;
+    return bytes + sizeof(std::size_t);
 }
 
 struct block_deleter {

@@ -9,6 +9,7 @@
 #include <memory>
 #include <stdexcept>
 #include <string>
+#include <system_error>
 
 namespace admin {
 
@@ -92,7 +93,17 @@ action define_journal(CLI::App& command) {
                      "Drop the damaged parts, so that a node without peers can start. Stop the node first. "
                      "If the node has peers, no repair is needed: they replace the damaged parts");
     return [options] {
-        return net::loop().run(check_journal(*options));
+        // A running node may delete a segment of its journal between its listing and its reading.
+        for (int attempts_left = 5;; --attempts_left) {
+            try {
+                return net::loop().run(check_journal(*options));
+            } catch (const std::system_error& e) {
+                if (e.code() != std::errc::no_such_file_or_directory || attempts_left == 0 ||
+                    options->repairs || options->prints_records) {
+                    throw;
+                }
+            }
+        }
     };
 }
 

@@ -112,7 +112,7 @@ void batch_log::remember(const evicted_sample& latest) {
         }
     }
     samples_.push_back(latest);
-    if (samples_.size() > samples_max) {
+    if (samples_.size() > samples_kept_) {
         thin_samples();
     }
 }
@@ -124,7 +124,7 @@ void batch_log::thin_samples() {
     }
     std::erase_if(samples_, [&](const evicted_sample& each) { return --later[each.origin] % 2 == 1; });
     // With thousands of origins, too many samples remain.
-    while (samples_.size() > samples_max * 3 / 4) {
+    while (samples_.size() > samples_kept_ * 3 / 4) {
         samples_.pop_front();
     }
 }

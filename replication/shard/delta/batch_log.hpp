@@ -44,8 +44,8 @@ struct logged_batch {
 
 class batch_log {
 public:
-    batch_log(std::size_t bytes_max, std::size_t batches_max) noexcept
-        : bytes_max_(bytes_max), batches_max_(batches_max) {}
+    batch_log(std::size_t bytes_max, std::size_t batches_max, std::size_t samples = samples_max) noexcept
+        : bytes_max_(bytes_max), batches_max_(batches_max), samples_kept_(samples) {}
 
     /// Sets a function that receives each batch that is evicted because the log exceeds a limit. It must not throw.
     void on_overflow(std::function<void(const crdt::replica_id&, logged_batch)> callback) noexcept {
@@ -71,7 +71,7 @@ public:
     [[nodiscard]] std::optional<tail> after(const crdt::replica_id& origin, std::uint64_t number) const;
 
     /// Returns the arrival time of an evicted batch of `origin` whose number is above `number`: of the oldest one that
-    /// the log remembers, if any. The log remembers each origin's last batch of each second. Above `samples_max` in
+    /// the log remembers, if any. The log remembers each origin's last batch of each second. Above `samples` in
     /// all, it forgets every second one, so older times are less precise.
     [[nodiscard]] std::optional<net::monotonic_time> evicted_after(const crdt::replica_id& origin,
                                                                    std::uint64_t number) const;
@@ -140,6 +140,7 @@ private:
     std::function<void(const crdt::replica_id&, logged_batch)> overflow_;
     std::size_t bytes_max_;
     std::size_t batches_max_;
+    std::size_t samples_kept_;
     std::size_t bytes_ = 0;
     std::uint64_t evicted_ = 0;
 };

@@ -23,7 +23,9 @@ public:
 };
 
 struct joined_batches {
-    joined_batches(std::size_t bytes_max, std::size_t batches_max) noexcept : log(bytes_max, batches_max) {}
+    joined_batches(std::size_t bytes_max, std::size_t batches_max,
+                   std::size_t samples = batch_log::samples_max) noexcept
+        : log(bytes_max, batches_max, samples) {}
 
     /// Adds a batch that was joined, or one that this node has made.
     void append(const crdt::replica_id& origin, logged_batch batch) {

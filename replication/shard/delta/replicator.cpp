@@ -25,11 +25,16 @@ namespace {
 constexpr net::nanoseconds between_notes = std::chrono::seconds(1);
 constexpr net::nanoseconds between_releases = std::chrono::seconds(1);
 
+/// The samples of evicted batches get a tenth of the memory of the kept ones. So the many shards of a node keep few.
+[[nodiscard]] std::size_t evicted_samples_for(const delta_options& options) noexcept {
+    return std::clamp<std::size_t>(options.buffer_bytes_kept / 512, 64, batch_log::samples_max);
+}
+
 } // namespace
 
 replicator::replicator(object_store& objects, member_list& members, const delta_options& options)
     : objects_(objects), options_(options), lowest_(options.frames),
-      joined_(options.buffer_bytes_max, options.buffer_batches_max),
+      joined_(options.buffer_bytes_max, options.buffer_batches_max, evicted_samples_for(options)),
       acks_(objects, joined_.vector, options_.acks, lowest_, out_, members),
       marks_(acks_, joined_.sources, lowest_),
       context_{objects_, options_, lowest_, joined_, acks_, marks_, out_, counters_}, own_(context_),

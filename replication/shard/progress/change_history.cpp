@@ -3,13 +3,22 @@
 #include <phoenix/config.hpp>
 
 #include <algorithm>
+#include <iterator>
 #include <ranges>
+#include <utility>
 
 namespace phoenix::replication {
 
 void change_history::add(std::uint64_t changes, const batch_vector& batches) {
     PHOENIX_ASSERT(last() < changes, "changes are numbered in ascending order", last(), changes);
-    marks_.push_back({changes, batches});
+    batch_vector added;
+    for (const auto& [origin, number] : batches) {
+        if (number > all_.at(origin)) {
+            added.advance(origin, number);
+        }
+    }
+    marks_.push_back({changes, std::move(added)});
+    all_.merge(marks_.back().added);
     if (marks_.size() > marks_max) {
         thin_out();
     }
@@ -25,13 +34,22 @@ void change_history::thin_out() {
         return gap / (lacking + 1);
     };
     const auto inner = std::views::iota(std::size_t{1}, marks_.size() - 1);
-    marks_.erase(marks_.begin() + static_cast<std::ptrdiff_t>(std::ranges::min(inner, {}, cost_of)));
+    const auto removed = marks_.begin() + static_cast<std::ptrdiff_t>(std::ranges::min(inner, {}, cost_of));
+    std::next(removed)->added.merge(removed->added);
+    marks_.erase(removed);
 }
 
 std::uint64_t change_history::find(const batch_vector& has) const noexcept {
-    const auto known = std::ranges::find_if(std::views::reverse(marks_),
-                                            [&](const mark& each) { return each.batches.leq(has); });
-    return known != marks_.rend() ? known->changes : 0;
+    const auto lacking = std::ranges::find_if(marks_, [&](const mark& each) { return !each.added.leq(has); });
+    return lacking != marks_.begin() ? std::prev(lacking)->changes : 0;
+}
+
+std::size_t change_history::entries() const noexcept {
+    std::size_t count = 0;
+    for (const mark& each : marks_) {
+        count += each.added.size();
+    }
+    return count;
 }
 
 } // namespace phoenix::replication

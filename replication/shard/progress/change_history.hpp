@@ -27,19 +27,25 @@ public:
     /// Returns the number of the last change that a node with these batches is known to have; 0 if it may have none.
     [[nodiscard]] std::uint64_t find(const batch_vector& has) const noexcept;
 
+    /// The number of vector entries in all marks.
+    [[nodiscard]] std::size_t entries() const noexcept;
+
     /// The number of the last change that was recorded; 0 before the first.
     [[nodiscard]] std::uint64_t last() const noexcept { return marks_.empty() ? 0 : marks_.back().changes; }
 
 private:
     struct mark {
         std::uint64_t changes;
-        batch_vector batches;
+        /// Only the entries that the earlier marks lack. Most entries are those of former incarnations, and never change.
+        batch_vector added;
     };
 
     /// Removes the mark that matters least.
     void thin_out();
 
     std::vector<mark> marks_;
+    /// The union of all marks.
+    batch_vector all_;
 };
 
 } // namespace phoenix::replication

@@ -48,6 +48,25 @@ BOOST_AUTO_TEST_CASE(a_returning_node_is_sent_few_redundant_changes) {
     }
 }
 
+BOOST_AUTO_TEST_CASE(former_incarnations_are_stored_once_and_may_be_summarized) {
+    change_history history;
+    batch_vector all;
+    batch_vector early;
+    constexpr std::uint64_t restarts = 200;
+    for (std::uint64_t incarnation = 1; incarnation <= restarts; ++incarnation) {
+        all.advance({1, incarnation}, 3);
+        history.add(incarnation, all);
+        early = incarnation == restarts - 1 ? all : early;
+    }
+    BOOST_TEST(history.entries() == restarts);
+    const batch_vector whole = all;
+    all.advance({1, 100}, all.summarize({1, 100}));
+    history.add(1000, all);
+    BOOST_TEST(history.find(all) == 1000U);
+    BOOST_TEST(history.find(whole) == 1000U);
+    BOOST_TEST((history.find(early) >= restarts - 3 && history.find(early) < restarts));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication
