@@ -55,19 +55,20 @@ struct saved_field {
 };
 
 [[nodiscard]] bool is_in_group(const field_context& context) {
-    return !context.group.status().members.voters.empty();
+    const raft::group_status now = context.group.status();
+    return now.members.has(now.self);
 }
 
 /// Returns the level at which a read hears all present replicas. The node has heard those of its ordinary objects.
 [[nodiscard]] consistency_level level_of(field_slot& slot, const attendance& members) {
     slot.tiers().cell.refresh();
-    const policy& rules = slot.definition().declared;
-    return slot.is_shared() && !rules.is_on_all_nodes() ? members.level_for(rules.factor())
-                                                        : consistency_level::local;
+    const cell_home& home = slot.tiers().cell.home();
+    return slot.is_shared() && home.space() != nullptr ? members.level_for(home.replicas())
+                                                       : consistency_level::local;
 }
 
 /// Appends a field as a saved_object, unless it is empty or not shared.
-[[nodiscard]] net::task<> save_field(std::shared_ptr<field_slot> slot, attendance members,
+[[nodiscard]] net::task<> save_field(std::shared_ptr<field_slot> slot, const attendance& members,
                                      crdt::byte_writer* out) {
     const consistency_level level = level_of(*slot, members);
     const result<field_source> found = co_await slot->locate(level, backup_timeout);

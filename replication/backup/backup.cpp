@@ -53,13 +53,14 @@ void expect_loaded_node(const node& member) {
     const consistency_level everyone = consistency_level::all;
     const net::nanoseconds patience = std::chrono::seconds(2);
     const result<acknowledgements> heard = co_await member.read_barrier(everyone, patience);
-    // A node that does not know the members may miss any number of them.
-    const std::size_t unknown = heard.value.knows_members ? 0 : heard.value.nodes.size();
-    co_return detail::attendance{heard.value.nodes.size(), heard.value.missing.size() + unknown};
+    if (!heard.value.knows_members) {
+        throw_error(errc::unavailable, "expected a node that knows the members of its cluster");
+    }
+    co_return detail::attendance{heard.value.nodes.size(), heard.value.missing};
 }
 
 [[nodiscard]] std::string describe_attendance(const detail::attendance& members) {
-    return fmt::format("{} of {} members", members.present, members.present + members.absent);
+    return fmt::format("{} of {} members", members.present, members.present + members.absent.size());
 }
 
 // --- Saving.

@@ -15,6 +15,7 @@
 #include <set>
 #include <span>
 #include <string>
+#include <vector>
 
 namespace phoenix::replication::detail {
 
@@ -28,20 +29,34 @@ inline constexpr const char* fields_space = codec::client_subscribe::agent_field
 
 inline constexpr const char* needs_all_members = "it can be restored only while all members answer";
 
-/// The numbers of the members that have answered at the start of a backup or a restore, and of the others.
+/// The result of calling all members at the start of a backup or a restore.
 struct attendance {
+    /// The number of members that have answered, and the ids of the others.
     std::size_t present = 1;
-    std::size_t absent = 0;
+    std::vector<node_id> absent = {};
 
     /// True if no write of an earlier restore can be missed.
-    [[nodiscard]] bool is_complete() const noexcept { return absent == 0; }
+    [[nodiscard]] bool is_complete() const noexcept { return absent.empty(); }
 
-    [[nodiscard]] bool is_majority() const noexcept { return present > absent; }
+    [[nodiscard]] bool is_majority() const noexcept { return present > absent.size(); }
 
-    /// Returns the highest level that each shard with this replication factor can meet.
+    /// Returns the highest level that a shard with these replicas can meet.
+    [[nodiscard]] consistency_level level_for(std::span<const node_id> replicas) const {
+        const auto is_present = [this](node_id each) {
+            return std::ranges::count(absent, each) == 0;
+        };
+        return level_of(static_cast<std::size_t>(std::ranges::count_if(replicas, is_present)));
+    }
+
+    /// Returns the highest level that all shards with this replication factor can meet.
     [[nodiscard]] consistency_level level_for(std::size_t factor) const {
-        const std::size_t replicas = std::min(factor, present + absent);
-        return replicas > absent + 1 ? consistency_level::nodes(replicas - absent) : consistency_level::local;
+        const std::size_t replicas = std::min(factor, present + absent.size());
+        return level_of(replicas - std::min(replicas, absent.size()));
+    }
+
+private:
+    [[nodiscard]] static consistency_level level_of(std::size_t nodes) {
+        return nodes > 1 ? consistency_level::nodes(nodes) : consistency_level::local;
     }
 };
 

@@ -123,7 +123,7 @@ class Faults:
 
     def restore_prefixes(self):
         peer, other = self.victims(2)
-        self.members.admin(peer, "backup", "endurance")
+        self.members.admin(peer, "backup", "endurance", "--overwrite")
         until(lambda: other.ask("DEL", *SAVED) is not None, "the saved keys to be deleted")
         until(lambda: not any(each.ask("EXISTS", *SAVED) for each in self.peers), "all peers to lose the saved keys")
         for prefix in PREFIXES:
@@ -214,7 +214,7 @@ class Run:
 
     def restore_everything(self):
         peer, other = self.faults.victims(2)
-        self.members.admin(peer, "backup", "endurance")
+        self.members.admin(peer, "backup", "endurance", "--overwrite")
         until(lambda: other.ask("FLUSHALL"), "FLUSHALL to succeed")
         until(lambda: not any(each.ask("KEYS", "*") for each in self.peers), "all peers to be empty")
         self.members.admin(peer, "restore", "endurance")

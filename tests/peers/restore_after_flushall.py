@@ -15,6 +15,7 @@ from members import expect_error, until
 from peers.processes import HOST, Cluster
 from prefixes import expect_equal
 from raft_group import ask, start_group, until_served
+from recovery import refusal_of
 
 FLAGS = ("--placed-prefix", "p:", "--placed-shards", 8, "--placed-factor", 2)
 KINDS = ("", "p:", "raft:")
@@ -98,6 +99,7 @@ def restore_with_a_straggler(given, admin):
         admin.expect(0, "objects in keyspace keys: 304", "verify", second.data / "backup-night")
         ask(first, "FLUSHALL")
         until(lambda: not any(map(count_keys, peers)), "the FLUSHALL to reach all peers")
+        admin.expect(2, "exists already", "backup", "night", at=second)
         a_damaged_file_changes_nothing(admin, second)
         admin.expect(0, "111 restored, 0 present, 0 expired", "restore", "night", "--prefix", "p:k1", at=second)
         straggler.stop()
@@ -110,7 +112,11 @@ def restore_with_a_straggler(given, admin):
             expect_restored(peer)
         say("the keys are back, also at the peer that returned late")
         only_overwrite_replaces_keys(admin, second)
-        return (second.data / "backup-night").read_bytes(), fence
+        backup = (second.data / "backup-night").read_bytes()
+        until_served(first, "PHOENIX.RAFT", "REMOVE", second.number)
+        until(lambda: "not a member" in refusal_of(second, "GET", "raft:k7"), f"{second.name} to leave the group")
+        admin.expect(1, "NOT SAVED: group keys, which lacks this node", "backup", "night", "--overwrite", at=second)
+        return backup, fence
 
 
 def restore_into_a_new_cluster(given, admin, backup, fence):

@@ -1,6 +1,7 @@
 #include <peer/backup/backup_command.hpp>
 
 #include <phoenix/replication/backup.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
 
 #include <peer/commands/command.hpp>
 
@@ -73,11 +74,20 @@ void run_phoenix_backup(call& c) {
 
 phoenix::net::task<> answer_backup(replication::node& node, std::string directory,
                                    std::span<const std::string_view> request, reply_writer& reply) {
-    const bool saves = equals_nocase(request[1], "save") && request.size() == 3;
+    const bool overwrites = request.size() == 4 && equals_nocase(request[3], "overwrite");
+    const bool saves = equals_nocase(request[1], "save") && (request.size() == 3 || overwrites);
     if (!saves && !equals_nocase(request[1], "restore")) {
-        refuse("ERR expected PHOENIX.BACKUP SAVE name, or RESTORE name [PREFIX text] [OVERWRITE]");
+        refuse(
+            "ERR expected PHOENIX.BACKUP SAVE name [OVERWRITE], or RESTORE name [PREFIX text] [OVERWRITE]");
     }
     const std::string path = backup_path(directory, request[2]);
+    const bool is_there = co_await replication::exists(path);
+    if (saves && is_there && !overwrites) {
+        refuse(fmt::format("ERR {} exists already: choose another name, or ask to overwrite it", path));
+    }
+    if (!saves && !is_there) {
+        refuse(fmt::format("ERR expected the file {} at this peer: give the name without \"backup-\"", path));
+    }
     if (saves) {
         const replication::backup_summary saved = co_await replication::write_backup(node, path);
         reply_summary(saved, reply);

@@ -795,7 +795,15 @@ outcome executor::resume(client_state& client, reply_writer& reply) {
         const replication::operation_label label(updates_, client.last->name);
         outcome then;
         const auto begin = std::chrono::steady_clock::now();
-        const bool has_paused = work.resume();
+        bool has_paused = false;
+        try {
+            has_paused = work.resume();
+        } catch (const std::system_error& e) {
+            if (e.code() != replication::errc::stopping) {
+                throw;
+            }
+            refuse(std::string("UNKNOWN the command may have been applied in part: ") + e.what());
+        }
         stats_.add_time(*client.last, std::chrono::steady_clock::now() - begin);
         if (has_paused) {
             client.under_way = std::move(work);

@@ -94,7 +94,10 @@ private:
                 co_await remove_all_placed();
             }
         }
-        if (!has_placed || what_.has(command_flag::write)) {
+        if (what_.has(command_flag::write)) {
+            const std::string reply = co_await local_reply(call_.arguments);
+            call_.reply.raw(reply);
+        } else if (!has_placed) {
             co_await run_locally(call_.arguments, call_.reply);
         } else if (what_.name == "scan") {
             co_await scan();

@@ -25,7 +25,8 @@ struct backup_arguments {
     resp_client::login_options login;
     std::string name;
     std::string address;
-    phoenix::replication::restore_options restore;
+    std::string prefix;
+    bool overwrites = false;
 };
 
 [[nodiscard]] std::shared_ptr<backup_arguments> add_backup_arguments(CLI::App& command) {
@@ -77,8 +78,14 @@ void print_backup_summary(const phoenix::replication::backup_summary& found) {
 action define_backup(CLI::App& command) {
     command.description("Save all keys of a running cluster in one file");
     command.footer("Exit status: 0 on success; 1 if some data was not saved; 2 after an error.");
-    return [options = add_backup_arguments(command)] {
-        const resp_client::reply saved = ask_for_backup(*options, {"PHOENIX.BACKUP", "SAVE", options->name});
+    const std::shared_ptr<backup_arguments> options = add_backup_arguments(command);
+    command.add_flag("--overwrite", options->overwrites, "Replace a backup with the same name");
+    return [options] {
+        std::vector<std::string> request{"PHOENIX.BACKUP", "SAVE", options->name};
+        if (options->overwrites) {
+            request.emplace_back("OVERWRITE");
+        }
+        const resp_client::reply saved = ask_for_backup(*options, request);
         std::cout << "Saved backup-" << options->name << " on the machine of " << options->address << ": "
                   << saved["ordinary"].text << " ordinary keys, " << saved["placed"].text << " placed keys"
                   << (saved["groups"].text != "0" ? ", and the consensus keys" : "") << '\n';
@@ -113,13 +120,12 @@ action define_restore(CLI::App& command) {
     command.footer(
         "Exit status: 0 on success; 1 if keys were skipped; 2 after an error. It can be repeated.");
     const std::shared_ptr<backup_arguments> options = add_backup_arguments(command);
-    command.add_option("--prefix", options->restore.prefix,
-                       "Restore only the keys that begin with this text");
-    command.add_flag("--overwrite", options->restore.overwrite, "Also replace the keys that exist");
+    command.add_option("--prefix", options->prefix, "Restore only the keys that begin with this text");
+    command.add_flag("--overwrite", options->overwrites, "Also replace the keys that exist");
     return [options] {
         std::vector<std::string> request{"PHOENIX.BACKUP", "RESTORE", options->name, "PREFIX",
-                                         options->restore.prefix};
-        if (options->restore.overwrite) {
+                                         options->prefix};
+        if (options->overwrites) {
             request.emplace_back("OVERWRITE");
         }
         const resp_client::reply done = ask_for_backup(*options, request);

@@ -35,7 +35,7 @@ using replication::detail::backup_timeout;
     crdt::byte_reader in(input.argument);
     replication::detail::restore_rules rules;
     rules.overwrite = crdt::read_value<bool>(in);
-    rules.members.absent = in.read_varint();
+    rules.members.absent = crdt::read_value<std::vector<node_id>>(in);
     restore_result counts;
     catalog.restore({input.objects, input.changes, input.companion}, in.read_raw(in.remaining()), rules,
                     counts);
@@ -114,8 +114,8 @@ net::task<> keyspace_backup::restore_shard(std::uint32_t shard, std::span<const 
                                            replication::detail::restore_rules rules, restore_result& counts) {
     causal_token seen;
     const request_options extras{.token = &seen, .shard = shard};
-    if (const consistency_level replicas = rules.members.level_for(space_.options().factor);
-        !replicas.is_local()) {
+    const consistency_level replicas = rules.members.level_for(space_.status(shard).replicas);
+    if (!replicas.is_local()) {
         // The token makes the write wait for everything that the present replicas have now.
         net::task<result<operation_reply>> barrier =
             space_.call_raw(fetch_, operation_kind::query, {}, {}, replicas, backup_timeout, extras);
@@ -124,7 +124,7 @@ net::task<> keyspace_backup::restore_shard(std::uint32_t shard, std::span<const 
     }
     crdt::byte_writer argument;
     crdt::write_value(argument, rules.overwrite);
-    argument.write_varint(rules.members.absent);
+    crdt::write_value(argument, rules.members.absent);
     argument.write_raw(objects);
     net::task<result<operation_reply>> request =
         space_.call_raw(restore_, operation_kind::update, {}, argument.take(), consistency_level::local,

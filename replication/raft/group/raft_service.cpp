@@ -292,11 +292,21 @@ net::task<group_snapshot> raft_service::snapshot_of(std::string name, net::nanos
     if (group.is_running() && !group.has_data()) {
         survey peers(group);
         std::string obstacle;
-        co_await net::with_deadline(peers.complete(&obstacle), timeout);
+        try {
+            co_await net::with_deadline(peers.complete(&obstacle), timeout);
+        } catch (const std::system_error& e) {
+            rethrow_if_canceled(e);
+            throw_error(errc::unavailable, fmt::format("looking for group {}: {}", name, obstacle));
+        }
         taken.holder = node_id(peers.find(&codec::raft_survey::has_group));
         if (!group.has_data() && (taken.holder == 0 || group.voters_wanted == 0)) {
             co_return taken;
         }
+    }
+    if (const group_status now = group.status();
+        group.voters_wanted == 0 && !now.members.voters.empty() && !now.members.has(now.self)) {
+        taken.holder = now.members.voters.front().id.node;
+        co_return taken;
     }
     if (group.is_stuck()) {
         taken.failure = group.failure();

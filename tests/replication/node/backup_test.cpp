@@ -21,6 +21,9 @@ namespace {
 
 using namespace std::chrono_literals;
 
+// In a unity build, the namespace `testing` has another `counter`.
+using replication::counter;
+
 using name_set = set<std::string>;
 using price_map = map<std::string, std::string>;
 
