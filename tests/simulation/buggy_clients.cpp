@@ -13,6 +13,7 @@
 #include <algorithm>
 #include <chrono>
 #include <system_error>
+#include <utility>
 
 namespace phoenix::simulation {
 
@@ -54,6 +55,8 @@ void buggy_process::start(net::scope& children) {
     children.spawn(repeat("placement", &buggy_process::use_placement, 700ms));
     children.spawn(repeat("causal delivery", &buggy_process::use_causal_delivery, 700ms));
     children.spawn(repeat("presence", &buggy_process::use_presence, 1s));
+    children.spawn(repeat("the channel", &buggy_process::use_channel, 700ms));
+    children.spawn(keep_publishing());
     if (is_buggy) {
         children.spawn(repeat("repairs", &buggy_process::cause_repair, 1500ms));
     }
@@ -171,6 +174,27 @@ net::task<std::string> buggy_process::use_causal_delivery() {
     (void)operations_.open<crdt::pure_counter>(key_of(id_)).publish(crdt::counter_operations::increment{1});
     ++own_.published;
     co_return "";
+}
+
+net::task<std::string> buggy_process::use_channel() {
+    // Each round has its own channel, since a relay can alter the name in a subscription unnoticed.
+    if (const std::string name = std::to_string(ledger_.round); std::exchange(channel_, name) != name) {
+        listening_ = node_.subscribe(
+            name, [this](const replication::channel_message& got) { heard_.emplace(got.payload); });
+    }
+    for (const auto& each : ledger_.sound) {
+        if (!heard_.contains(key_of(each.first, ledger_.round))) {
+            co_return "no message of node " + std::to_string(each.first);
+        }
+    }
+    co_return "";
+}
+
+net::task<> buggy_process::keep_publishing() {
+    for (;;) {
+        co_await net::sleep_for(300ms);
+        node_.publish(std::to_string(ledger_.round), key_of(id_, ledger_.round));
+    }
 }
 
 net::task<std::string> buggy_process::use_presence() {

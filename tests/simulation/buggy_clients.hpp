@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -70,6 +71,9 @@ private:
     [[nodiscard]] net::task<std::string> use_placement();
     [[nodiscard]] net::task<std::string> use_causal_delivery();
     [[nodiscard]] net::task<std::string> use_presence();
+    [[nodiscard]] net::task<std::string> use_channel();
+    /// Never pauses, since a message may be lost.
+    [[nodiscard]] net::task<> keep_publishing();
     /// Gives the buggy node an object that only a repair can spread.
     [[nodiscard]] net::task<std::string> cause_repair();
     void change_object();
@@ -86,6 +90,10 @@ private:
     replication::placement::keyspace& space_;
     replication::placement::operation<text_set, std::string> add_;
     std::uint64_t presence_entry_ = 0;
+    /// The payloads that have arrived, each with a node and a round.
+    std::set<std::string> heard_;
+    std::string channel_;
+    std::optional<replication::subscription> listening_;
     std::map<std::string, client> clients_;
 };
 
