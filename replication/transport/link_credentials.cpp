@@ -5,6 +5,7 @@
 #include <phoenix/replication/transport/handshake.hpp>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>

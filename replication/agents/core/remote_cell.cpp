@@ -7,6 +7,7 @@
 #include <phoenix/replication/core/scope_exit.hpp>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 
