@@ -191,7 +191,7 @@ void causal_service::link_down(net::monotonic_time /*now*/, link_id link) noexce
     parts_->sender.link_down(link);
     parts_->fetcher.link_down(link);
     if (const auto gone = parts_->shared.links.extract(link)) {
-        parts_->shared.linked.extract(gone.mapped().peer);
+        static_cast<void>(parts_->shared.linked.extract(gone.mapped().peer));
     }
     parts_->observed.reset();
 }

@@ -33,7 +33,8 @@ public:
     [[nodiscard]] std::uint64_t at(net::monotonic_time now) const noexcept {
         const std::int64_t elapsed = (now - since_) / std::chrono::microseconds(1);
         const std::int64_t reach = elapsed / slew_divisor;
-        return time_us_ + static_cast<std::uint64_t>(elapsed + std::clamp(slew_.count(), -reach, reach));
+        return time_us_ +
+               static_cast<std::uint64_t>(elapsed + std::clamp<std::int64_t>(slew_.count(), -reach, reach));
     }
 
     /// Moves the clock at once, but not to a time before 1970. Ends any slewing.
