@@ -76,7 +76,8 @@ def expect_agreed(peer, expected):
 def check(cluster, admin, turns):
     """Expects all peers to have the writes of `turns` rounds, and equal hashes."""
     written = turns * len(DRIVERS) * KEYS
-    expected = [written + 3, str(written), written, written]
+    # DBSIZE also counts the counter, the set, the hash and the agreed number.
+    expected = [written + 4, str(written), written, written]
     for peer in cluster.peers:
         with peer.client(PATIENCE) as client:
             def counts():
