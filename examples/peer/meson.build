@@ -8,7 +8,7 @@ foreach source : fs.read('sources.txt').strip().split('\n')
 endforeach
 # Only the headers of toml++ are used: Debian's shared library works with neither libc++ nor a cross-compiler.
 cxx.has_header('toml++/toml.h', required: true)
-example_peer = static_library('example_peer', peer_sources,
+example_peer = static_library('example_peer', peer_sources, include_directories: include_directories('..'),
   dependencies: [phoenix_replication_dep, phoenix_tls_dep, libcrypto, dependency('CLI11'), boost_headers, dependency('zlib'),
     get_option('lua') ? dependency('lua5.1-c++') : []])
 example_peer_dep = declare_dependency(link_with: example_peer, include_directories: include_directories('..'),
