@@ -189,10 +189,22 @@ def judge_small_batches(given):
         expect(grown < limit / 4, f"expected the batches of one key to take about an eighth of the limit, found {grown:,} bytes")
 
 
+def judge_raft_log(given):
+    """The log has 64 MiB when a snapshot replaces it. Later entries lie above it in the heap."""
+    with Cluster(given.program) as cluster:
+        peer, = start_group(cluster, 1)
+        before = peer.memory_bytes()
+        with peer.client() as client:
+            for _ in range(70):
+                client.pipeline([("SET", "raft:key", "v" * 4000)] * 250)
+        within(20, lambda: peer.memory_bytes() - before < 24 << 20, "the memory of the Raft log returns to the system")
+
+
 def judge_forgetting(given, _):
     judge_return(given)
     judge_limit(given)
     judge_small_batches(given)
+    judge_raft_log(given)
     judge_costs(given)
 
 

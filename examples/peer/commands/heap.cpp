@@ -146,6 +146,22 @@ net::task<> trim_heap(net::loop* here) {
     return std::max(keys_before, keys_now) - std::min(keys_before, keys_now) <= keys_before / 16;
 }
 
+/// Notices that the allocated memory stays far below its peak, as it does after a snapshot has replaced a Raft log.
+class shrink_detector {
+public:
+    void sample(std::size_t allocated) noexcept {
+        constexpr std::size_t drop_min = 4UL << 20;
+        peak_ = std::max(peak_, allocated);
+        low_samples_ = peak_ - allocated > drop_min + allocated / 16 ? low_samples_ + 1 : 0;
+    }
+
+    [[nodiscard]] bool has_shrunk() const noexcept { return low_samples_ >= 3; }
+
+private:
+    std::size_t peak_ = 0;
+    std::size_t low_samples_ = 0;
+};
+
 /// Moves all small keys, and repeats this until a pass frees less than 1 % of the allocated memory. Gives up if many
 /// keys are created or deleted meanwhile. Takes a tenth of the loop's time while it runs. Returns the CPU time used.
 net::task<net::nanoseconds> defragment(net::loop* here, replication::object_store* objects,
@@ -205,12 +221,13 @@ std::size_t allocated_bytes() noexcept {
 net::task<> release_free_memory(net::loop* here, replication::object_store* objects,
                                 crdt::buffer_allocator* buffers) {
     // If keys are constantly created and deleted, any released memory would be needed again at once. So memory is
-    // released only after many keys were forgotten or have shrunk, and only once that activity has died down.
+    // released only after many keys were forgotten or much was freed, and only once that activity has died down.
     constexpr std::size_t objects_min = 1024;
     const replication::object_table& all = objects->table();
     std::size_t peak = 0;
     std::uint64_t released_at = 0;
     std::uint64_t reclaimed_at = 0;
+    shrink_detector heap;
     bool may_have_gaps = false;
     net::monotonic_time rest_until{};
     for (;;) {
@@ -228,15 +245,21 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
         const bool has_reclaimed =
             objects->reclaimer().steps() == reclaimed && reclaimed - reclaimed_at > steps_min;
         peak = std::max(peak, all.size());
+        heap.sample(allocated_bytes());
         const std::size_t few = all.size() / 16;
         if (all.removed() > few || all.rebuilds() != rebuilds || !is_steady(keys, all.size())) {
             continue;
         }
-        if (peak - all.size() + rebuilds - released_at > few + objects_min || has_reclaimed) {
+        const bool has_lost_data =
+            peak - all.size() + rebuilds - released_at > few + objects_min || has_reclaimed;
+        if (has_lost_data) {
             reclaimed_at = reclaimed;
             peak = all.size();
             released_at = rebuilds;
             may_have_gaps = true;
+        }
+        if (has_lost_data || heap.has_shrunk()) {
+            heap = {};
             here->release_memory();
             co_await trim_heap(here);
         }

@@ -26,7 +26,8 @@ void free_counted(void* block) noexcept;
 /// Returns the physical memory of the process, in bytes; 0 if it is unknown.
 [[nodiscard]] std::size_t resident_bytes();
 
-/// Returns free memory to the system whenever the node has forgotten many keys. Runs until it is stopped.
+/// Returns free memory to the system whenever the node has forgotten many keys, or freed much other memory. Runs until
+/// it is stopped.
 [[nodiscard]] phoenix::net::task<> release_free_memory(phoenix::net::loop* here,
                                                        phoenix::replication::object_store* objects,
                                                        phoenix::crdt::buffer_allocator* buffers);
