@@ -1,10 +1,9 @@
 // Backups of the fields of agents, and restores into the same cluster, a new one, and another release.
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/rw_set.hpp>
-#include <phoenix/net/file.hpp>
 #include <phoenix/replication/backup.hpp>
-#include <phoenix/replication/storage/file_io.hpp>
 
+#include "../persistence/whole_files.hpp"
 #include "state_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -12,6 +11,8 @@
 namespace phoenix::replication::agents::backup_tests {
 
 using namespace std::chrono_literals;
+using replication::testing::load_whole_file;
+using replication::testing::store_whole_file;
 using testing::says;
 
 struct order {
@@ -37,22 +38,6 @@ struct tally {
     field<crdt::pn_counter> total;
     field<crdt::rw_set<int>> members;
 };
-
-net::task<std::vector<std::byte>> read_monday() {
-    const std::string path = "/monday";
-    const net::file file = co_await net::file::open(path);
-    const std::uint64_t size = co_await file.size();
-    std::vector<std::byte> content(size);
-    [[maybe_unused]] const std::size_t taken = co_await file.read_at(0, content);
-    co_return content;
-}
-
-net::task<bool> write_monday(std::vector<std::byte> content) {
-    const std::string path = "/monday";
-    net::file file = co_await net::file::open(path, write_truncated);
-    co_await file.write_at(0, content);
-    co_return true;
-}
 
 template <class State>
 struct backup_lab : testing::state_lab<State> {
@@ -158,10 +143,10 @@ BOOST_AUTO_TEST_CASE(a_new_cluster_gets_the_values_and_the_tiers_of_moved_fields
         lost.apply(1, lost[1].agreed_hits.demote(tier::crdt));
         lost.settle();
         BOOST_TEST(lost.save().fields == order_count * saved_fields + 1);
-        file = lost.finish(1, read_monday());
+        file = lost.finish(1, load_whole_file("/monday"));
     }
     order_lab lab;
-    lab.finish(1, write_monday(file));
+    lab.finish(1, store_whole_file("/monday", file));
     BOOST_TEST(lab.restore().restored == order_count * restored_fields + 1);
     lab.expect_filled();
     BOOST_TEST(lab.value_of(3, lab[3].draft.read()) == 7);
@@ -176,10 +161,10 @@ BOOST_AUTO_TEST_CASE(another_release_gets_the_fields_that_it_can_read) {
         order_lab lost;
         lost.fill();
         lost.save();
-        file = lost.finish(1, read_monday());
+        file = lost.finish(1, load_whole_file("/monday"));
     }
     backup_lab<later_order> lab;
-    lab.finish(1, write_monday(file));
+    lab.finish(1, store_whole_file("/monday", file));
     const restore_result done = lab.restore();
     BOOST_TEST(done.restored == order_count * 2U);
     BOOST_TEST(lab.value_of(2, lab[2].agreed.read()) == 7);
@@ -238,10 +223,10 @@ BOOST_AUTO_TEST_CASE(a_type_without_removal_is_joined_and_any_other_needs_traits
         lost.apply(1, lost[1].total.update([](auto total) { total.increment(4); }));
         lost.apply(1, lost[1].members.update([](auto members) { members.add(1); }));
         lost.save();
-        file = lost.finish(1, read_monday());
+        file = lost.finish(1, load_whole_file("/monday"));
     }
     backup_lab<tally> lab;
-    lab.finish(1, write_monday(file));
+    lab.finish(1, store_whole_file("/monday", file));
     BOOST_TEST(lab.restore().skipped.at("field worker.members: its type needs restore_traits") == 1U);
     lab.apply(2, lab[2].total.update([](auto total) { total.increment(); }));
     lab.settle();

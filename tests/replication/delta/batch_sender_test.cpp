@@ -205,6 +205,21 @@ BOOST_AUTO_TEST_CASE(the_log_remembers_the_age_of_evicted_batches_through_a_long
     BOOST_TEST((log.evicted_after({2, 1}, 100).value() <= at(200)));
 }
 
+BOOST_AUTO_TEST_CASE(a_log_with_few_samples_knows_old_times_less_precisely) {
+    const auto at = [](std::uint64_t second) {
+        return net::monotonic_time(std::chrono::seconds(second));
+    };
+    batch_log usual(1000, 10);
+    batch_log small(1000, 10, 64);
+    for (std::uint64_t second = 1; second <= 1000; ++second) {
+        usual.append({2, 1}, {second, second, {}, 1, at(second), 2});
+        small.append({2, 1}, {second, second, {}, 1, at(second), 2});
+    }
+    BOOST_TEST((usual.evicted_after({2, 1}, 100) == at(101)));
+    BOOST_TEST((small.evicted_after({2, 1}, 100) > at(101)));
+    BOOST_TEST((small.evicted_after({2, 1}, 988) == at(989)));
+}
+
 BOOST_AUTO_TEST_CASE(the_log_finds_a_group_by_the_number_of_any_of_its_batches) {
     batch_log log(1000, 10);
     log.append({1, 1}, {1, 3, {}, 1, {}, 1});

@@ -1,17 +1,33 @@
 // Backups of a running cluster, and restores into it and into a new one.
-#include <phoenix/net/file.hpp>
+#include <phoenix/crdt/rw_set.hpp>
 #include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/storage/file_io.hpp>
 
 #include "../persistence/cancellation.hpp"
+#include "../persistence/whole_files.hpp"
 #include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <system_error>
 #include <vector>
+
+/// No other test may use this type, since it would not see the specialization.
+using seat_set = phoenix::crdt::rw_set<std::int16_t>;
+
+template <>
+struct phoenix::replication::restore_traits<seat_set> {
+    static constexpr bool is_idempotent = true;
+
+    static void write(auto editor, const seat_set& saved) {
+        for (const std::int16_t seat : saved) {
+            editor.add(seat);
+        }
+    }
+};
 
 namespace phoenix::replication::testing {
 
@@ -46,6 +62,7 @@ public:
                 types.add<value<std::string>>();
                 types.add<price_map>();
                 types.add<crdt::grow_counter>("visits");
+                types.add<seat_set>("seats");
             };
         }
         pass(100ms);
@@ -151,22 +168,6 @@ private:
     std::optional<placement::operation<counter, std::int64_t>> add_;
 };
 
-[[nodiscard]] net::task<std::vector<std::byte>> load_backup_file() {
-    const std::string path = "/monday";
-    const net::file file = co_await net::file::open(path);
-    const std::uint64_t size = co_await file.size();
-    std::vector<std::byte> content(size);
-    [[maybe_unused]] const std::size_t taken = co_await file.read_at(0, content);
-    co_return content;
-}
-
-[[nodiscard]] net::task<bool> store_backup_file(std::vector<std::byte> content) {
-    const std::string path = "/monday";
-    net::file file = co_await net::file::open(path, write_truncated);
-    co_await file.write_at(0, content);
-    co_return true;
-}
-
 [[nodiscard]] net::task<bool> cancel_a_backup(node* source) {
     net::task<> work = cancel_once_it_exists(write_backup(*source, "/monday"), "/backup-1.new");
     co_await std::move(work);
@@ -219,14 +220,14 @@ BOOST_AUTO_TEST_CASE(revisions_go_on_rising_in_a_new_cluster) {
         backup_lab lost;
         fence = lost.fill();
         lost.await(write_backup(lost.at(1), "/monday"));
-        file = lost.await(load_backup_file());
+        file = lost.await(load_whole_file("/monday"));
     }
     backup_lab lab;
-    lab.await(store_backup_file({file.begin(), file.end() - 8}));
+    lab.await(store_whole_file("/monday", {file.begin(), file.end() - 8}));
     BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error,
                           [](const auto& e) { return e.code() == errc::unreadable_data; });
     BOOST_TEST(lab.total_in_carts() == 0);
-    lab.await(store_backup_file(file));
+    lab.await(store_whole_file("/monday", file));
     BOOST_TEST(lab.restore().restored == 45U);
     const raft::log_index next =
         lab.await(lab.settings().compare_and_set("lock", raft::kv::absent, "bob", 1h)).value_or_throw();
@@ -242,16 +243,26 @@ BOOST_AUTO_TEST_CASE(a_type_is_named_until_it_opts_in) {
     auto visits = lab.at(1).open<crdt::grow_counter>("visits");
     add_visits(visits, 3);
     lab.await(write_backup(lab.at(1), "/monday"));
-    const std::vector<std::byte> file = lab.await(load_backup_file());
+    const std::vector<std::byte> file = lab.await(load_whole_file("/monday"));
     BOOST_TEST(lab.restore({.overwrite = true}).skipped.at("type visits: it needs enable_restore()") == 1U);
 
     backup_lab other;
-    other.await(store_backup_file(file));
+    other.await(store_whole_file("/monday", file));
     enable_restore<crdt::grow_counter>(other.at(1));
     BOOST_TEST(other.restore().restored == 1U);
     BOOST_TEST(other.at(2).open<crdt::grow_counter>("visits")->value() == 3U);
     const std::string reason = "type visits: it cannot be overwritten, since its type cannot be removed";
     BOOST_TEST(other.restore({.overwrite = true}).skipped.at(reason) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(restore_traits_undo_the_removal_of_another_type) {
+    backup_lab lab;
+    enable_restore<seat_set>(lab.at(1));
+    lab.at(2).open<seat_set>("row 1").update([](auto seats) { seats.add(7); });
+    lab.await(write_backup(lab.at(1), "/monday"));
+    lab.at(2).open<seat_set>("row 1").remove();
+    BOOST_TEST(lab.restore().restored == 1U);
+    BOOST_TEST(lab.at(3).open<seat_set>("row 1")->contains(7));
 }
 
 BOOST_AUTO_TEST_CASE(counters_wait_for_a_member_that_may_have_restored_them) {
