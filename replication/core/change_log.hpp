@@ -40,9 +40,19 @@ public:
         recent_.push_back({changed, count_});
     }
 
-    /// Records that every key may have changed.
+    /// Forgets the last change of a key that satisfies `is_stale`, and all earlier changes.
+    template <class Predicate>
+    void forget_through(Predicate is_stale) {
+        const auto last = std::ranges::find_if(recent_.rbegin(), recent_.rend(), is_stale, &change::key);
+        if (last != recent_.rend()) {
+            forgotten_ = last->count;
+            recent_.erase(recent_.begin(), last.base());
+        }
+    }
+
+    /// Records that every key may have changed, and frees the log's memory.
     void discard() noexcept {
-        recent_.clear();
+        recent_ = std::vector<change>();
         forgotten_ = ++count_;
     }
 

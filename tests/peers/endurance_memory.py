@@ -2,9 +2,10 @@
 
 The Raft log is in memory. It grows to 100,000 entries, and is then replaced by a snapshot. A modest load needs most of
 an hour for that, so the log would look like a leak. Each measurement therefore writes consensus keys until the peer has
-just taken a snapshot.
+just taken a snapshot. The peers receive these writes in turn, so that all have the same buffers in each measurement.
 """
 
+import itertools
 import re
 import time
 from collections import namedtuple
@@ -12,7 +13,7 @@ from collections import namedtuple
 from endurance_cluster import until
 from judge import expect, say
 
-BURST = 2000
+BURST = 1000
 MIB = 1 << 20
 # A later figure may exceed the early one by this much. The resident size also depends on fragmentation.
 USED_SLACK, RESIDENT_SLACK = 2 * MIB, 12 * MIB
@@ -33,12 +34,14 @@ def sample(peer, minute):
 
 def measure(peers, minute):
     """Returns a sample for each peer. Precondition: the load is paused."""
+    receivers = itertools.cycle(peers)
+
     def write():
-        with peers[0].client() as client:
+        with next(receivers).client() as client:
             return client.pipeline(("SET", "raft:burst", number) for number in range(BURST))
 
     before, samples = {peer: snapshot_index(peer) for peer in peers}, {}
-    for _ in range(300):
+    for _ in range(600):
         until(write, "a burst of consensus writes")
         samples.update({peer: sample(peer, minute) for peer in peers if peer not in samples and snapshot_index(peer) > before[peer]})
         if len(samples) == len(peers):

@@ -104,6 +104,7 @@ void unsent_changes::split_after(const batch_vector& batches) {
     });
     std::ranges::sort(splits_);
     splits_.erase(std::ranges::unique(splits_).begin(), splits_.end());
+    splits_.shrink_to_fit();
 }
 
 void unsent_changes::update_held(const crdt::replica_id& origin) {

@@ -84,6 +84,7 @@ void barriers::accept_rows(net::monotonic_time now, const peer_link& from, link_
         if (!link.until.leq(acks_.joined())) {
             return;
         }
+        link.until = {};
         for (auto& [node, row] : std::exchange(link.claimed, {})) {
             accept(now, from, std::move(row));
         }

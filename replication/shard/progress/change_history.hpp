@@ -4,7 +4,7 @@
 //   history.add(objects.changes(), joined);      // requires that the version vector `joined` covers every change
 //   const std::uint64_t last = history.find(peer.has);      // the peer has all changes up to number `last`
 //
-// Each call of add() sets a mark. At most 64 marks are kept: many recent ones, and few old ones. A peer whose vector
+// Each call of add() sets a mark. At most 63 marks are kept: many recent ones, and few old ones. A peer whose vector
 // lies between two marks is considered to have only the changes up to the earlier mark. A state transfer to a returning
 // node therefore contains a few percent more changes than necessary. Not thread-safe.
 #pragma once
@@ -19,7 +19,8 @@ namespace phoenix::replication {
 
 class change_history {
 public:
-    static constexpr std::size_t marks_max = 64;
+    /// add() needs room for one more, and a capacity of 65 would take the memory of 128.
+    static constexpr std::size_t marks_max = 63;
 
     /// Records that `batches` contain all changes up to number `changes` (object_store::changes).
     void add(std::uint64_t changes, const batch_vector& batches);

@@ -130,7 +130,7 @@ void peer_table::retire(node_id node) {
     }
     known_peer& known = found->second;
     keep_local_entries(known);
-    known.neighbours = {};
+    known.neighbours = std::vector<node_id>();
     known.relayed.reset();
     known.is_retired = true;
 }

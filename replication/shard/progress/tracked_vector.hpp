@@ -10,7 +10,9 @@
 #include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/core/change_log.hpp>
 
+#include <algorithm>
 #include <cstdint>
+#include <iterator>
 #include <utility>
 
 namespace phoenix::replication {
@@ -26,8 +28,12 @@ public:
 
     /// Raises an entry to `number`. Returns false if it was that high already.
     bool advance(const crdt::replica_id& replica, std::uint64_t number) {
-        if (entries_.at(replica) >= number) {
+        const std::uint64_t before = entries_.at(replica);
+        if (before >= number) {
             return false;
+        }
+        if (before == 0) [[unlikely]] {
+            forget_former_incarnations(replica);
         }
         entries_.advance(replica, number);
         changes_.note(replica);
@@ -60,6 +66,17 @@ public:
     }
 
 private:
+    /// Keeps the log from growing with each restart. Only a reader that has missed a whole incarnation needs the changes
+    /// of the one before it.
+    void forget_former_incarnations(const crdt::replica_id& latest) {
+        const auto next = std::ranges::lower_bound(entries_, latest, {}, &batch_vector::entry::replica);
+        if (next != entries_.begin() && std::prev(next)->replica.node == latest.node) {
+            changes_.forget_through([previous = std::prev(next)->replica](const crdt::replica_id& each) {
+                return each.node == previous.node && each.incarnation < previous.incarnation;
+            });
+        }
+    }
+
     batch_vector entries_;
     change_log<crdt::replica_id> changes_;
 };

@@ -77,6 +77,23 @@ BOOST_AUTO_TEST_CASE(a_question_of_the_peer_is_answered_once) {
 
 // --- tracked_vector and vector_ack
 
+BOOST_AUTO_TEST_CASE(only_a_reader_that_has_missed_a_whole_incarnation_visits_all_entries) {
+    tracked_vector joined = vector_of(3);
+    const auto visits_since = [&joined](std::uint64_t seen) {
+        std::size_t count = 0;
+        joined.visit_changes(seen, [&count](const crdt::replica_id&, std::uint64_t) { ++count; });
+        return count;
+    };
+    const std::uint64_t early = joined.revision();
+    joined.advance({2, 1}, 2);
+    const std::uint64_t late = joined.revision();
+    joined.advance({2, 2}, 1);
+    BOOST_TEST(visits_since(early) == 2U);
+    joined.advance({2, 3}, 1);
+    BOOST_TEST(visits_since(late) == 2U);
+    BOOST_TEST(visits_since(early) == joined.entries().size());
+}
+
 BOOST_AUTO_TEST_CASE(a_reader_visits_the_entries_that_changed_since_a_revision) {
     tracked_vector joined = vector_of(3);
     const std::uint64_t seen = joined.revision();
