@@ -15,8 +15,8 @@ A write counts as confirmed once WAITAOF reports it on a disk. The histories of 
 consensus keys must be linearizable, and a lock must have one holder at a time.
 
 Two peers run until the rolling restart, which begins after 85 % of the time. The memory of all peers is measured
-after the first round of faults, and before that restart; see endurance_memory.py. The test is skipped if it may not
-create network namespaces. If it fails, it keeps the logs and the data directories.
+after the first round of faults, after 45 % of the time, and before that restart; see endurance_memory.py. The test is
+skipped if it may not create network namespaces. If it fails, it keeps the logs and the data directories.
 """
 
 import itertools
@@ -226,8 +226,10 @@ class Run:
         for fault in self.random.sample(self.faults.repeated, len(self.faults.repeated)):
             self.inject(fault)
         early = measure(self.peers, self.elapsed() / 60)
-        self.inject_until(0.85 * self.seconds)
-        late = measure(self.peers, self.elapsed() / 60)
+        later = []
+        for share in (0.45, 0.85):
+            self.inject_until(share * self.seconds)
+            later.append(measure(self.peers, self.elapsed() / 60))
         self.faults.spared = []
         self.inject(self.faults.rolling_restart)
         self.inject(self.faults.kill_all)
@@ -235,7 +237,8 @@ class Run:
         self.inject_until(self.seconds)
         self.load.histories.check()
         self.summarize()
-        expect_level(early, late)
+        for samples in later:
+            expect_level(early, samples)
 
     def summarize(self):
         load, calls = self.load, self.load.histories.calls()
