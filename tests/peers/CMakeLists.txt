@@ -38,6 +38,9 @@ if(TARGET example_phoenix_peer)
   target_link_libraries(agent_node PRIVATE phoenix_warnings phoenix::replication)
   phoenix_command_test(peers/agent_kills "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/agent_kills.py"
     "$<TARGET_FILE:agent_node>" "$<TARGET_FILE:example_phoenix_peer>" --rounds 3)
+  add_executable(sample_frames sample_frames.cpp)
+  target_compile_options(sample_frames PRIVATE -O0 -g0)
+  target_link_libraries(sample_frames PRIVATE phoenix_warnings phoenix::codec)
   phoenix_command_test(peers/baseline "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/baseline.py"
     "$<TARGET_FILE:example_phoenix_peer>" --agent-node "$<TARGET_FILE:agent_node>")
   set_tests_properties(peers/baseline PROPERTIES COST 10)

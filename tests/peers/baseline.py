@@ -2,10 +2,11 @@
 """The present build reads the data directories, backups and frames of all releases, and keeps their public names.
 
   baseline.py PHOENIX_PEER [--agent-node AGENT_NODE] [--only PART] [--baselines FOLDER]
-  baseline.py PHOENIX_PEER [--agent-node AGENT_NODE] --record VERSION
+  baseline.py PHOENIX_PEER --agent-node AGENT_NODE --record VERSION
 
 Each release has a baseline in tests/compatibility, whose README describes the files. With --record, the given programs
-write the baseline of a new release, which is then checked like the others.
+write the baseline of a new release, which is then checked like the others. This also runs the program sample_frames in
+the folder of AGENT_NODE.
 """
 
 import hmac
@@ -329,14 +330,23 @@ def meanings_of(given, recording):
     return [json.loads(line, object_hook=lambda found: {name: found[name] for name in found if name != "why"}) for line in lines]
 
 
-def record_frames(given, folder, recordings):
-    """Makes one recording of samples. The samples of each kind are spread evenly over the sizes that occur."""
+def frames_by_kind(recordings):
+    """Returns a frame of each kind and size, with its note."""
     by_kind = defaultdict(dict)
     for recording in recordings:
-        (_, start), *frames = split(recording.read_bytes())
+        _, *frames = split(recording)
         for (_, note), (kind, frame) in zip(frames, frames[1:]):
             if kind != NOTE and len(frame) <= SAMPLE_BYTES_MAX:
                 by_kind[kind].setdefault(len(frame), note + frame)
+    return by_kind
+
+
+def record_frames(given, folder, paths):
+    """Makes one recording of samples. The samples of each kind are spread evenly over the sizes that occur."""
+    recordings = [path.read_bytes() for path in paths]
+    _, start = next(split(recordings[-1]))
+    generated = subprocess.check_output([given.agent_node.with_name("sample_frames")])
+    by_kind = frames_by_kind([generated]) | frames_by_kind(recordings)
     samples = []
     for _, by_size in sorted(by_kind.items()):
         sizes = sorted(by_size)
@@ -498,10 +508,11 @@ CHECKS = {"names": check_names, "frames": check_frames, "link": check_link, "bac
 
 
 def record(given):
+    expect(given.agent_node, "expected --agent-node")
     folder = given.baselines / given.record
     expect(not folder.exists(), f"expected no baseline {given.record} yet, since a released one must not change")
     with tempfile.TemporaryDirectory(prefix="phoenix-") as scratch:
-        for part in record_names, record_link, record_cluster, *([record_agents] if given.agent_node else []):
+        for part in record_names, record_link, record_cluster, record_agents:
             part(given, Path(scratch))
         shutil.copytree(scratch, folder, copy_function=shutil.copyfile)
     folder.chmod(0o755)

@@ -27,6 +27,7 @@ if is_variable('phoenix_peer')
   agent_node = executable('agent_node', 'agent_node.cpp', dependencies: phoenix_replication_dep)
   test('peers/agent_kills', python, args: ['-B', files('agent_kills.py'), agent_node, phoenix_peer, '--rounds', '3'],
     timeout: 300, suite: 'peers')
+  executable('sample_frames', 'sample_frames.cpp', dependencies: phoenix_codec_dep)
   test('peers/baseline', python, args: ['-B', files('baseline.py'), phoenix_peer, '--agent-node', agent_node],
     timeout: 300, suite: 'peers', is_parallel: false)
 endif
