@@ -195,9 +195,14 @@ def judge_raft_log(given):
         peer, = start_group(cluster, 1)
         before = peer.memory_bytes()
         with peer.client() as client:
-            for _ in range(70):
-                client.pipeline([("SET", "raft:key", "v" * 4000)] * 250)
-        within(20, lambda: peer.memory_bytes() - before < 24 << 20, "the memory of the Raft log returns to the system")
+            def write(mib):
+                for _ in range(mib):
+                    client.pipeline([("SET", "raft:key", "v" * 4000)] * 250)
+
+            write(50)
+            time.sleep(1) # the peer samples its memory twice a second
+            write(20)
+        within(20, lambda: peer.memory_bytes() - before < 24 << 20, "the memory of the Raft log to return to the system")
 
 
 def judge_forgetting(given, _):

@@ -147,18 +147,22 @@ net::task<> trim_heap(net::loop* here) {
 }
 
 /// Notices that the allocated memory stays far below its peak, as it does after a snapshot has replaced a Raft log.
+/// Memory that grows quickly does not count, since it will soon need the free pages again.
 class shrink_detector {
 public:
     void sample(std::size_t allocated) noexcept {
         constexpr std::size_t drop_min = 4UL << 20;
+        constexpr std::size_t growth_max = 256UL << 10;
         peak_ = std::max(peak_, allocated);
-        low_samples_ = peak_ - allocated > drop_min + allocated / 16 ? low_samples_ + 1 : 0;
+        const bool is_growing = allocated > std::exchange(last_, allocated) + growth_max;
+        low_samples_ = !is_growing && peak_ - allocated > drop_min + allocated / 16 ? low_samples_ + 1 : 0;
     }
 
     [[nodiscard]] bool has_shrunk() const noexcept { return low_samples_ >= 3; }
 
 private:
     std::size_t peak_ = 0;
+    std::size_t last_ = 0;
     std::size_t low_samples_ = 0;
 };
 
