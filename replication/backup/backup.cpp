@@ -13,6 +13,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
 #include <exception>
 #include <functional>
@@ -118,6 +119,14 @@ void expect_loaded_node(const node& member) {
         const std::string omitted = fmt::format("the end of the log of group {}: {}", name, taken.failure);
         co_await out.add_text(backup_item::omission, omitted);
     }
+}
+
+/// The name does not depend on that of `path`, so crashes leave at most one such file. Clusters may share a directory.
+[[nodiscard]] std::string unfinished_path(const node& source, const std::string& path) {
+    std::string cluster = source.options().cluster;
+    std::ranges::replace(cluster, '/', '-');
+    return fmt::format("{}.backup-{:.200}-{}.new", path.substr(0, path.rfind('/') + 1), cluster,
+                       source.self().node);
 }
 
 [[nodiscard]] net::task<> save_cluster(node& source, std::string path) {
@@ -241,9 +250,7 @@ using format_obstacles = std::map<std::string, std::string>;
 
 net::task<backup_summary> write_backup(node& source, std::string path) {
     const net::semaphore::permit turn = co_await backup_catalog_of(source).turn.acquire();
-    // The name does not depend on `path`, so crashes leave at most one such file.
-    const std::string unfinished =
-        fmt::format("{}backup-{}.new", path.substr(0, path.rfind('/') + 1), source.self().node);
+    const std::string unfinished = unfinished_path(source, path);
     backup_summary summary;
     std::exception_ptr failure;
     try {

@@ -96,7 +96,8 @@ backup_reader::backup_reader(const net::file& file, std::uint64_t bytes) noexcep
 net::task<backup_item> backup_reader::next() {
     const std::span<const std::byte> item = co_await blocks_.next();
     if (item.empty()) {
-        refuse(fmt::format("damage or the end of the file after {} items", items_));
+        refuse(items_ == 0 ? "another kind of file, or damage at its start"
+                           : fmt::format("damage or the end of the file after {} items", items_));
     }
     const auto kind = static_cast<backup_item>(item.front());
     payload_ = item.subspan(1);

@@ -44,6 +44,7 @@ using name_set = set<std::string>;
 using price_map = map<std::string, std::string>;
 
 constexpr int cart_count = 40;
+constexpr const char* unfinished_backup = "/.backup-lab-1.new";
 
 /// Three nodes with directories, a keyspace of counters with two copies of each, and a raft::kv.
 class backup_lab {
@@ -169,7 +170,7 @@ private:
 };
 
 [[nodiscard]] net::task<bool> cancel_a_backup(node* source) {
-    net::task<> work = cancel_once_it_exists(write_backup(*source, "/monday"), "/backup-1.new");
+    net::task<> work = cancel_once_it_exists(write_backup(*source, "/monday"), unfinished_backup);
     co_await std::move(work);
     co_return true;
 }
@@ -293,13 +294,13 @@ BOOST_AUTO_TEST_CASE(a_backup_that_is_cancelled_or_misses_a_shard_leaves_no_file
     backup_lab lab;
     lab.fill();
     lab.await(cancel_a_backup(&lab.at(1)));
-    BOOST_TEST(!lab.await(exists("/backup-1.new")));
+    BOOST_TEST(!lab.await(exists(unfinished_backup)));
     lab.lose(2);
     lab.lose(3);
     BOOST_CHECK_EXCEPTION(
         lab.await(write_backup(lab.at(1), "/monday")), std::system_error,
         [](const auto& e) { return std::string(e.what()).find("shard") != std::string::npos; });
-    BOOST_TEST(!lab.await(exists("/backup-1.new")));
+    BOOST_TEST(!lab.await(exists(unfinished_backup)));
     BOOST_TEST(!lab.await(exists("/monday")));
 }
 
