@@ -64,6 +64,11 @@ int main(int argc, char** argv) try {
     server.new_task_queue = [] {
         return new httplib::ThreadPool(4);
     };
+    // The default is SO_REUSEPORT, with which a second process would silently share the port.
+    server.set_socket_options([](int socket) {
+        const int on = 1;
+        setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    });
     server.set_tcp_nodelay(true);
     server.set_payload_max_length(1024);
     add_routes(server, node);

@@ -5,6 +5,7 @@
 """
 
 import signal
+import socket
 from contextlib import closing
 from http.client import HTTPConnection
 
@@ -22,9 +23,16 @@ def request(port, method, path, body=None):
         return response.status, response.read().decode()
 
 
+def leave_in_time_wait(port):
+    """Acts as another server that has just ended, and has closed a connection."""
+    with socket.create_server((HOST, port)) as server, socket.create_connection((HOST, port)):
+        server.accept()[0].close()
+
+
 def main():
     first, second, *links = free_ports(4)
     addresses = [f"{HOST}:{port}" for port in links]
+    leave_in_time_wait(first)
 
     def service(node, port):
         return running("http-service", node, port, addresses[node - 1], *addresses)
