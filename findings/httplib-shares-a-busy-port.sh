@@ -22,7 +22,7 @@ cd "$folder"
 version=0.11.4+ds-1+deb12u1
 apt-get -qq -o APT::Sandbox::User=root download "libcpp-httplib-dev=$version" "libcpp-httplib0.11=$version" >/dev/null
 for package in *.deb; do
-    dpkg-deb --extract "$package" root
+    dpkg-deb --extract "$package" files
 done
 
 cat >bind.cpp <<'END_OF_PROGRAM'
@@ -66,6 +66,6 @@ int main() {
     return shares && !follows && is_fixed ? 0 : 1;
 }
 END_OF_PROGRAM
-library=$(echo "$folder"/root/usr/lib/*/libcpp-httplib.so.0.11)
-g++ -std=c++20 -w -isystem root/usr/include bind.cpp "$library" -Wl,-rpath,"${library%/*}" -o bind
+library=$(echo "$folder"/files/usr/lib/*/libcpp-httplib.so.0.11)
+g++ -std=c++20 -w -isystem files/usr/include bind.cpp "$library" -Wl,-rpath,"${library%/*}" -o bind
 ./bind
