@@ -19,7 +19,7 @@ from judge import expect, say
 from peers.contents import until_equal
 from peers.processes import Cluster, within
 from peers.resp import ReplyError
-from raft_group import start_group
+from raft_group import start_group, until_served
 
 DRIVERS = ("uring", "asio", "auto")
 TOLERANCE = 1.10
@@ -190,19 +190,27 @@ def judge_small_batches(given):
 
 
 def judge_raft_log(given):
-    """The log has 64 MiB when a snapshot replaces it. Later entries lie above it in the heap."""
+    """A start frees the buffers into which it has read the log. A snapshot frees the log, once that has 64 MiB."""
     with Cluster(given.program) as cluster:
         peer, = start_group(cluster, 1)
         before = peer.memory_bytes()
-        with peer.client() as client:
-            def write(mib):
+
+        def write(mib):
+            until_served(peer, "PHOENIX.RAFT", "BARRIER")
+            with peer.client() as client:
                 for _ in range(mib):
                     client.pipeline([("SET", "raft:key", "v" * 4000)] * 250)
 
-            write(50)
-            time.sleep(1) # the peer samples its memory twice a second
-            write(20)
-        within(20, lambda: peer.memory_bytes() - before < 24 << 20, "the memory of the Raft log to return to the system")
+        def until_returned(what):
+            within(20, lambda: peer.memory_bytes() - peer.status()["memory"]["used"] < before + (8 << 20),
+                   f"the free memory to return to the system after {what}")
+
+        write(50)
+        restart(peer)
+        until_returned("a start")
+        write(20)
+        within(20, lambda: peer.status()["memory"]["used"] < 32 << 20, "a snapshot")
+        until_returned("a snapshot")
 
 
 def judge_forgetting(given, _):

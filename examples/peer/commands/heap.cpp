@@ -146,24 +146,31 @@ net::task<> trim_heap(net::loop* here) {
     return std::max(keys_before, keys_now) - std::min(keys_before, keys_now) <= keys_before / 16;
 }
 
-/// Notices that the allocated memory stays far below its peak, as it does after a snapshot has replaced a Raft log.
-/// Memory that grows quickly does not count, since it will soon need the free pages again.
-class shrink_detector {
+/// Notices that much memory has become free since the last trim, as it does after a start, or after a snapshot has
+/// replaced a Raft log. A heap that grows quickly does not count, since it will soon need the free pages again.
+class waste_detector {
 public:
-    void sample(std::size_t allocated) noexcept {
-        constexpr std::size_t drop_min = 4UL << 20;
+    void sample(std::size_t allocated, std::size_t wasted) noexcept {
+        constexpr std::size_t waste_min = 4UL << 20;
         constexpr std::size_t growth_max = 256UL << 10;
-        peak_ = std::max(peak_, allocated);
-        const bool is_growing = allocated > std::exchange(last_, allocated) + growth_max;
-        low_samples_ = !is_growing && peak_ - allocated > drop_min + allocated / 16 ? low_samples_ + 1 : 0;
+        least_wasted_ = std::min(least_wasted_, wasted);
+        const bool is_growing = allocated > std::exchange(last_allocated_, allocated) + growth_max;
+        const bool is_wasteful = !is_growing && wasted - least_wasted_ > waste_min + allocated / 16;
+        wasteful_samples_ = is_wasteful ? wasteful_samples_ + 1 : 0;
     }
 
-    [[nodiscard]] bool has_shrunk() const noexcept { return low_samples_ >= 3; }
+    [[nodiscard]] bool needs_trim() const noexcept { return wasteful_samples_ >= 3; }
+
+    /// `wasted` is what the trim could not return.
+    void trimmed(std::size_t wasted) noexcept {
+        least_wasted_ = wasted;
+        wasteful_samples_ = 0;
+    }
 
 private:
-    std::size_t peak_ = 0;
-    std::size_t last_ = 0;
-    std::size_t low_samples_ = 0;
+    std::size_t least_wasted_ = 0;
+    std::size_t last_allocated_ = 0;
+    std::size_t wasteful_samples_ = 0;
 };
 
 /// Moves all small keys, and repeats this until a pass frees less than 1 % of the allocated memory. Gives up if many
@@ -231,7 +238,7 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
     std::size_t peak = 0;
     std::uint64_t released_at = 0;
     std::uint64_t reclaimed_at = 0;
-    shrink_detector heap;
+    waste_detector waste;
     bool may_have_gaps = false;
     net::monotonic_time rest_until{};
     for (;;) {
@@ -249,7 +256,7 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
         const bool has_reclaimed =
             objects->reclaimer().steps() == reclaimed && reclaimed - reclaimed_at > steps_min;
         peak = std::max(peak, all.size());
-        heap.sample(allocated_bytes());
+        waste.sample(allocated_bytes(), wasted_bytes(*buffers));
         const std::size_t few = all.size() / 16;
         if (all.removed() > few || all.rebuilds() != rebuilds || !is_steady(keys, all.size())) {
             continue;
@@ -261,11 +268,11 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
             peak = all.size();
             released_at = rebuilds;
             may_have_gaps = true;
-        }
-        if (has_lost_data || heap.has_shrunk()) {
-            heap = {};
             here->release_memory();
+        }
+        if (has_lost_data || waste.needs_trim()) {
             co_await trim_heap(here);
+            waste.trimmed(wasted_bytes(*buffers));
         }
         if (here->now() >= rest_until && std::exchange(may_have_gaps, false) &&
             wasted_bytes(*buffers) > allocated_bytes() / 16) {
