@@ -12,3 +12,5 @@ foreach(part IN ITEMS admin agents causal keyspace threads)
   target_link_libraries(phoenix_replication INTERFACE phoenix_${part})
 endforeach()
 target_link_libraries(phoenix_agents PRIVATE phoenix_keyspace)
+# An unoptimized build has functions of Boost.PFR, which the linker would merge with those of the user's version.
+target_compile_definitions(phoenix_agents PRIVATE pfr=phoenix_pfr)

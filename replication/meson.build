@@ -12,6 +12,7 @@ foreach part : ['admin', 'causal', 'keyspace', 'agents', 'threads']
     part_sources += part / source
   endforeach
   replication_parts += library('phoenix_' + part, part_sources, dependencies: phoenix_node_dep,
+    cpp_args: part == 'agents' ? ['-Dpfr=phoenix_pfr'] : [], # see CMakeLists.txt
     link_with: part == 'agents' ? replication_parts : [],
     version: meson.project_version(), soversion: soversion,
     install: true)

@@ -47,7 +47,7 @@ class Service(unittest.TestCase):
     def test_dependencies_leak_symbols(self):
         """The linker cannot merge Phoenix's copy of a library of headers with that of the service."""
         symbols = run("nm", "--defined-only", "--extern-only", "--demangle", *self.prefix.rglob("libphoenix_*"))
-        shared = re.findall(r"^.*(?<![\w:])(?:asio_|(?:asio|flatbuffers|boost|CLI)::).*$", symbols, re.MULTILINE)
+        shared = re.findall(r"^.*(?<![\w:])(?:asio_|(?:asio|flatbuffers|CLI)::|boost::(?!phoenix_)).*$", symbols, re.MULTILINE)
         self.assertEqual(shared[:3], [], f"{len(shared)} symbols")
         self.assertTrue("phoenix_asio::" in symbols)
 
