@@ -30,9 +30,8 @@ struct listener_options;
 
 struct driver_capabilities {
     std::string_view name;
-    /// True if the driver supports recv_stream_op and accept_stream_op (op.hpp), respectively.
+    /// True if the driver supports recv_stream_op (op.hpp).
     bool recv_stream = false;
-    bool accept_stream = false;
     /// True if the driver runs inside another event loop (the host, such as Asio's), and calls loop::poll() there.
     bool hosted = false;
 };

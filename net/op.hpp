@@ -32,7 +32,6 @@ enum class op_kind : std::uint8_t {
     recv,
     send,
     recv_stream,
-    accept_stream,
     shutdown,
     resolve,
     open_file,
@@ -136,24 +135,13 @@ public:
     std::size_t total_bytes = 0;
 };
 
+/// Accepts one connection. May end with -EAGAIN if the connection was lost, or another process has accepted it.
 class accept_op : public op {
 public:
     explicit accept_op(function completed) noexcept : op(op_kind::accept, completed) {}
 
     /// The accepted connection if `result` is not negative. The submitter must release it.
     handle* accepted = nullptr;
-};
-
-/// Accepts connections until an error occurs or the operation is cancelled. The driver calls `arrived` for
-/// each connection; that function must not submit operations.
-class accept_stream_op : public op {
-public:
-    using arrival = void (*)(accept_stream_op&, handle&) noexcept;
-
-    accept_stream_op(function completed, arrival arrived) noexcept
-        : op(op_kind::accept_stream, completed), arrived(arrived) {}
-
-    const arrival arrived;
 };
 
 class connect_op : public op {

@@ -4,8 +4,8 @@
 //   const auto open = [&] { door.emplace(here, endpoint::any_v4(7000)); };
 //   co_await until_free(open);
 //
-// When a process that uses io_uring is killed, the kernel needs about 10 ms to close its sockets. A program that is
-// restarted immediately therefore finds its own address in use.
+// `kill` returns before the process has ended, and a process with much memory takes a while to end. A program that is
+// started without waiting for that end finds its address in use.
 #pragma once
 
 #include <phoenix/net/loop.hpp>

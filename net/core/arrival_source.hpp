@@ -1,8 +1,8 @@
 // The common base of stream_receiver and listener_core. An "arrival" is a piece of data or an accepted connection.
 //
 // Arrivals wait in a queue. The source owns the operation that receives them; the waiting coroutine does not. So a
-// cancelled wait loses nothing. With some drivers, one operation delivers many arrivals. Such an operation is cancelled
-// when the queue is full, and submitted again when a coroutine waits.
+// cancelled wait loses nothing. With some drivers, one operation delivers many pieces of data. Such an operation is
+// cancelled when the queue is full, and submitted again when a coroutine waits.
 #pragma once
 
 #include <phoenix/net/core/socket_waiter.hpp>
@@ -70,7 +70,10 @@ protected:
     virtual void request_more() noexcept = 0;
     virtual void take_result(const op& ended) noexcept = 0;
     virtual void wait_was_cancelled() noexcept = 0;
-    [[nodiscard]] virtual bool is_full() const noexcept = 0;
+
+    /// Matters only to sources that call has_arrived().
+    [[nodiscard]] virtual bool is_full() const noexcept { return false; }
+
     /// Deletes this object if it is closed and no longer in use. Called after each operation, and by pause().
     virtual void finish_if_done() noexcept = 0;
 

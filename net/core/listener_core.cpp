@@ -10,9 +10,6 @@ namespace phoenix::net::detail {
 
 namespace {
 
-// The listener stops accepting once this many connections are queued. Further ones wait in the kernel's backlog.
-constexpr std::size_t most_queued_connections = 64;
-
 /// True for errors that do not stop the listener: one connection was lost, or the call was interrupted.
 bool is_of_one_connection(int result) noexcept {
     switch (-result) {
@@ -36,18 +33,15 @@ bool is_of_one_connection(int result) noexcept {
 } // namespace
 
 listener_core::listener_core(loop& owner, handle& source, const stream_options& accepted_options)
-    : arrival_source(owner), source_(source), accepted_options_(accepted_options),
-      stream_(*this, source, &arrived), once_(*this, source) {
+    : arrival_source(owner), source_(source), accepted_options_(accepted_options), accept_(*this, source) {
     owner.owned_begins();
 }
 
 handle& listener_core::take() {
-    if (queue_.empty()) {
+    if (accepted_ == nullptr) {
         throw_error(result_error(std::exchange(failure_, 0)), "accept");
     }
-    handle& connection = *queue_.front();
-    queue_.pop_front();
-    return connection;
+    return *std::exchange(accepted_, nullptr);
 }
 
 void listener_core::wait_was_cancelled() noexcept {
@@ -55,60 +49,43 @@ void listener_core::wait_was_cancelled() noexcept {
     cancel_operation();
 }
 
-bool listener_core::is_full() const noexcept {
-    return queue_.size() >= most_queued_connections;
-}
-
 void listener_core::request_more() noexcept {
-    if (!can_request()) {
-        return;
+    if (can_request()) {
+        accept_.accepted = nullptr;
+        submit(accept_);
     }
-    if (loop_.backend().capabilities().accept_stream) {
-        submit(stream_);
-        return;
-    }
-    once_.accepted = nullptr;
-    submit(once_);
 }
 
 void listener_core::take_result(const op& ended) noexcept {
-    if (ended.kind == op_kind::accept && ended.result >= 0) {
-        add(*once_.accepted);
-    } else if (ended.result < 0 && ended.result != -ECANCELED && !is_of_one_connection(ended.result)) {
+    if (ended.result >= 0) {
+        PHOENIX_ASSERT(accepted_ == nullptr, "a listener accepts again only after its connection was taken");
+        accepted_ = accept_.accepted;
+        if (is_stopped()) {
+            drop_accepted();
+        }
+    } else if (ended.result != -ECANCELED && !is_of_one_connection(ended.result)) {
         failure_ = ended.result;
     }
 }
 
-void listener_core::add(handle& connection) noexcept {
-    if (is_stopped()) {
-        loop_.backend().release(connection, false);
-        return;
+void listener_core::drop_accepted() noexcept {
+    if (accepted_ != nullptr) {
+        loop_.backend().release(*std::exchange(accepted_, nullptr), false);
     }
-    queue_.push_back(&connection);
-    has_arrived();
-}
-
-void listener_core::arrived(accept_stream_op& self, handle& connection) noexcept {
-    static_cast<listener_core&>(static_cast<own<accept_stream_op>&>(self).source).add(connection);
 }
 
 void listener_core::abandon() noexcept {
     loop_.assert_here();
     if (!loop_.backend().is_usable()) [[unlikely]] {
         // A forked child leaks this object, since its operations belong to the parent and never complete here.
-        for (handle* const each : queue_) {
-            loop_.backend().release(*each, false);
-        }
+        drop_accepted();
         loop_.backend().release(source_, false);
         return;
     }
     loop_.backend().stop_listening(source_);
     loop_.linger_begins();
     stop_waiter(make_error_code(errc::closed));
-    while (!queue_.empty()) {
-        loop_.backend().release(*queue_.front(), false);
-        queue_.pop_front();
-    }
+    drop_accepted();
     cancel_operation();
     finish_if_done();
 }

@@ -7,8 +7,6 @@
 #include <phoenix/net/op.hpp>
 #include <phoenix/net/socket_options.hpp>
 
-#include <deque>
-
 namespace phoenix::net::detail {
 
 class listener_core final : public arrival_source, public pooled {
@@ -19,7 +17,7 @@ public:
 
     [[nodiscard]] const stream_options& accepted_options() const noexcept { return accepted_options_; }
 
-    [[nodiscard]] bool is_ready() const noexcept override { return !queue_.empty() || failure_ != 0; }
+    [[nodiscard]] bool is_ready() const noexcept override { return accepted_ != nullptr || failure_ != 0; }
 
     /// Returns the next connection, or throws the error of accept. Precondition: is_ready().
     [[nodiscard]] handle& take();
@@ -33,19 +31,16 @@ private:
     void request_more() noexcept override;
     void take_result(const op& ended) noexcept override;
     void wait_was_cancelled() noexcept override;
-    [[nodiscard]] bool is_full() const noexcept override;
     void finish_if_done() noexcept override;
 
-    static void arrived(accept_stream_op& self, handle& connection) noexcept;
-
-    void add(handle& connection) noexcept;
+    void drop_accepted() noexcept;
 
     handle& source_;
     const stream_options accepted_options_;
     int failure_ = 0;
-    std::deque<handle*> queue_;
-    own<accept_stream_op> stream_;
-    own<accept_op> once_;
+    /// The connection that no coroutine has taken yet. Further ones wait in the kernel's backlog.
+    handle* accepted_ = nullptr;
+    own<accept_op> accept_;
 };
 
 } // namespace phoenix::net::detail

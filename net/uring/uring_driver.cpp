@@ -17,6 +17,7 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <sys/types.h>
@@ -37,7 +38,24 @@ public:
     explicit uring_handle(int descriptor) noexcept : descriptor(descriptor) {}
 
     const int descriptor;
+    /// Only for listeners: an epoll instance that contains the socket. The ring polls it instead of the socket. An
+    /// operation keeps its file open, and the kernel cancels the operations of a dead process only some 10 ms later. A
+    /// restarted program would find its address in use. An epoll instance does not keep its members open.
+    detail::owned_fd watcher;
 };
+
+/// Creates the watcher of a listener, unless it has one. Returns 0, or a negated errno.
+[[nodiscard]] int watch(uring_handle& listener) noexcept {
+    if (!listener.watcher) {
+        detail::owned_fd watcher(::epoll_create1(EPOLL_CLOEXEC));
+        epoll_event readable{.events = EPOLLIN, .data = {}};
+        if (!watcher || ::epoll_ctl(watcher.get(), EPOLL_CTL_ADD, listener.descriptor, &readable) != 0) {
+            return -errno;
+        }
+        listener.watcher = std::move(watcher);
+    }
+    return 0;
+}
 
 int descriptor_of(const op& operation) noexcept {
     return static_cast<const uring_handle&>(*operation.target).descriptor;
@@ -146,11 +164,19 @@ public:
     void give_up() noexcept override;
 
     [[nodiscard]] const driver_capabilities& capabilities() const noexcept override {
-        static constexpr driver_capabilities all{.name = "uring", .recv_stream = true, .accept_stream = true};
+        static constexpr driver_capabilities all{.name = "uring", .recv_stream = true};
         return all;
     }
 
     handle& attach(int descriptor) override { return *new uring_handle(descriptor); }
+
+    void release(handle& target, bool reset) noexcept override {
+        if (!is_usable()) [[unlikely]] {
+            // A forked child never deletes the handle.
+            static_cast<uring_handle&>(target).watcher.reset();
+        }
+        kernel_driver::release(target, reset);
+    }
 
     void stop_listening(handle& target) noexcept override {
         detail::stop_listening(native_descriptor(target));
@@ -195,7 +221,10 @@ private:
 
     void close(handle& target) noexcept override;
 
+    [[nodiscard]] bool submit_accept(accept_op& operation) noexcept;
+    [[nodiscard]] int try_accept(accept_op& operation) noexcept;
     [[nodiscard]] bool submit_file(file_op& operation) noexcept;
+    void start(op& operation, io_uring_sqe& entry) noexcept;
     [[nodiscard]] io_uring_sqe& next_entry() noexcept;
     void submit_closes() noexcept;
     void close_without_ring() noexcept;
@@ -218,7 +247,6 @@ private:
     void reap() noexcept;
     void complete_eager() noexcept;
     void received(recv_stream_op& operation, int result, std::uint32_t flags) noexcept;
-    void accepted(accept_stream_op& operation, int result, std::uint32_t flags) noexcept;
     void sent(send_op& operation, int result) noexcept;
     void handle_completion(const io_uring_cqe& entry) noexcept;
 
@@ -269,6 +297,9 @@ bool uring_driver::submit(op& operation) noexcept {
     if (is_file_kind(operation.kind)) {
         return submit_file(static_cast<file_op&>(operation));
     }
+    if (operation.kind == op_kind::accept) {
+        return submit_accept(static_cast<accept_op&>(operation));
+    }
     const int descriptor = descriptor_of(operation);
     if (operation.kind == op_kind::shutdown) {
         // Calls shutdown() directly: io_uring would run it on a worker thread, racing with later operations.
@@ -309,12 +340,6 @@ bool uring_driver::submit(op& operation) noexcept {
         }
         break;
     }
-    case op_kind::accept:
-        ::io_uring_prep_accept(&entry, descriptor, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK);
-        break;
-    case op_kind::accept_stream:
-        ::io_uring_prep_multishot_accept(&entry, descriptor, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK);
-        break;
     case op_kind::connect: {
         const endpoint& peer = static_cast<connect_op&>(operation).peer;
         ::io_uring_prep_connect(&entry, descriptor, peer.data(), peer.size());
@@ -323,10 +348,38 @@ bool uring_driver::submit(op& operation) noexcept {
     default:
         break;
     }
+    start(operation, entry);
+    return false;
+}
+
+void uring_driver::start(op& operation, io_uring_sqe& entry) noexcept {
     ::io_uring_sqe_set_data(&entry, &operation);
     operation.state = op_state::in_flight;
     operation_begins(operation.target);
+}
+
+bool uring_driver::submit_accept(accept_op& operation) noexcept {
+    if (const int result = try_accept(operation); result != -EAGAIN) {
+        return done_inline(operation, result);
+    }
+    auto& listener = static_cast<uring_handle&>(*operation.target);
+    if (const int result = watch(listener); result != 0) {
+        return done_inline(operation, result);
+    }
+    io_uring_sqe& entry = next_entry();
+    ::io_uring_prep_poll_add(&entry, listener.watcher.get(), POLLIN);
+    start(operation, entry);
     return false;
+}
+
+int uring_driver::try_accept(accept_op& operation) noexcept {
+    const int connection =
+        ::accept4(descriptor_of(operation), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    if (connection < 0) {
+        return -errno;
+    }
+    operation.accepted = &attach(connection);
+    return 0;
 }
 
 bool uring_driver::submit_file(file_op& operation) noexcept {
@@ -342,10 +395,8 @@ bool uring_driver::submit_file(file_op& operation) noexcept {
     }
     io_uring_sqe& entry = next_entry();
     prepare_file_entry(entry, operation);
-    ::io_uring_sqe_set_data(&entry, &operation);
-    operation.state = op_state::in_flight;
+    start(operation, entry);
     ++files_in_kernel_;
-    operation_begins(operation.target);
     return false;
 }
 
@@ -443,7 +494,7 @@ void uring_driver::turn(monotonic_time deadline) {
 }
 
 void uring_driver::give_up() noexcept {
-    // Reap first: pending completions may hold the descriptors of accepted connections, and these must not leak.
+    // Reap first: pending completions may hold the descriptors of opened files, and these must not leak.
     reap();
     // The kernel may continue an operation on a file after the ring is closed. It would then use memory that the loop
     // has freed.
@@ -547,17 +598,11 @@ void uring_driver::handle_completion(const io_uring_cqe& entry) noexcept {
     case op_kind::recv_stream:
         received(static_cast<recv_stream_op&>(operation), entry.res, entry.flags);
         break;
-    case op_kind::accept_stream:
-        accepted(static_cast<accept_stream_op&>(operation), entry.res, entry.flags);
-        break;
     case op_kind::send:
         sent(static_cast<send_op&>(operation), entry.res);
         break;
     case op_kind::accept:
-        if (entry.res >= 0) {
-            static_cast<accept_op&>(operation).accepted = &attach(entry.res);
-        }
-        complete(operation, entry.res);
+        complete(operation, entry.res < 0 ? entry.res : try_accept(static_cast<accept_op&>(operation)));
         break;
     case op_kind::open_file:
         if (entry.res >= 0) {
@@ -588,15 +633,6 @@ void uring_driver::received(recv_stream_op& operation, int result, std::uint32_t
         }
     } else if (result == -ENOBUFS) {
         buffers_.note_demand(operation.target);
-    }
-    if ((flags & IORING_CQE_F_MORE) == 0) {
-        complete(operation, result);
-    }
-}
-
-void uring_driver::accepted(accept_stream_op& operation, int result, std::uint32_t flags) noexcept {
-    if (result >= 0) {
-        operation.arrived(operation, attach(result));
     }
     if ((flags & IORING_CQE_F_MORE) == 0) {
         complete(operation, result);

@@ -565,7 +565,7 @@ BOOST_AUTO_TEST_CASE(the_trace_of_file_operations_does_not_depend_on_the_compile
         all.add_node([&done](sim::node& self) { return work_on_files(self, done); });
     }
     all.run_for(200ms);
-    BOOST_TEST(all.trace_hash() == 14'078'422'545'173'485'170U);
+    BOOST_TEST(all.trace_hash() == 2'062'879'362'051'683'897U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -1,5 +1,7 @@
+#include <phoenix/net/detail/socket.hpp>
 #include <phoenix/net/when_any.hpp>
 
+#include "child.hpp"
 #include "suite.hpp"
 #include "talk.hpp"
 
@@ -7,9 +9,12 @@
 
 #include <array>
 #include <cerrno>
+#include <csignal>
 #include <cstddef>
 #include <string>
 #include <system_error>
+
+#include <sys/socket.h>
 
 namespace phoenix::net::conformance {
 
@@ -142,7 +147,40 @@ task<> listen_for_each_family() {
     BOOST_TEST(ends == "127.0.0.1:1 to 127.0.0.1:2");
 }
 
+task<> be_killed_soon() {
+    co_await turns(3);
+    ::raise(SIGKILL);
+}
+
+task<> accept_until_killed(endpoint at) {
+    loop& here = co_await this_loop();
+    listener door(here, at);
+    co_await when_any(accept_and_drop(door), be_killed_soon());
+}
+
+task<> listen_at(endpoint at) {
+    loop& here = co_await this_loop();
+    BOOST_TEST(code_of_listening(here, at) == std::error_code());
+}
+
+/// Returns a socket that keeps the kernel from giving its port to other programs. Listeners can still use the port.
+detail::owned_fd reserve_port() {
+    detail::owned_fd socket = detail::open_stream_socket(address_family::v4);
+    const int on = 1;
+    BOOST_REQUIRE(::setsockopt(socket.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0);
+    BOOST_REQUIRE(::bind(socket.get(), first_v4.data(), first_v4.size()) == 0);
+    return socket;
+}
+
 } // namespace
+
+CONFORMANCE_CASE(the_address_of_a_killed_process_is_free_at_once, needs_kernel) {
+    const detail::owned_fd reserved = reserve_port();
+    const endpoint at = detail::local_endpoint(reserved.get());
+    const std::string end = in_child([&] { row.open(loop_options())->run(accept_until_killed(at)); });
+    BOOST_TEST(end == "the child was killed by signal 9");
+    row.open(loop_options())->run(listen_at(at));
+}
 
 CONFORMANCE_CASE(listeners_at_two_addresses_can_have_the_same_port, needs_nothing) {
     row.open(loop_options())->run(listen_at_two_addresses());
