@@ -18,6 +18,7 @@ import signal
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 
@@ -75,10 +76,11 @@ class Link:
     processes in the namespaces are killed, and the namespaces are removed."""
 
     def __init__(self, program):
-        self.program = program
+        self.program = os.path.abspath(program)
         name = f"phoenix-{os.getpid()}-{id(self):x}"
         self.spaces = {"client": f"{name}-client", "server": f"{name}-server"}
         self.processes = []
+        self.folder = tempfile.TemporaryDirectory(prefix="phoenix-") # for the data of programs that are killed
 
     def __enter__(self):
         try:
@@ -96,6 +98,7 @@ class Link:
             process.wait()
         for space in self.spaces.values():
             quietly("ip", "netns", "del", space)
+        self.folder.cleanup()
 
     def make(self):
         client, server = self.spaces.values()
@@ -126,7 +129,7 @@ class Link:
         """Starts a program in a namespace. Its output and errors are read from `stdout` of the returned process."""
         made = subprocess.Popen([*ENDS_WITH_US, "ip", "netns", "exec", self.spaces[side], *map(str, command)],
                                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                text=True, start_new_session=True)
+                                text=True, start_new_session=True, cwd=self.folder.name)
         self.processes.append(made)
         return made
 
