@@ -190,15 +190,20 @@ template <decomposable T>
     }
 }
 
+// The next two functions have explicit instantiations. They must not be constrained: clang 19 puts a constraint into
+// the name of the symbol, and g++ 12 does not.
+
 /// Writes the digest of a state in canonical bytes.
-template <decomposable T>
+template <class T>
 void encode_digest(byte_writer& out, const T& value, std::uint64_t seed) {
+    static_assert(decomposable<T>);
     encode(out, digest(value, seed));
 }
 
 /// Decodes a replica's digest, and writes the delta that the replica lacks. Throws decode_error for invalid bytes.
-template <decomposable T>
+template <class T>
 void encode_delta_since(byte_writer& out, const T& value, std::span<const std::byte> digest) {
+    static_assert(decomposable<T>);
     encode(out, value.delta_since(decode<typename T::digest_type>(digest)));
 }
 

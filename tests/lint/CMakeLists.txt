@@ -55,9 +55,16 @@ endif()
 
 # Installs this build, and builds a program that uses only find_package(phoenix).
 if(PHOENIX_INSTALL)
+  # The Debian packages come from g++ 12, and serve users of clang too.
+  set(other_compiler "")
+  find_program(PHOENIX_OTHER_COMPILER clang++-19)
+  if(PHOENIX_OTHER_COMPILER AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13
+     AND NOT CMAKE_CROSSCOMPILING)
+    set(other_compiler --other-compiler "${PHOENIX_OTHER_COMPILER}")
+  endif()
   phoenix_command_test(lint/package "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/package/try_package.py"
     --cmake "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --compiler "${CMAKE_CXX_COMPILER}"
-    --work "${CMAKE_CURRENT_BINARY_DIR}/package")
+    --work "${CMAKE_CURRENT_BINARY_DIR}/package" ${other_compiler})
   phoenix_command_test(lint/service "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/service/try_service.py"
     "${PROJECT_BINARY_DIR}" "-DCMAKE_CXX_COMPILER=${CMAKE_CXX_COMPILER}")
   # lint/package deletes and rebuilds a library.

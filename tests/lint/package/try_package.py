@@ -20,6 +20,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     for option in ("--cmake", "--build", "--compiler", "--work"):
         parser.add_argument(option, required=True)
+    parser.add_argument("--other-compiler", help="a compiler whose programs must link with this build too")
     options = parser.parse_args()
 
     work = Path(options.work)
@@ -70,11 +71,24 @@ phoenix::net::task<> wait() { while (!co_await is_ready()) {} }
 
 def try_pkg_config(options, prefix, program):
     """Builds the first program of the README with the flags from pkg-config alone."""
+    # A type with a name is instantiated in the program, which then needs the explicit instantiations of the libraries.
+    named = program.with_name("named.cpp")
+    named.write_text("""#include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/replication/types.hpp>
+using namespace phoenix::replication;
+void add_named(type_registry& types) {
+    types.add<set<std::string>>("guests");
+    types.add<phoenix::crdt::or_set<std::string>>("tags");
+    types.add<counter>("visits");
+    types.add<phoenix::crdt::pn_counter>("stock");
+}
+""")
     folder = next(prefix.rglob("phoenix_replication.pc")).parent
     search = os.pathsep.join(filter(None, [str(folder), os.environ.get("PKG_CONFIG_PATH")]))
     flags = subprocess.run(["pkg-config", "--cflags", "--libs", "phoenix_replication"], check=True, text=True,
                            stdout=subprocess.PIPE, env={**os.environ, "PKG_CONFIG_PATH": search}).stdout
-    run(options.compiler, "-std=c++20", Path(__file__).parents[3] / "examples/hits.cpp", "-o", program, *shlex.split(flags))
+    run(options.other_compiler or options.compiler, "-std=c++20", Path(__file__).parents[3] / "examples/hits.cpp", named,
+        "-o", program, *shlex.split(flags))
 
 
 def try_net_only(options, build):
