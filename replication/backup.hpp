@@ -8,10 +8,10 @@
 // A restore makes new writes, so earlier removals cannot undo it. It never restores members or the keys of a Raft group
 // that have a deadline, such as locks, and it lowers no revision. See docs/operating/disks.md.
 //
-// The types counter, set<std::string>, value<std::string> and map<std::string, std::string> can always be restored. So
-// can the groups of node::open_kv(), and all fields with a plain value or a `restorable` type (types.hpp). Other objects
-// and groups need enable_restore(). Use these functions on the loop's thread, while the node runs. A node runs one
-// backup or restore at a time; further ones wait.
+// A restore writes the objects and fields of all default types (types.hpp), of types that cannot be removed, and of types
+// with restore_traits. It also writes fields with a plain value, and the groups of node::open_kv(). Other groups need
+// enable_restore(). Use these functions on the loop's thread, while the node runs. A node runs one backup or restore at
+// a time; further ones wait.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -110,56 +110,8 @@ struct group_restorer {
 /// Lets this node restore a Raft group.
 void enable_restore(node& member, const std::string& group, group_restorer restorer);
 
-/// Lets this node restore the objects of a type. For objects in keyspaces, call it on all members.
+/// Restores the objects of a type with a function that can do more than restore_traits, such as check their keys. For
+/// objects in keyspaces, call it on all members.
 void enable_restore(node& member, const object_type& type, object_restorer restorer);
-
-namespace detail {
-
-inline constexpr const char* not_replaceable = "it cannot be overwritten, since its type cannot be removed";
-
-template <restorable T>
-[[nodiscard]] std::string restore_object(const restore_target& to, const stored_object& saved) {
-    const stored_type<T>& whole = typed_object<stored_type<T>>::from(saved).state();
-    object<T> target(to.objects, to.changes, std::string(saved.key()));
-    if constexpr (crdt::removable<stored_type<T>>) {
-        target.remove();
-    } else if (!crdt::is_bottom(target.read())) {
-        return not_replaceable;
-    }
-    const auto write = [&]<class Content>(const Content& content) {
-        target.update([&](Content& state, const crdt::replica_id& here) {
-            Content delta;
-            write_again(to.objects, state, here, delta, content);
-            return delta;
-        });
-    };
-    if constexpr (expirable<stored_type<T>>) {
-        write(whole.value());
-        if (whole.deadline() != stored_type<T>::never) {
-            target.expire_at(whole.deadline());
-        }
-    } else {
-        write(whole);
-    }
-    return {};
-}
-
-template <restorable T>
-[[nodiscard]] object_restorer default_restorer() {
-    return {&restore_object<T>, is_restore_idempotent<T>()};
-}
-
-} // namespace detail
-
-/// Like the function above, for any set, value or map, as in `enable_restore<set<int>>(node)`; for a type that cannot
-/// be removed; and for a type with restore_traits (types.hpp).
-template <crdt::delta_crdt T>
-void enable_restore(node& member) {
-    static_assert(restorable<T>, "a restore must write a removable type again: specialize restore_traits");
-    if constexpr (restorable<T>) {
-        type_registry::declare_opened<T>();
-        enable_restore(member, member.objects().types().at<stored_type<T>>(), detail::default_restorer<T>());
-    }
-}
 
 } // namespace phoenix::replication

@@ -51,16 +51,6 @@ using checked = typename check_element<Element>::type;
 template <class Value>
 using register_store = crdt::causal_register_store<checked<Value>>;
 
-/// Like crdt::edit(). If T has a `timed_editor`, passes that to `edit`, with the time of `clock.stamp()`.
-template <class T, class Clock, class Edit>
-void edit_with_clock(Clock& clock, T& state, const crdt::replica_id& here, T& delta, Edit&& edit) {
-    if constexpr (requires { typename T::timed_editor; }) {
-        state.edit(here, delta, [&](auto editor) { edit(typename T::timed_editor(editor, clock.stamp())); });
-    } else {
-        crdt::edit(state, here, delta, std::forward<Edit>(edit));
-    }
-}
-
 } // namespace detail
 
 /// A signed 64-bit count, which is read with value(). Its editor has increment(amount), decrement(amount) and reset().
@@ -224,19 +214,6 @@ private:
     [[nodiscard]] typename content::view view() const noexcept { return {this->store(), this->context()}; }
 };
 
-/// Tells a restore (backup.hpp) how to write the content of a saved T again. A removable type needs this, since the
-/// removal would cancel a join with the saved state. Specialize it for a type of your own:
-///
-///   template <>
-///   struct phoenix::replication::restore_traits<cart> {
-///       static constexpr bool is_idempotent = true;     // no harm is done if two nodes write the same content
-///       static void write(auto editor, const cart& saved) { ... }
-///   };
-///
-/// The editor belongs to an empty state. For a type without an editor, write(state, writer, saved) returns the delta.
-template <class T>
-struct restore_traits;
-
 template <>
 struct restore_traits<counter> {
     static constexpr bool is_idempotent = false;
@@ -284,41 +261,6 @@ struct restore_traits<map<Key, Value>> {
         }
     }
 };
-
-/// A type that a restore can write. One that cannot be removed is joined with its saved state.
-template <class T>
-concept restorable = !crdt::removable<T> || requires { restore_traits<T>::is_idempotent; };
-
-namespace detail {
-
-template <restorable T>
-[[nodiscard]] constexpr bool is_restore_idempotent() noexcept {
-    if constexpr (crdt::removable<T>) {
-        return restore_traits<T>::is_idempotent;
-    }
-    return true;
-}
-
-/// Replaces the content of `state` by that of `saved`, and joins the change into `delta`.
-template <restorable T, class Clock>
-void write_again(Clock& clock, T& state, const crdt::replica_id& here, T& delta, const T& saved) {
-    if constexpr (!crdt::removable<T>) {
-        state.join(saved);
-        delta.join(saved);
-    } else {
-        if (!state.is_removed()) {
-            delta.join(state.remove_all(here));
-        }
-        if constexpr (has_editor<T>) {
-            edit_with_clock(clock, state, here, delta,
-                            [&saved](auto editor) { restore_traits<T>::write(editor, saved); });
-        } else {
-            delta.join(restore_traits<T>::write(state, here, saved));
-        }
-    }
-}
-
-} // namespace detail
 
 // Registering a type instantiates most of its code. For the common types, types.cpp does this once.
 extern template void type_registry::add<counter>(durability);

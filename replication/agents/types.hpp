@@ -31,29 +31,3 @@ template <class Entry, class = replication::detail::checked<Entry>>
 using log = crdt::append_log<Entry>;
 
 } // namespace phoenix::replication::agents
-
-namespace phoenix::replication {
-
-template <>
-struct restore_traits<agents::flag> {
-    static constexpr bool is_idempotent = true;
-
-    static void write(auto editor, const agents::flag& saved) {
-        if (saved.is_enabled()) {
-            editor.enable();
-        }
-    }
-};
-
-template <class Entry>
-struct restore_traits<crdt::append_log<Entry>> {
-    static constexpr bool is_idempotent = false;
-
-    static void write(auto editor, const crdt::append_log<Entry>& saved) {
-        for (const Entry& each : saved) {
-            editor.append(each);
-        }
-    }
-};
-
-} // namespace phoenix::replication

@@ -8,14 +8,13 @@ namespace phoenix::replication::detail {
 
 namespace {
 
-template <class... Types>
-void add_default_restorers(const type_registry& types, std::map<std::uint64_t, object_restorer>& to) {
-    const auto add = [&to](const object_type* type, object_restorer (*make)()) {
-        if (type != nullptr && !to.contains(type->id())) {
-            to.emplace(type->id(), make());
-        }
-    };
-    (add(types.find<stored_type<Types>>(), &default_restorer<Types>), ...);
+[[nodiscard]] std::string write_by_traits(const restore_target& target, const stored_object& saved) {
+    const stored_object* const found = target.objects.find_object(saved.type(), saved.key());
+    if (!saved.type().is_removable() && found != nullptr && !found->is_removed()) {
+        return "it cannot be overwritten, since its type cannot be removed";
+    }
+    target.objects.write_again(saved);
+    return {};
 }
 
 [[nodiscard]] std::unique_ptr<stored_object> decode_saved(const object_type& type,
@@ -35,8 +34,6 @@ void add_default_restorers(const type_registry& types, std::map<std::uint64_t, o
 void backup_catalog::restore(const restore_target& target, std::span<const std::byte> objects,
                              const restore_rules& rules, restore_result& counts) {
     object_store& store = target.objects;
-    add_default_restorers<counter, set<std::string>, value<std::string>, map<std::string, std::string>>(
-        store.types(), object_restorers);
     for (crdt::byte_reader in(objects); in.remaining() > 0;) {
         const saved_object saved = saved_object::read(in);
         const object_type* const type = store.types().find(saved.type);
@@ -46,6 +43,9 @@ void backup_catalog::restore(const restore_target& target, std::span<const std::
         }
         const std::unique_ptr<stored_object> copy = decode_saved(*type, saved);
         const stored_object* const found = store.find_object(*type, saved.key);
+        if (type->is_restorable()) {
+            object_restorers.try_emplace(type->id(), write_by_traits, type->is_restore_idempotent());
+        }
         const auto restorer = object_restorers.find(type->id());
         const std::uint64_t now = store.wall_time();
         std::string obstacle;
@@ -54,7 +54,7 @@ void backup_catalog::restore(const restore_target& target, std::span<const std::
         } else if (!rules.overwrite && found != nullptr && !found->is_removed() && !found->is_expired(now)) {
             ++counts.present;
         } else if (restorer == object_restorers.end()) {
-            obstacle = "it needs enable_restore()";
+            obstacle = "it needs restore_traits";
         } else if (!restorer->second.is_idempotent && !rules.members.is_complete()) {
             obstacle = needs_all_members;
         } else if (saved.state.size() > store.delta_bytes_max()) {

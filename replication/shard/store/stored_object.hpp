@@ -8,6 +8,7 @@
 
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/heap_meter.hpp>
+#include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/short_string.hpp>
 #include <phoenix/crdt/slice.hpp>
 
@@ -32,6 +33,14 @@ public:
 
 /// The two writes of a fold (crdt::foldable).
 enum class fold_step : std::uint8_t { prepare, complete };
+
+/// The time of a write: the cluster time in microseconds since 1970, and a result of object_store::stamp().
+struct fixed_time {
+    std::uint64_t wall_us = 0;
+    crdt::timestamp issued = {};
+
+    [[nodiscard]] crdt::timestamp stamp() const noexcept { return issued; }
+};
 
 class stored_object {
 public:
@@ -128,6 +137,10 @@ public:
 
     /// Adds the change to `effect` if that is not null.
     virtual void remove_all(const crdt::replica_id& here, object_delta* effect) = 0;
+
+    /// See object_store::write_again(). Adds the change to `effect` if that is not null.
+    virtual void write_again(const stored_object& saved, const fixed_time& now, const crdt::replica_id& here,
+                             object_delta* effect) = 0;
 
     /// Returns a copy with all removals, and with only the live data that `writers` wrote. It has no pending changes.
     /// Returns null if the type is not removable.

@@ -55,6 +55,9 @@ public:
         bool is_foldable;
         bool is_expirable;
         bool keeps_tombstones;
+        bool is_removable;
+        bool is_restorable;
+        bool is_restore_idempotent;
     };
 
     object_type(std::string name, std::uint32_t version, durability kept, const traits& of, std::string shape,
@@ -78,6 +81,13 @@ public:
     [[nodiscard]] bool is_expirable() const noexcept { return traits_.is_expirable; }
 
     [[nodiscard]] bool keeps_tombstones() const noexcept { return traits_.keeps_tombstones; }
+
+    [[nodiscard]] bool is_removable() const noexcept { return traits_.is_removable; }
+
+    /// See restore_traits.
+    [[nodiscard]] bool is_restorable() const noexcept { return traits_.is_restorable; }
+
+    [[nodiscard]] bool is_restore_idempotent() const noexcept { return traits_.is_restore_idempotent; }
 
     /// The type's number on the wire (core/type_id.hpp).
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
@@ -269,12 +279,16 @@ private:
                 std::unique_ptr<const type_conversion> conversion) {
         using state = stored_type<T>;
         using content = typename described<T>::type;
+        using part = typename detail::restored_part<state>::type;
         const object_type::traits traits{&tag<state>,
                                          sizeof(typed_object<state>),
                                          crdt::has_extensible_fields<content>,
                                          crdt::foldable<state>,
                                          expirable<state>,
-                                         crdt::keeps_tombstones<state>};
+                                         crdt::keeps_tombstones<state>,
+                                         crdt::removable<state>,
+                                         restorable<part>,
+                                         detail::is_restore_idempotent<part>()};
         insert(std::unique_ptr<const object_type>(new type_of<state>(
             std::move(name), version, kept, traits, detail::shape_of<content>(), std::move(conversion))));
     }

@@ -1,6 +1,7 @@
 // The implementation of stored_object for one C++ type.
 #pragma once
 
+#include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/core/assign_in_place.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
@@ -18,6 +19,10 @@
 #include <type_traits>
 #include <utility>
 #include <vector>
+
+namespace phoenix::crdt {
+class enable_wins_flag;
+}
 
 namespace phoenix::replication {
 
@@ -59,6 +64,93 @@ struct stored_type_of<T> : std::type_identity<crdt::expiring<T>> {};
 /// `static constexpr bool is_expiring = true`, as the default types do, and otherwise a T.
 template <class T>
 using stored_type = typename stored_type_of<T>::type;
+
+/// Tells a restore (backup.hpp) how to write the content of a saved T again. A removable type needs this, since the
+/// removal would cancel a join with the saved state. Specialize it in the header that defines your type:
+///
+///   template <>
+///   struct phoenix::replication::restore_traits<cart> {
+///       static constexpr bool is_idempotent = true;     // no harm is done if two nodes write the same content
+///       static void write(auto editor, const cart& saved) { ... }
+///   };
+///
+/// The editor belongs to an empty state. For a type without an editor, write(state, writer, saved) returns the delta.
+template <class T>
+struct restore_traits;
+
+template <>
+struct restore_traits<crdt::enable_wins_flag> {
+    static constexpr bool is_idempotent = true;
+
+    static void write(auto editor, const auto& saved) {
+        if (saved.is_enabled()) {
+            editor.enable();
+        }
+    }
+};
+
+template <class Entry>
+struct restore_traits<crdt::append_log<Entry>> {
+    static constexpr bool is_idempotent = false;
+
+    static void write(auto editor, const crdt::append_log<Entry>& saved) {
+        for (const Entry& each : saved) {
+            editor.append(each);
+        }
+    }
+};
+
+/// A type that a restore can write. One that cannot be removed is joined with its saved state.
+template <class T>
+concept restorable = !crdt::removable<T> || requires { restore_traits<T>::is_idempotent; };
+
+namespace detail {
+
+/// Like crdt::edit(). If T has a `timed_editor`, passes that to `edit`, with the time of `clock.stamp()`.
+template <class T, class Clock, class Edit>
+void edit_with_clock(Clock& clock, T& state, const crdt::replica_id& here, T& delta, Edit&& edit) {
+    if constexpr (requires { typename T::timed_editor; }) {
+        state.edit(here, delta, [&](auto editor) { edit(typename T::timed_editor(editor, clock.stamp())); });
+    } else {
+        crdt::edit(state, here, delta, std::forward<Edit>(edit));
+    }
+}
+
+template <class T>
+[[nodiscard]] constexpr bool is_restore_idempotent() noexcept {
+    if constexpr (crdt::removable<T> && restorable<T>) {
+        return restore_traits<T>::is_idempotent;
+    }
+    return true;
+}
+
+/// The part of a stored_type that a restore writes.
+template <class T>
+struct restored_part : std::type_identity<T> {};
+
+template <class T>
+struct restored_part<crdt::expiring<T>> : std::type_identity<T> {};
+
+/// Replaces the content of `state` by that of `saved`, and joins the change into `delta`.
+template <restorable T, class Clock>
+void write_again(Clock& clock, T& state, const crdt::replica_id& here, T& delta, const T& saved) {
+    if constexpr (!crdt::removable<T>) {
+        state.join(saved);
+        delta.join(saved);
+    } else {
+        if (!state.is_removed()) {
+            delta.join(state.remove_all(here));
+        }
+        if constexpr (has_editor<T>) {
+            edit_with_clock(clock, state, here, delta,
+                            [&saved](auto editor) { restore_traits<T>::write(editor, saved); });
+        } else {
+            delta.join(restore_traits<T>::write(state, here, saved));
+        }
+    }
+}
+
+} // namespace detail
 
 /// Pooled, since a busy store frees one of these by packing for each one that it creates.
 template <crdt::delta_crdt T>
@@ -312,6 +404,30 @@ public:
     [[gnu::cold]] void remove_all(const crdt::replica_id& here, object_delta* effect) override {
         if constexpr (crdt::removable<T>) {
             change([&](T& state, T& delta) { delta.join(state.remove_all(here)); }, effect);
+        }
+    }
+
+    [[gnu::cold]] void write_again(const stored_object& saved, const fixed_time& now,
+                                   const crdt::replica_id& here, object_delta* effect) override {
+        using part = typename detail::restored_part<T>::type;
+        if constexpr (restorable<part>) {
+            const T& whole = from(saved).state_;
+            change(
+                [&](T& state, T& delta) {
+                    if constexpr (std::is_same_v<part, T>) {
+                        detail::write_again(now, state, here, delta, whole);
+                    } else {
+                        state.update(here, now.wall_us, delta, [&](part& value, part& value_delta) {
+                            detail::write_again(now, value, here, value_delta, whole.value());
+                        });
+                        if (state.exists(now.wall_us) && state.deadline() != whole.deadline()) {
+                            delta.join(state.expire_at(here, whole.deadline()));
+                        }
+                    }
+                },
+                effect);
+        } else {
+            PHOENIX_ASSERT(false, "restore_traits must be specialized before any use of the type");
         }
     }
 

@@ -64,6 +64,9 @@ public:
                 types.add<price_map>();
                 types.add<crdt::grow_counter>("visits");
                 types.add<seat_set>("seats");
+                types.add<set<int>>();
+                types.add<map<int, double>>();
+                types.add<crdt::rw_set<int>>("tables");
             };
         }
         pass(100ms);
@@ -236,7 +239,35 @@ BOOST_AUTO_TEST_CASE(revisions_go_on_rising_in_a_new_cluster) {
     BOOST_TEST(lab.await(lab.settings().erase("lock", next)).is_ok());
 }
 
-BOOST_AUTO_TEST_CASE(a_type_is_named_until_it_opts_in) {
+BOOST_AUTO_TEST_CASE(default_types_are_restored_whatever_their_elements) {
+    backup_lab lab;
+    auto primes = lab.at(2).open<set<int>>("primes");
+    auto roots = lab.at(2).open<map<int, double>>("roots");
+    primes.update([](auto numbers) { numbers.add(7); });
+    roots.update([](auto table) { table.put(9, 3.0); });
+    roots.expire_after(1h);
+    const std::optional<std::uint64_t> deadline = roots.deadline();
+    lab.await(write_backup(lab.at(1), "/monday"));
+
+    roots.remove();
+    primes.update([](auto numbers) { numbers.add(8); });
+    primes.expire_after(1h);
+    BOOST_TEST(lab.restore({.overwrite = true}).restored == 2U);
+    BOOST_TEST((primes->contains(7) && !primes->contains(8)));
+    BOOST_TEST(!primes.deadline());
+    BOOST_TEST((roots->size() == 1U && roots.deadline() == deadline));
+}
+
+BOOST_AUTO_TEST_CASE(a_removable_type_without_restore_traits_is_named) {
+    backup_lab lab;
+    auto tables = lab.at(1).open<crdt::rw_set<int>>("hall");
+    tables.update([](auto numbers) { numbers.add(7); });
+    lab.await(write_backup(lab.at(1), "/monday"));
+    tables.remove();
+    BOOST_TEST(lab.restore().skipped.at("type tables: it needs restore_traits") == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_type_that_cannot_be_removed_is_restored_but_never_overwritten) {
     backup_lab lab;
     const auto add_visits = [](object<crdt::grow_counter>& visits, std::uint64_t amount) {
         visits.update([amount](auto& state, auto& here) { return state.increment(here, amount); });
@@ -245,11 +276,9 @@ BOOST_AUTO_TEST_CASE(a_type_is_named_until_it_opts_in) {
     add_visits(visits, 3);
     lab.await(write_backup(lab.at(1), "/monday"));
     const std::vector<std::byte> file = lab.await(load_whole_file("/monday"));
-    BOOST_TEST(lab.restore({.overwrite = true}).skipped.at("type visits: it needs enable_restore()") == 1U);
 
     backup_lab other;
     other.await(store_whole_file("/monday", file));
-    enable_restore<crdt::grow_counter>(other.at(1));
     BOOST_TEST(other.restore().restored == 1U);
     BOOST_TEST(other.at(2).open<crdt::grow_counter>("visits")->value() == 3U);
     const std::string reason = "type visits: it cannot be overwritten, since its type cannot be removed";
@@ -258,7 +287,6 @@ BOOST_AUTO_TEST_CASE(a_type_is_named_until_it_opts_in) {
 
 BOOST_AUTO_TEST_CASE(restore_traits_undo_the_removal_of_another_type) {
     backup_lab lab;
-    enable_restore<seat_set>(lab.at(1));
     lab.at(2).open<seat_set>("row 1").update([](auto seats) { seats.add(7); });
     lab.await(write_backup(lab.at(1), "/monday"));
     lab.at(2).open<seat_set>("row 1").remove();
