@@ -8,13 +8,14 @@ namespace phoenix::replication::detail {
 
 namespace {
 
+constexpr const char* needs_traits = "it needs restore_traits";
+
 [[nodiscard]] std::string write_by_traits(const restore_target& target, const stored_object& saved) {
     const stored_object* const found = target.objects.find_object(saved.type(), saved.key());
     if (!saved.type().is_removable() && found != nullptr && !found->is_removed()) {
-        return "it cannot be overwritten, since its type cannot be removed";
+        return not_replaceable;
     }
-    target.objects.write_again(saved);
-    return {};
+    return target.objects.write_again(saved) ? "" : needs_traits;
 }
 
 [[nodiscard]] std::unique_ptr<stored_object> decode_saved(const object_type& type,
@@ -54,7 +55,7 @@ void backup_catalog::restore(const restore_target& target, std::span<const std::
         } else if (!rules.overwrite && found != nullptr && !found->is_removed() && !found->is_expired(now)) {
             ++counts.present;
         } else if (restorer == object_restorers.end()) {
-            obstacle = "it needs restore_traits";
+            obstacle = needs_traits;
         } else if (!restorer->second.is_idempotent && !rules.members.is_complete()) {
             obstacle = needs_all_members;
         } else if (saved.state.size() > store.delta_bytes_max()) {

@@ -28,6 +28,7 @@ inline constexpr net::nanoseconds backup_timeout = std::chrono::seconds(10);
 inline constexpr const char* fields_space = codec::client_subscribe::agent_fields;
 
 inline constexpr const char* needs_all_members = "it can be restored only while all members answer";
+inline constexpr const char* not_replaceable = "it cannot be overwritten, since its type cannot be removed";
 
 /// The result of calling all members at the start of a backup or a restore.
 struct attendance {

@@ -259,7 +259,6 @@ task<> until_logged(captured_log& log, std::string part) {
 /// Connects eight clients to a server whose process has too few file descriptors to accept all of them.
 task<> outlive_famine(scope& children, captured_log& log) {
     loop& here = co_await this_loop();
-    // Lower the limit before serve() starts, because io_uring reads the limit when an accept is submitted.
     allow_descriptors(12);
     listener door(here, endpoint::loopback_v4(0));
     const endpoint where = door.local_endpoint();

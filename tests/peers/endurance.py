@@ -237,8 +237,7 @@ class Run:
         self.inject_until(self.seconds)
         self.load.histories.check()
         self.summarize()
-        for samples in later:
-            expect_level(early, samples)
+        expect_level(early, later)
 
     def summarize(self):
         load, calls = self.load, self.load.histories.calls()

@@ -56,13 +56,13 @@ def describe(found):
     return f"used {found.used / MIB:.1f} MiB and resident {found.resident / MIB:.1f} MiB at minute {found.minute:.0f}"
 
 
-def expect_level(early, late):
-    """Compares each late sample with the peer's early one. The largest early sample stands in for that of a newcomer."""
+def expect_level(early, later):
+    """Compares each later sample with the peer's early one. The largest early sample stands in for that of a newcomer."""
     grown = []
-    for peer, after in sorted(late.items(), key=lambda item: item[0].number):
+    for peer, after in sorted((item for late in later for item in late.items()), key=lambda item: item[0].number):
         before = early.get(peer) or max(early.values(), key=lambda each: each.used)
         relation = "the same process" if after.process is before.process else "restarted" if peer in early else "a newcomer"
         say(f"memory of {peer.name} ({relation}): {describe(before)}; {describe(after)}")
         if after.used > before.used + USED_SLACK or after.resident > before.resident + RESIDENT_SLACK:
-            grown.append(peer.name)
+            grown.append(f"{peer.name} (minute {after.minute:.0f})")
     expect(not grown, f"expected level memory, but it has grown at {', '.join(grown)}")

@@ -603,7 +603,7 @@ void object_store::remove(std::size_t index) {
     object.remove_all(self_, delta_of(object));
 }
 
-void object_store::write_again(const stored_object& saved) {
+bool object_store::write_again(const stored_object& saved) {
     const std::unique_ptr<tentative_change> trial = begin_restricted_change(saved.type(), saved.key());
     const fixed_time now{wall_time(), stamp()};
     stored_object& object = find_or_create(saved.type(), saved.key());
@@ -611,10 +611,13 @@ void object_store::write_again(const stored_object& saved) {
     note_change(object);
     const crdt::reclaimer::scope deferring(reclaimer_);
     const notification<stored_object> at_end{*this, object};
-    object.write_again(saved, now, self_, delta_of(object));
+    const bool is_written = object.write_again(saved, now, self_, delta_of(object));
     if (trial != nullptr) {
         trial->commit();
     }
+    // The saved deadline was not computed from this node's clock, so it needs no correction.
+    deadlines_.record(object, provisional_deadlines::none, {});
+    return is_written;
 }
 
 bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {

@@ -91,7 +91,7 @@ private:
     bool retire(const crdt::replica_id&, const crdt::byte_source&, object_delta*) override { refuse(); }
     bool fold(const crdt::replica_id&, fold_step, object_delta*) override { refuse(); }
     void remove_all(const crdt::replica_id&, object_delta*) override { refuse(); }
-    void write_again(const stored_object&, const fixed_time&, const crdt::replica_id&, object_delta*) override { refuse(); }
+    bool write_again(const stored_object&, const fixed_time&, const crdt::replica_id&, object_delta*) override { refuse(); }
     void drop() override { refuse(); }
 
     // clang-format on

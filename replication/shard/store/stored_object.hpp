@@ -139,7 +139,7 @@ public:
     virtual void remove_all(const crdt::replica_id& here, object_delta* effect) = 0;
 
     /// See object_store::write_again(). Adds the change to `effect` if that is not null.
-    virtual void write_again(const stored_object& saved, const fixed_time& now, const crdt::replica_id& here,
+    virtual bool write_again(const stored_object& saved, const fixed_time& now, const crdt::replica_id& here,
                              object_delta* effect) = 0;
 
     /// Returns a copy with all removals, and with only the live data that `writers` wrote. It has no pending changes.

@@ -66,7 +66,8 @@ template <class T>
 using stored_type = typename stored_type_of<T>::type;
 
 /// Tells a restore (backup.hpp) how to write the content of a saved T again. A removable type needs this, since the
-/// removal would cancel a join with the saved state. Specialize it in the header that defines your type:
+/// removal would cancel a join with the saved state. Specialize it in a header that every user of the type
+/// includes:
 ///
 ///   template <>
 ///   struct phoenix::replication::restore_traits<cart> {
@@ -407,7 +408,7 @@ public:
         }
     }
 
-    [[gnu::cold]] void write_again(const stored_object& saved, const fixed_time& now,
+    [[gnu::cold]] bool write_again(const stored_object& saved, const fixed_time& now,
                                    const crdt::replica_id& here, object_delta* effect) override {
         using part = typename detail::restored_part<T>::type;
         if constexpr (restorable<part>) {
@@ -417,18 +418,19 @@ public:
                     if constexpr (std::is_same_v<part, T>) {
                         detail::write_again(now, state, here, delta, whole);
                     } else {
+                        // After a removal, update() writes the deadline `never`, which outlasts concurrent ones.
+                        delta.join(state.remove_all(here));
                         state.update(here, now.wall_us, delta, [&](part& value, part& value_delta) {
                             detail::write_again(now, value, here, value_delta, whole.value());
                         });
-                        if (state.exists(now.wall_us) && state.deadline() != whole.deadline()) {
+                        if (whole.deadline() != T::never && state.exists(now.wall_us)) {
                             delta.join(state.expire_at(here, whole.deadline()));
                         }
                     }
                 },
                 effect);
-        } else {
-            PHOENIX_ASSERT(false, "restore_traits must be specialized before any use of the type");
         }
+        return restorable<part>;
     }
 
     [[nodiscard, gnu::cold]] std::unique_ptr<stored_object>

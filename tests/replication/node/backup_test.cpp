@@ -86,6 +86,10 @@ public:
 
     void pass(net::nanoseconds time) { lab_.all.run_for(time); }
 
+    void isolate(std::size_t id) { lab_.all.isolate(peers_.at(id - 1)->machine()); }
+
+    void rejoin(std::size_t id) { lab_.all.rejoin(peers_.at(id - 1)->machine()); }
+
     void lose(std::size_t id) {
         lab_.all.lose_power(peers_.at(id - 1)->machine());
         pass(10s);
@@ -256,6 +260,26 @@ BOOST_AUTO_TEST_CASE(default_types_are_restored_whatever_their_elements) {
     BOOST_TEST((primes->contains(7) && !primes->contains(8)));
     BOOST_TEST(!primes.deadline());
     BOOST_TEST((roots->size() == 1U && roots.deadline() == deadline));
+}
+
+BOOST_AUTO_TEST_CASE(an_overwritten_object_outlives_a_deadline_that_the_restore_has_not_seen) {
+    backup_lab lab;
+    lab.at(1).open<set<int>>("primes").update([](auto numbers) { numbers.add(7); });
+    lab.await(write_backup(lab.at(1), "/monday"));
+    lab.isolate(3);
+    BOOST_TEST(lab.at(3).open<set<int>>("primes").expire_after(1min));
+    BOOST_TEST(lab.restore({.overwrite = true}).restored == 1U);
+    lab.rejoin(3);
+    lab.pass(2min);
+    BOOST_TEST(lab.at(3).open<set<int>>("primes")->contains(7));
+}
+
+BOOST_AUTO_TEST_CASE(another_kind_of_file_is_refused) {
+    backup_lab lab;
+    lab.await(store_whole_file("/monday", std::vector<std::byte>(4096, std::byte{'x'})));
+    BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error, [](const auto& e) {
+        return std::string(e.what()).find("another kind of file") != std::string::npos;
+    });
 }
 
 BOOST_AUTO_TEST_CASE(a_removable_type_without_restore_traits_is_named) {
