@@ -63,6 +63,15 @@ public:
 
     [[nodiscard]] std::size_t size() const noexcept { return size_; }
 
+    [[nodiscard]] std::size_t capacity() const noexcept { return capacity_; }
+
+    /// Raises the capacity to exactly `count`, unless it is that high already.
+    void reserve(std::size_t count) {
+        if (count > capacity_) {
+            move_to_heap(count);
+        }
+    }
+
     [[nodiscard]] iterator begin() noexcept { return data_; }
 
     [[nodiscard]] const_iterator begin() const noexcept { return data_; }
@@ -84,7 +93,7 @@ public:
     /// The arguments must not refer to an element of this vector. The same holds for push_back().
     template <class... Args>
     void emplace_back(Args&&... args) {
-        reserve(size_ + 1);
+        make_room(size_ + 1);
         construct_last(std::forward<Args>(args)...);
     }
 
@@ -92,7 +101,7 @@ public:
 
     iterator insert(const_iterator before, Value added) {
         const auto index = static_cast<std::size_t>(before - data_);
-        reserve(size_ + 1);
+        make_room(size_ + 1);
         if (index == size_) {
             construct_last(std::move(added));
         } else {
@@ -110,7 +119,7 @@ public:
 
     /// Appends value-initialized elements until the vector has `size` elements.
     void grow_to(std::size_t size) {
-        reserve(size);
+        make_room(size);
         while (size_ < size) {
             construct_last();
         }
@@ -130,7 +139,7 @@ public:
     }
 
 private:
-    void reserve(std::size_t size) {
+    void make_room(std::size_t size) {
         if (size > capacity_) [[unlikely]] {
             move_to_heap(std::max(size, 2 * capacity_));
         }

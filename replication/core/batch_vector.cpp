@@ -26,6 +26,7 @@ namespace {
 } // namespace
 
 batch_vector::batch_vector(const crdt::version_vector& plain) {
+    entries_.reserve(plain.size());
     for (const entry& each : plain) {
         if (each.counter < summary_min) [[likely]] {
             entries_.push_back(each);
@@ -66,6 +67,11 @@ void batch_vector::advance(const crdt::replica_id& origin, std::uint64_t number)
         return;
     }
     if (before == 0) {
+        if (size() == entries_.capacity()) {
+            // Each shard keeps several vectors per link, and all gain an entry when a node restarts. Doubling their
+            // capacity would leave up to half of this memory unused.
+            entries_.reserve(size() + std::max<std::size_t>(4, size() / 8));
+        }
         entries_.insert(begin() + index, {origin, number});
     } else {
         entries_[index].counter = number;
@@ -78,6 +84,10 @@ void batch_vector::advance(const crdt::replica_id& origin, std::uint64_t number)
 }
 
 void batch_vector::merge(const batch_vector& other) {
+    if (empty()) {
+        entries_ = other.entries_;
+        return;
+    }
     for (const auto& [origin, number] : other) {
         advance(origin, number);
     }

@@ -13,6 +13,8 @@
 #include <utility>
 #include <vector>
 
+#include <malloc.h>
+
 namespace phoenix::replication::testing {
 
 BOOST_AUTO_TEST_SUITE(retirement_test)
@@ -91,6 +93,17 @@ struct retiring_trio : sim_lab {
 };
 
 } // namespace
+
+BOOST_AUTO_TEST_CASE(a_vector_that_grows_with_each_restart_has_little_spare_capacity) {
+    batch_vector has;
+    for (std::uint64_t incarnation = 1; incarnation <= 300; ++incarnation) {
+        has.advance({1, incarnation}, 1);
+        if (has.size() >= 32) {
+            const std::size_t bytes = ::malloc_usable_size(const_cast<batch_vector::entry*>(has.begin()));
+            BOOST_TEST_REQUIRE(bytes <= has.size() * sizeof(batch_vector::entry) * 5 / 4);
+        }
+    }
+}
 
 BOOST_AUTO_TEST_CASE(a_summary_equals_exactly_the_entries_that_it_replaces) {
     batch_vector full;
