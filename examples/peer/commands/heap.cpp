@@ -267,10 +267,11 @@ net::task<> release_free_memory(net::loop* here, replication::object_store* obje
             reclaimed_at = reclaimed;
             peak = all.size();
             released_at = rebuilds;
-            may_have_gaps = true;
-            here->release_memory();
         }
         if (has_lost_data || waste.needs_trim()) {
+            // Cached buffers and live keys lie between the freed blocks, and keep their pages resident.
+            may_have_gaps = true;
+            here->release_memory();
             co_await trim_heap(here);
             waste.trimmed(wasted_bytes(*buffers));
         }
