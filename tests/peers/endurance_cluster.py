@@ -86,6 +86,9 @@ class Peer(Process):
         if not self.is_running():
             raise Failed(f"{self.name} ended with status {self.process.returncode}:\n{self.log_text()[-3000:]}")
 
+    def is_leader(self):
+        return self.ask("PHOENIX.RAFT", "STATUS").get("leader") == self.number
+
     def until_ready(self):
         until(lambda: self.expect_running() or self.get("/readyz") == "ready", f"{self.name} to pass /readyz")
 
@@ -136,8 +139,7 @@ class Members:
                 other.ask("PHOENIX.PEER", "REMOVE", peer.listen)
 
     def leader(self):
-        return until(lambda: next((peer for peer in self.peers if peer.ask("PHOENIX.RAFT", "STATUS").get("leader") == peer.number), None),
-                     "a leader")
+        return until(lambda: next((peer for peer in self.peers if peer.is_leader()), None), "a leader")
 
     def obstacle(self):
         """Returns the reason why the cluster has not settled, or None."""

@@ -3,6 +3,7 @@
 The Raft log is in memory. It grows to 100,000 entries, and is then replaced by a snapshot. A modest load needs most of
 an hour for that, so the log would look like a leak. Each measurement therefore writes consensus keys until the peer has
 just taken a snapshot. The peers receive these writes in turn, so that all have the same buffers in each measurement.
+The leader uses about 0.8 MiB more than a follower, so the output names it.
 """
 
 import itertools
@@ -18,7 +19,7 @@ MIB = 1 << 20
 # A later figure may exceed the early one by this much. The resident size also depends on fragmentation.
 USED_SLACK, RESIDENT_SLACK = 2 * MIB, 12 * MIB
 
-Sample = namedtuple("Sample", "process minute used resident")
+Sample = namedtuple("Sample", "process minute used resident is_leader")
 
 
 def snapshot_index(peer):
@@ -29,7 +30,7 @@ def sample(peer, minute):
     """Returns the lowest of a few readings, since buffers come and go."""
     readings = [time.sleep(0.5) or (peer.info("memory")["used_memory"], peer.memory_bytes()) for _ in range(6)]
     used, resident = map(min, zip(*readings))
-    return Sample(peer.process, minute, used, resident)
+    return Sample(peer.process, minute, used, resident, peer.is_leader())
 
 
 def measure(peers, minute):
@@ -53,7 +54,8 @@ def measure(peers, minute):
 
 
 def describe(found):
-    return f"used {found.used / MIB:.1f} MiB and resident {found.resident / MIB:.1f} MiB at minute {found.minute:.0f}"
+    role = ", as leader" if found.is_leader else ""
+    return f"used {found.used / MIB:.1f} MiB and resident {found.resident / MIB:.1f} MiB at minute {found.minute:.0f}{role}"
 
 
 def expect_level(early, later):
