@@ -51,32 +51,28 @@ void check_declared_fields(std::span<const declared_field> fields) {
 
 frame encode(const field_schema& message, const limits& bounds) {
     check_declared_fields(message.fields);
-    std::vector<std::uint8_t> is_local;
     lists_writer<std::byte> column;
     for (const declared_field& each : message.fields) {
-        is_local.push_back(each.is_local ? 1 : 0);
         column.add_text(each.name);
         column.add_text(each.type);
         column.add_text(each.policy);
     }
     require_at_most("texts in bytes", bounds.frame_bytes_max, column.values.size());
     message_builder out(field_schema::kind, bounds,
-                        is_local.size() + std::span(column.ends).size_bytes() + column.values.size());
-    const auto flat_is_local = out.column(is_local);
+                        std::span(column.ends).size_bytes() + column.values.size());
     const auto text_ends = out.column(column.ends);
     const auto texts = out.column(column.values);
-    return out.finish(wire::CreateFieldSchema(out.flat(), message.has_group, message.has_disk, flat_is_local,
-                                              text_ends, texts));
+    return out.finish(wire::CreateFieldSchema(out.flat(), text_ends, texts));
 }
 
 field_schema field_schema::read(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::FieldSchema>(kind, payload, bounds);
-    const auto is_local = bytes(flat.is_local());
-    require_at_most("field_schema.fields", field_schema::fields_max, is_local.size());
-    text_column_reader texts("field_schema.text_ends", flat, texts_per_row * is_local.size());
-    field_schema message{.has_group = flat.has_group(), .has_disk = flat.has_disk()};
-    for (const std::byte each : is_local) {
-        message.fields.push_back({texts.next(), texts.next(), texts.next(), each != std::byte{0}});
+    const std::size_t rows = (flat.text_ends() != nullptr ? flat.text_ends()->size() : 0) / texts_per_row;
+    require_at_most("field_schema.fields", field_schema::fields_max, rows);
+    text_column_reader texts("field_schema.text_ends", flat, texts_per_row * rows);
+    field_schema message;
+    while (message.fields.size() < rows) {
+        message.fields.push_back({texts.next(), texts.next(), texts.next()});
     }
     check_declared_fields(message.fields);
     return message;

@@ -19,12 +19,11 @@ struct declared_field {
     std::string name = {};
     std::string type = {};
     std::string policy = {};
-    bool is_local = false;
 
     friend bool operator==(const declared_field&, const declared_field&) = default;
 };
 
-/// All fields of the sender.
+/// All fields of the sender, except for the local ones.
 struct field_schema {
     static constexpr frame_kind kind = frame_kind::field_schema;
     static constexpr std::size_t fields_max = 4096;
@@ -33,10 +32,6 @@ struct field_schema {
 
     /// Sorted by name, without duplicates.
     std::vector<declared_field> fields = {};
-    /// True if the sender has a Raft group for its fields, and is not giving up its vote there.
-    bool has_group = false;
-    /// True if the sender can keep fields on disk.
-    bool has_disk = false;
 
     [[nodiscard]] static field_schema read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const field_schema&, const field_schema&) = default;

@@ -1,7 +1,8 @@
 #include <phoenix/replication/agents/agent.hpp>
 
 #include <phoenix/net/when_all.hpp>
-#include <phoenix/replication/agents/core/field_tiers.hpp>
+#include <phoenix/replication/agents/core/field_cell.hpp>
+#include <phoenix/replication/agents/core/tier_backend.hpp>
 
 #include <algorithm>
 #include <set>
@@ -13,18 +14,9 @@ namespace {
 /// Waits until this node's copy of a field meets the level, if its tier has levels.
 [[nodiscard]] net::task<result<>> until_described(field_slot* slot, consistency_level wanted,
                                                   net::nanoseconds timeout) {
-    const field_context& context = slot->tiers().context;
+    const field_context& context = slot->context();
     const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
-    result<> held = co_await slot->until_held(deadline);
-    if (field_cell& cell = slot->tiers().cell;
-        held && cell.epoch().where == tier::consensus && !cell.is_here()) {
-        // The cell has the times of earlier tiers, and of other fields.
-        try {
-            co_await cell.until_loaded(deadline);
-        } catch (const refusal& why) {
-            held = slot->named(result<>::rejected(why.error, why.what()));
-        }
-    }
+    const result<> held = co_await slot->until_held(deadline);
     if (!held || wanted.is_local() || !slot->is_shared()) {
         co_return held;
     }
@@ -46,9 +38,8 @@ namespace {
     std::vector<net::task<result<>>> removals;
     for (const std::shared_ptr<field_slot>& slot : slots) {
         try {
-            if (field_tiers& tiers = slot->tiers();
-                !slot->definition().cells->is_removable() && slot->is_shared()) {
-                co_await tiers.cell.until_loaded(net::later(tiers.context.loop.now(), timeout));
+            if (!slot->definition().cells->is_removable() && slot->find_cell() != nullptr) {
+                co_await slot->find_cell()->until_loaded(net::later(slot->context().loop.now(), timeout));
             }
             slot->check_removal();
         } catch (const refusal& why) {
@@ -73,8 +64,8 @@ net::task<result<>> fetch_agent(slot_list slots, net::monotonic_time deadline) {
     std::vector<net::task<result<>>> reads;
     for (const std::shared_ptr<field_slot>& slot : slots) {
         // Before the node has loaded, nothing was fetched that could be outdated.
-        if (const field_tiers& tiers = slot->tiers();
-            !tiers.cell.is_here() && (tiers.cell.is_known() || !tiers.context.host.is_loading())) {
+        if (const field_cell* const cell = slot->find_cell();
+            cell != nullptr && !cell->is_here() && (cell->is_known() || !slot->context().host.is_loading())) {
             reads.push_back(slot->until_held(deadline));
         }
     }
@@ -84,8 +75,8 @@ net::task<result<>> fetch_agent(slot_list slots, net::monotonic_time deadline) {
 causal_token token_of_agent(const slot_list& slots) {
     causal_token all;
     for (const std::shared_ptr<field_slot>& slot : slots) {
-        if (const field_cell& cell = slot->tiers().cell; cell.is_tier_of_cell()) {
-            all.merge(cell.token());
+        if (const field_cell* const cell = slot->find_cell()) {
+            all.merge(cell->token());
         }
     }
     return all;
@@ -94,10 +85,8 @@ causal_token token_of_agent(const slot_list& slots) {
 net::task<result<>> reach_in_agent(slot_list slots, causal_token awaited, net::nanoseconds timeout) {
     std::vector<net::task<result<>>> waits;
     for (const std::shared_ptr<field_slot>& slot : slots) {
-        field_tiers& tiers = slot->tiers();
-        tiers.cell.refresh();
-        if (tiers.cell.is_tier_of_cell()) {
-            waits.push_back(tiers.cell.reach(awaited, net::later(tiers.context.loop.now(), timeout)));
+        if (field_cell* const cell = slot->find_cell()) {
+            waits.push_back(cell->reach(awaited, net::later(slot->context().loop.now(), timeout)));
         }
     }
     co_return co_await await_all(std::move(waits));
@@ -123,10 +112,10 @@ net::task<result<agent_description>> describe_agent(slot_list slots, consistency
     std::set<node_id> replicas;
     for (const std::shared_ptr<field_slot>& slot : slots) {
         if (slot->has_value() && slot->is_shared()) {
-            found.version.join(slot->times().to_vector());
+            found.version.join(slot->backend().times().to_vector());
         }
         if (slot->is_shared() || !has_shared_fields) {
-            const std::vector<node_id> nodes = slot->tiers().current().replicas();
+            const std::vector<node_id> nodes = slot->backend().replicas();
             replicas.insert(nodes.begin(), nodes.end());
         }
     }

@@ -151,9 +151,9 @@ public:
         return detail::reach_in_agent(field_slots(), std::move(awaited), timeout);
     }
 
-    /// Deletes the agent: removes each field like field::remove(), and returns it to its declared tier. `wanted` applies
-    /// to the tiers that have levels. The fields are not removed atomically; if only some of them are, the outcome is
-    /// `unknown`, and the call should be repeated. All handles stay valid, and the id can be used again at once.
+    /// Deletes the agent: removes each field like field::remove(). `wanted` applies to the tiers that have levels. The
+    /// fields are not removed atomically; if only some of them are, the outcome is `unknown`, and the call should be
+    /// repeated. All handles stay valid, and the id can be used again at once.
     [[nodiscard]] net::task<result<>> remove(const consistency_level& wanted = consistency_level::local,
                                              net::nanoseconds timeout = default_timeout) {
         return detail::remove_agent(field_slots(), wanted, timeout);

@@ -3,8 +3,7 @@
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
-#include <phoenix/replication/agents/core/cell_home.hpp>
-#include <phoenix/replication/agents/core/field_tiers.hpp>
+#include <phoenix/replication/agents/core/field_cell.hpp>
 
 #include <fmt/format.h>
 
@@ -31,16 +30,11 @@ constexpr std::size_t group_keys_per_turn = 4096;
 struct saved_field {
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
-    tier where = tier::crdt;
-    /// True if the field was promoted or demoted to that tier.
-    bool has_moved = false;
     /// In cluster time; 0 for any deadline in the tier `consensus`, since such a field may be a lease.
     std::uint64_t deadline = never;
     encoded_view state = {};
 
     void write(crdt::byte_writer& out) const {
-        crdt::write_value(out, where);
-        crdt::write_value(out, has_moved);
         // The sum wraps for `never`.
         out.write_varint(deadline + 1);
         out.write_raw(state);
@@ -49,8 +43,7 @@ struct saved_field {
     /// The result points into the input.
     [[nodiscard]] static saved_field read(crdt::byte_reader in) {
         // The elements of a braced list are evaluated in order.
-        return {static_cast<tier>(in.read_varint(static_cast<std::uint64_t>(tier::consensus), "a tier")),
-                crdt::read_value<bool>(in), in.read_varint() - 1, in.read_raw(in.remaining())};
+        return {in.read_varint() - 1, in.read_raw(in.remaining())};
     }
 };
 
@@ -61,30 +54,28 @@ struct saved_field {
 
 /// Returns the level at which a read hears all present replicas. The node has heard those of its ordinary objects.
 [[nodiscard]] consistency_level level_of(field_slot& slot, const attendance& members) {
-    slot.tiers().cell.refresh();
-    const cell_home& home = slot.tiers().cell.home();
-    return slot.is_shared() && home.space() != nullptr ? members.level_for(home.replicas())
-                                                       : consistency_level::local;
+    const field_cell* const cell = slot.find_cell();
+    return cell != nullptr && cell->home().space() != nullptr ? members.level_for(cell->home().replicas())
+                                                              : consistency_level::local;
 }
 
-/// Appends a field as a saved_object, unless it is empty or not shared.
+/// Appends a field as a saved_object, unless it is empty.
 [[nodiscard]] net::task<> save_field(std::shared_ptr<field_slot> slot, const attendance& members,
                                      crdt::byte_writer* out) {
     const consistency_level level = level_of(*slot, members);
     const result<field_source> found = co_await slot->locate(level, backup_timeout);
     found.throw_if_failed();
     const cell_type& cells = *slot->definition().cells;
-    const tier_epoch& epoch = slot->tiers().cell.epoch();
-    saved_field saved{epoch.where, epoch.number != 0, saved_field::never, found.value.bytes};
+    saved_field saved{saved_field::never, found.value.bytes};
     encoded_state in_cell;
     if (const stored_object* const object = found.value.object) {
-        saved.state = in_cell = cells.extend({}, *object).value_or(encoded_state());
+        saved.state = in_cell = cells.state_of(*object);
         saved.deadline = cells.summarize(*object).deadline;
-    } else if (const auto* const agreed = slot->tiers().context.agreed.records().find(slot->key());
+    } else if (const auto* const agreed = slot->context().agreed.records().find(slot->key());
                agreed != nullptr && agreed->deadline) {
         saved.deadline = 0;
     }
-    if (slot->is_shared() && !cells.is_empty(saved.state)) {
+    if (!cells.is_empty(saved.state)) {
         crdt::byte_writer state;
         saved.write(state);
         saved_object{slot->definition().stored->id(), slot->key(), state.bytes()}.write(*out);
@@ -101,9 +92,8 @@ public:
                         std::uint64_t deadline, bool overwrite) noexcept
         : field_(field), write_(std::move(write)), deadline_(deadline), overwrite_(overwrite) {}
 
-    void apply_locally(const crdt::replica_id& /*writer*/) override {
-        throw refusal(errc::invalid_request, "it is local now: promote it first");
-    }
+    /// Local fields are not restored.
+    void apply_locally(const crdt::replica_id& /*writer*/) override {}
 
     void apply_to_cell(const cell_change& context) override {
         if (context.before != nullptr && !overwrite_ && !field_.cells->summarize(*context.before).is_empty &&
@@ -172,17 +162,17 @@ void expect_applied(const result<>& status, std::string_view key) {
                                                                      restore_rules rules) {
     const saved_field saved = saved_field::read(crdt::byte_reader(object.state));
     const field_definition& field = slot->definition();
-    field_tiers& tiers = slot->tiers();
-    if (saved.deadline <= tiers.context.store.wall_time()) {
+    if (saved.deadline <= slot->context().store.wall_time()) {
         co_return &restore_result::expired;
     }
-    if (field.declared.consistency() == tier::cache) {
-        throw refusal(errc::invalid_request, "it is in the cache now");
+    if (!slot->is_shared()) {
+        throw refusal(errc::invalid_request,
+                      fmt::format("it is in the tier {} now", to_string(slot->where())));
     }
     const consistency_level level = level_of(*slot, rules.members);
     const result<field_source> found = co_await slot->locate(level, backup_timeout);
     found.throw_if_failed();
-    const bool is_agreed = tiers.cell.epoch().where == tier::consensus;
+    const bool is_agreed = slot->where() == tier::consensus;
     if (slot->has_value() && (is_agreed || !rules.overwrite)) {
         co_return &restore_result::present;
     }
@@ -194,10 +184,6 @@ void expect_applied(const result<>& status, std::string_view key) {
     }
     std::unique_ptr<field_operation> write = std::make_unique<guarded_restoration>(
         field, write_of(*slot, object.type, saved.state, rules), saved.deadline, rules.overwrite);
-    if (saved.has_moved && tiers.cell.epoch().number == 0 && !slot->has_value()) {
-        const result<> moved = co_await move_to(*slot, saved.where, backup_timeout);
-        expect_applied(moved, slot->key());
-    }
     try {
         const result<> written =
             co_await slot->update(std::move(write), consistency_level::local, backup_timeout);
@@ -215,7 +201,6 @@ void expect_applied(const result<>& status, std::string_view key) {
 struct field_backup::saving {
     backup_writer& out;
     attendance members;
-    bool lacks_consensus_fields = false;
     std::vector<std::string> waiting = {};
     /// Held while an item is added, since several shards are searched at once.
     net::semaphore turn{1};
@@ -223,26 +208,30 @@ struct field_backup::saving {
 
 net::task<> field_backup::save(backup_writer& out, attendance members) {
     saving work{out, members};
-    // The group comes first. A field that enters it afterwards keeps its cell.
-    const std::vector<std::string> agreed = co_await keys_in_group();
-    for (const std::string& key : agreed) {
-        co_await offer(key, &work);
-    }
     std::map<std::size_t, std::vector<const field_definition*>> by_factor;
+    bool needs_group = false;
     for (const auto& field : declared_.fields()) {
-        if (field->declared.consistency() != tier::cache) {
+        needs_group = needs_group || field->declared.consistency() == tier::consensus;
+        if (field->has_cells()) {
             by_factor[field->declared.factor()].push_back(field.get());
         }
     }
-    const auto visit = [this, &agreed, &work](std::string key) {
-        return offer(std::ranges::binary_search(agreed, key) ? std::string() : std::move(key), &work);
+    const bool has_group = is_in_group(context_);
+    if (needs_group && has_group) {
+        const std::vector<std::string> agreed = co_await keys_in_group();
+        for (const std::string& key : agreed) {
+            co_await offer(key, &work);
+        }
+    }
+    const auto visit = [this, &work](std::string key) {
+        return offer(std::move(key), &work);
     };
     for (const auto& each : by_factor) {
         cell_search search{each.second, {}, members.level_for(each.first), backup_timeout, visit};
         co_await search.run(context_);
     }
     co_await save_waiting(&work);
-    if (work.lacks_consensus_fields) {
+    if (needs_group && !has_group) {
         const std::string omitted = "the consensus fields, since this node is not in their group";
         co_await out.add_text(backup_item::omission, omitted);
     }
@@ -250,9 +239,6 @@ net::task<> field_backup::save(backup_writer& out, attendance members) {
 
 net::task<std::vector<std::string>> field_backup::keys_in_group() {
     std::vector<std::string> keys;
-    if (!is_in_group(context_)) {
-        co_return keys;
-    }
     const result<> fresh = co_await context_.group.catch_up(backup_timeout);
     fresh.throw_if_failed();
     const auto& records = context_.agreed.records();
@@ -268,9 +254,7 @@ net::task<std::vector<std::string>> field_backup::keys_in_group() {
 }
 
 net::task<> field_backup::offer(std::string key, saving* work) {
-    if (!key.empty()) {
-        work->waiting.push_back(std::move(key));
-    }
+    work->waiting.push_back(std::move(key));
     if (work->waiting.size() >= concurrent_fields) {
         co_await save_waiting(work);
     }
@@ -278,17 +262,9 @@ net::task<> field_backup::offer(std::string key, saving* work) {
 
 net::task<> field_backup::save_waiting(saving* work) {
     crdt::byte_writer item;
-    const bool has_group = is_in_group(context_);
     std::vector<net::task<>> reads;
     for (const std::string& key : std::exchange(work->waiting, {})) {
-        std::shared_ptr<field_slot> slot = open_(key);
-        if (slot == nullptr || slot->definition().declared.consistency() == tier::cache) {
-            continue;
-        }
-        slot->tiers().cell.refresh();
-        if (slot->tiers().cell.epoch().where == tier::consensus && !has_group) {
-            work->lacks_consensus_fields = true;
-        } else {
+        if (std::shared_ptr<field_slot> slot = open_(key); slot != nullptr && slot->is_shared()) {
             reads.push_back(save_field(std::move(slot), work->members, &item));
         }
     }

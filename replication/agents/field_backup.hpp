@@ -34,7 +34,7 @@ public:
 private:
     struct saving;
 
-    /// Returns the keys of the fields that the Raft group knows, in ascending order.
+    /// Returns the keys of the fields in the Raft group.
     [[nodiscard]] net::task<std::vector<std::string>> keys_in_group();
     /// Saves the fields of all waiting keys, once these are enough.
     [[nodiscard]] net::task<> offer(std::string key, saving* work);

@@ -17,7 +17,7 @@
 
 namespace phoenix::replication::agents {
 
-/// The consistency of a field. Fields can move between the first four tiers, which are ordered by strength.
+/// The consistency of a field. A later release cannot give the field another tier.
 enum class tier : std::uint8_t {
     local,      ///< only in the memory of this process
     crdt,       ///< on as many members as the replication factor, eventually consistent
@@ -69,7 +69,8 @@ public:
     constexpr policy() noexcept = default;
 
     /// Sets the number of nodes that keep the field, which are chosen by the agent's id. In the tier `consensus`, it is
-    /// the number of voters. A factor above the number of members means all members. It cannot change later.
+    /// the number of voters. A factor above the number of members means all members. Only the number of voters can
+    /// change later.
     [[nodiscard]] constexpr policy with_factor(std::size_t nodes) const noexcept {
         policy made = *this;
         made.factor_ = nodes;

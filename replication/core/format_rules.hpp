@@ -11,7 +11,7 @@
 
 namespace phoenix::replication {
 
-/// Begins the name of a format whose shape says where the data of a field is kept. Such a shape can never change.
+/// Begins the name of a format whose shape is a field's tier and placement. Such a shape can never change.
 inline constexpr std::string_view placement_format_prefix = "placement of ";
 
 /// The name of the format whose shape is node_options::shared_settings. Only handshakes carry it.

@@ -290,11 +290,11 @@ inline batch_trace some(random_frames& from) {
 
 template <>
 inline field_schema some(random_frames& from) {
-    field_schema made{.has_group = from.coin(), .has_disk = from.coin()};
+    field_schema made;
     std::string name;
     for (std::size_t left = from.below(4); left > 0; --left) {
         name += from.text(1 + from.below(8));
-        made.fields.push_back({name, from.text(from.below(20)), from.text(from.below(20)), from.coin()});
+        made.fields.push_back({name, from.text(from.below(20)), from.text(from.below(20))});
     }
     return made;
 }

@@ -3,7 +3,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/agents/core/field_tiers.hpp>
+#include <phoenix/replication/agents/core/field_cell.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
@@ -38,8 +38,8 @@ struct agent_state {
     field<std::uint64_t> setting{policy::configuration};
     field<std::uint64_t> lease{policy::consensus.with_ttl(ttl)};
     field<std::uint64_t> page{policy::cache.with_ttl(ttl)};
-    field<counter> moving_count;
-    field<element_set> moving_set{policy::persistent};
+    field<counter> agreed_count{policy::consensus};
+    field<element_set> agreed_set{policy::consensus};
 };
 
 namespace {
@@ -59,35 +59,31 @@ constexpr std::size_t counter_units_max = 63;
     return present;
 }
 
-[[nodiscard]] const auto& cell_of(const field_base& target) {
-    return replication::agents::detail::field_access::bound_slot(target)->tiers().cell;
+/// Returns null unless the field has cells.
+[[nodiscard]] const auto* cell_of(const field_base& target) {
+    return replication::agents::detail::field_access::bound_slot(target)->find_cell();
 }
 
-/// True if the set that an update is changing is in a cell, and has this element.
+/// True if the cell that an update is changing has this element.
 [[nodiscard]] bool is_in_cell(const field<element_set>& target, std::uint64_t element) {
     using cells = replication::agents::detail::cell_type_of<element_set>;
-    const replication::stored_object* const found = cell_of(target).object();
-    return cell_of(target).is_tier_of_cell() && found != nullptr &&
-           cells::cell_in(*found).state().contains(element);
+    const replication::stored_object* const found = cell_of(target)->object();
+    return found != nullptr && cells::cell_in(*found).state().contains(element);
 }
 
-/// True if the field was settled in the tier `consensus` throughout a call.
-[[nodiscard]] bool was_agreed(const field_status& before, const field_status& after) noexcept {
-    return before.current == tier::consensus && before.is_settled() && before.epoch == after.epoch;
+[[nodiscard]] bool is_agreed(const field_base& target) noexcept {
+    return target.declared().consistency() == tier::consensus;
 }
 
 /// Returns the number of disks that a field's tier has promised for an update that is done.
-[[nodiscard]] std::size_t disks_of(const field_base& target, const field_status& before) {
-    if (target.status().epoch != before.epoch) {
-        return 0;
-    }
-    if (before.current == tier::consensus) {
+[[nodiscard]] std::size_t disks_of(const field_base& target) {
+    if (is_agreed(target)) {
         return target.declared().factor() / 2 + 1;
     }
     if (target.declared().durability() == durability_level::replicated) {
         return target.declared().factor();
     }
-    return before.current == tier::persistent ? 1 : 0;
+    return target.declared().consistency() == tier::persistent ? 1 : 0;
 }
 
 /// Returns the value of a read. Throws errc::unavailable if the read has failed in the documented way.
@@ -156,10 +152,8 @@ net::task<> tiers_clients::serve(net::scope& children, tiers_clients* all, proce
     start(400ms, use_counter, &fields.hits, &all->hits_, success::crdt_update);
     start(400ms, use_set, &fields.tags, &all->tags_, success::crdt_update);
     start(400ms, use_set, &fields.on_one_disk, &all->on_disks_[0], success::persistent_update);
-    start(250ms, use_counter, &fields.moving_count, &all->moving_count_, success::moving_update);
-    start(200ms, use_set, &fields.moving_set, &all->moving_set_, success::moving_update);
-    start(1500ms, &tiers_clients::move, &fields.moving_count, all->moving_count_.name());
-    start(1500ms, &tiers_clients::move, &fields.moving_set, all->moving_set_.name());
+    start(250ms, use_counter, &fields.agreed_count, &all->agreed_count_, success::consensus_crdt_update);
+    start(200ms, use_set, &fields.agreed_set, &all->agreed_set_, success::consensus_crdt_update);
     start(400ms, &tiers_clients::use_register);
     start(400ms, &tiers_clients::use_register);
     start(200ms, &tiers_clients::use_value, &fields.name, &all->name_, success::crdt_update);
@@ -197,13 +191,10 @@ net::task<> tiers_clients::repeat(process* own, net::nanoseconds pause, bool is_
 }
 
 field_call tiers_clients::begin_call(const process& own, const tiers::field_base& target) const {
-    const bool is_here = tiers::cell_of(target).is_here();
-    return {own.self.self().node,
-            own.number,
-            witness_.now(),
-            field_call::never,
-            !is_here,
-            is_here ? std::vector<node_id>() : tiers::cell_of(target).home().replicas()};
+    const auto* const cell = tiers::cell_of(target);
+    const bool is_here = cell == nullptr || cell->is_here();
+    return {own.self.self().node, own.number, witness_.now(),
+            field_call::never,    !is_here,   is_here ? std::vector<node_id>() : cell->home().replicas()};
 }
 
 void tiers_clients::count(success kind) noexcept {
@@ -226,20 +217,14 @@ template <class T>
 net::task<unit_ledger::units> tiers_clients::read_units(process* own, tiers::field<T>* target,
                                                         unit_ledger* ledger) {
     field_call call = begin_call(*own, *target);
-    const tiers::field_status before = target->status();
     const auto inspect = [](const T& value) {
         return tiers::units_of(value);
     };
     const auto answer = co_await target->read(inspect, replication::consistency_level::local, own->timeout());
     const unit_ledger::units present = tiers::answered_value(answer);
     call.end = witness_.now();
-    const tiers::field_status after = target->status();
-    own->machine.note(ledger->name() + ": read " + std::to_string(present.count()) + " units in epoch " +
-                      std::to_string(after.epoch) + ", " + to_string(after));
-    // The reads at the end must show that the last move has settled.
-    if (is_writing_ || (after.is_settled() && after.current != tiers::tier::local)) {
-        ledger->check_read(call, present, tiers::was_agreed(before, after));
-    }
+    own->machine.note(ledger->name() + ": read " + std::to_string(present.count()) + " units");
+    ledger->check_read(call, present, tiers::is_agreed(*target));
     count(success::other);
     co_return present;
 }
@@ -283,29 +268,13 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
     const replication::consistency_level wanted = asks_for_more
                                                       ? replication::consistency_level::majority.durable()
                                                       : replication::consistency_level::local;
-    const tiers::field_status before = target->status();
     const replication::result<> result = co_await target->update(change, wanted, own->timeout());
-    const std::size_t disks = std::max<std::size_t>(tiers::disks_of(*target, before), asks_for_more ? 2 : 0);
+    const std::size_t disks = std::max<std::size_t>(tiers::disks_of(*target), asks_for_more ? 2 : 0);
     ledger->end_update(unit, {is_skipped ? replication::outcome::rejected : result.outcome, disks,
-                              tiers::was_agreed(before, target->status())});
+                              tiers::is_agreed(*target)});
     const std::string what = ledger->name() + ": update " + std::to_string(unit) +
                              (removed ? ", which removes " + std::to_string(*removed) + "," : "");
-    end_update(*own, what + " in epoch " + std::to_string(before.epoch), result, kind);
-}
-
-net::task<> tiers_clients::move(process* own, tiers::field_base* target, std::string name) {
-    using tiers::tier;
-    constexpr std::array choices{tier::local,     tier::crdt,      tier::crdt,      tier::persistent,
-                                 tier::consensus, tier::consensus, tier::consensus, tier::persistent};
-    const tier from = target->status().current;
-    const tier to = is_writing_ ? choices.at(own->random(choices.size())) : std::max(from, tier::crdt);
-    if (to == from) {
-        co_return;
-    }
-    net::task<replication::result<>> moving =
-        from < to ? target->promote(to, own->timeout()) : target->demote(to, own->timeout());
-    const replication::result<> result = co_await std::move(moving);
-    end_update(*own, name + ": move to " + std::string(to_string(to)), result, success::move);
+    end_update(*own, what, result, kind);
 }
 
 // --- Plain values.
@@ -403,8 +372,7 @@ std::string tiers_clients::missing_progress() const {
         demand{success::consensus_read, 3, "reads in the tier consensus"},
         demand{success::cache_update, 3, "updates of the cache"},
         demand{success::cache_hit, 5, "hits of the cache"},
-        demand{success::moving_update, 5, "updates of moving fields"},
-        demand{success::move, 1, "moves"},
+        demand{success::consensus_crdt_update, 5, "updates of CRDTs in the tier consensus"},
         demand{success::crdt_ttl_update, 1, "updates with a TTL in the tier crdt"},
         demand{success::consensus_ttl_update, 1, "updates with a TTL in the tier consensus"},
     };
@@ -433,7 +401,7 @@ std::string tiers_clients::divergence(std::size_t nodes) const {
     };
     check(on_disks_[1], on_disks_[2]);
     if (!uses_only_replicated_) {
-        check(on_disks_[0], hits_, tags_, moving_count_, moving_set_, name_, session_, lease_, page_);
+        check(on_disks_[0], hits_, tags_, agreed_count_, agreed_set_, name_, session_, lease_, page_);
     }
     return found;
 }

@@ -1,5 +1,5 @@
-// The clients of the scenario `tiers`. On each node, they use all fields of one agent at the same time, move some of
-// them between tiers, and record every call in the ledgers.
+// The clients of the scenario `tiers`. On each node, they use all fields of one agent at the same time, and
+// record every call in the ledgers.
 #pragma once
 
 #include <phoenix/net/scope.hpp>
@@ -41,7 +41,7 @@ public:
     /// Names a kind of call that has not succeeded often enough since expect_progress(); empty if there is none.
     [[nodiscard]] std::string missing_progress() const;
 
-    /// From now on, the clients only read, and take fields out of the tier `local`.
+    /// From now on, the clients only read.
     void stop_writing() noexcept;
 
     /// Returns an empty string once all nodes have read the same after the last update, and nothing is lost.
@@ -71,8 +71,7 @@ private:
         consensus_read,
         cache_update,
         cache_hit,
-        moving_update,
-        move,
+        consensus_crdt_update,
         crdt_ttl_update,
         consensus_ttl_update,
         other,
@@ -93,7 +92,6 @@ private:
                                         success kind);
     [[nodiscard]] net::task<> use_register(process* own);
     [[nodiscard]] net::task<> use_local(process* own);
-    [[nodiscard]] net::task<> move(process* own, replication::agents::field_base* target, std::string name);
 
     [[nodiscard]] field_call begin_call(const process& own,
                                         const replication::agents::field_base& target) const;
@@ -105,8 +103,8 @@ private:
     tiers_witness& witness_;
     unit_ledger hits_{witness_, "hits"};
     unit_ledger tags_{witness_, "tags"};
-    unit_ledger moving_count_{witness_, "moving_count"};
-    unit_ledger moving_set_{witness_, "moving_set"};
+    unit_ledger agreed_count_{witness_, "agreed_count"};
+    unit_ledger agreed_set_{witness_, "agreed_set"};
     std::array<unit_ledger, 3> on_disks_{
         {{witness_, "on_one_disk"}, {witness_, "on_two_disks"}, {witness_, "on_three_disks"}}};
     value_ledger name_;

@@ -159,7 +159,7 @@ std::string unit_ledger::divergence(std::size_t nodes, net::nanoseconds since) c
         const std::string start = name_ + ": node " + std::to_string(node);
         const auto last = last_reads_.find(node);
         if (last == last_reads_.end() || last->second.call.begin < since) {
-            return start + " cannot read the field, or its move does not settle";
+            return start + " cannot read the field";
         }
         for (std::size_t unit = 0; unit < size(); ++unit) {
             if (!last->second.seen[unit] && must_exist(updates_[unit])) {

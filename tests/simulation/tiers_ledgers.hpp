@@ -80,7 +80,7 @@ public:
         replication::outcome outcome = replication::outcome::unknown;
         /// The number of disks that hold the update if it is done.
         std::size_t disks = 0;
-        /// True if the field was settled in the tier `consensus` throughout the call.
+        /// True in the tier `consensus`.
         bool is_linearizable = false;
     };
 

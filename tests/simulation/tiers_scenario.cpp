@@ -1,5 +1,5 @@
 // Agents on 3 to 5 nodes use all tiers of replication/agents at once, while networks, disks, processes and clocks fail.
-// A counter and a set move between the tiers. The ledgers (tiers_ledgers.hpp) check each read.
+// The ledgers (tiers_ledgers.hpp) check each read.
 //
 // In a quarter of the runs, one node may lose its disk during the faults. In another sixth, one disk may begin to
 // corrupt data. In half of the runs, the faults end with a power failure on all machines. Afterwards, each kind of call

@@ -19,7 +19,9 @@ struct viewed_state {
     agents::field<int> agreed{policy::consensus.with_factor(1)};
     agents::field<int> cached{policy::cache};
     agents::field<int> brief{policy::local.with_ttl(50ms)};
-    agents::field<counter> hits{policy::local.with_factor(1)};
+    agents::field<counter> own_hits{policy::local};
+    agents::field<counter> hits{policy::crdt};
+    agents::field<counter> agreed_hits{policy::consensus.with_factor(1)};
 };
 
 struct field_lab {
@@ -43,11 +45,8 @@ struct field_lab {
         co_return co_await target.set(value);
     }
 
-    static net::task<result<>> count_in(node& self, agents::tier where) {
-        auto hits = self.open_agent<viewed_state>("7").hits;
-        const result<> moved = co_await hits.promote(where);
-        moved.throw_if_failed();
-        [[maybe_unused]] const agents::field_status status = co_await hits.until_settled();
+    static net::task<result<>> count_in(node& self, agents::field<counter> viewed_state::* member) {
+        auto hits = self.open_agent<viewed_state>("7").*member;
         const auto increment = [](auto count) {
             count.increment();
         };
@@ -80,13 +79,13 @@ BOOST_FIXTURE_TEST_CASE(a_flush_shows_the_update_of_a_field_in_every_tier, field
         (error_of([&] { return thread.view_of(&viewed_state::shared, ""); }) == errc::invalid_options));
 }
 
-BOOST_FIXTURE_TEST_CASE(a_view_follows_a_crdt_from_tier_to_tier, field_lab) {
-    const view<counter> hits = thread.view_of(&viewed_state::hits, "7");
-    int expected = 0;
-    for (const agents::tier where : {agents::tier::local, agents::tier::crdt, agents::tier::consensus}) {
-        write([&](node& self) { return count_in(self, where); });
-        ++expected;
-        BOOST_TEST(hits->value() == expected);
+BOOST_FIXTURE_TEST_CASE(a_view_follows_a_crdt_in_every_tier, field_lab) {
+    for (const auto member : {&viewed_state::own_hits, &viewed_state::hits, &viewed_state::agreed_hits}) {
+        const view<counter> hits = thread.view_of(member, "7");
+        for (const int expected : {1, 2}) {
+            write([&](node& self) { return count_in(self, member); });
+            BOOST_TEST(hits->value() == expected);
+        }
     }
 }
 

@@ -3,7 +3,6 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
-#include <phoenix/replication/agents/core/field_tiers.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
@@ -18,12 +17,6 @@ constexpr std::size_t search_steps_per_turn = 4096;
 constexpr std::size_t steps_per_id = 4;
 constexpr std::size_t steps_per_slot = 16;
 
-[[nodiscard]] bool is_only_in_cell(const field_context& context, const field_definition& field,
-                                   std::string_view key) {
-    const tier declared = field.declared.consistency();
-    return (declared == tier::crdt || declared == tier::persistent) && context.agreed.find(key) == nullptr;
-}
-
 } // namespace
 
 net::task<result<agent_page>> agent_search::run() {
@@ -35,7 +28,7 @@ net::task<result<agent_page>> agent_search::run() {
                 for (const node_id owner : context_.schema.members()) {
                     requests.push_back(find_in_cache(owner, field));
                 }
-            } else {
+            } else if (!field->has_cells()) {
                 co_await find_in_memory(field);
             }
         }
@@ -68,17 +61,10 @@ net::task<> agent_search::prepare() {
         }
         throw_error(errc::not_ready, "this node is still loading");
     }
-    if (!query_.wanted.is_local()) {
-        // A cluster without consensus fields need not have the group.
-        const auto is_agreed = [](const field_definition* each) {
-            return each->declared.consistency() == tier::consensus;
-        };
-        if (!context_.group.status().members.voters.empty() ||
-            std::ranges::any_of(query_.fields, is_agreed)) {
-            const result<> fresh = co_await context_.group.catch_up(query_.timeout);
-            if (!fresh) {
-                throw_error(errc::level_not_met, fresh.reason);
-            }
+    if (!query_.wanted.is_local() && needs_group()) {
+        const result<> fresh = co_await context_.group.catch_up(query_.timeout);
+        if (!fresh) {
+            throw_error(errc::level_not_met, fresh.reason);
         }
     }
     // A caller that awaits one small page after the other must not keep the loop either.
@@ -87,31 +73,27 @@ net::task<> agent_search::prepare() {
 
 // --- The tiers.
 
+bool agent_search::needs_group() const {
+    return std::ranges::any_of(query_.fields, [](const field_definition* each) {
+        return each->declared.consistency() == tier::consensus;
+    });
+}
+
 net::task<> agent_search::find_in_store() {
     cell_search search{
         query_.fields, {.prefix = query_.prefix, .after = query_.cursor}, query_.wanted, query_.timeout, {}};
     search.visit = [this, &search](std::string key) {
         return offer_cell(std::move(key), &search.filter);
     };
-    // The group knows each local field that has moved.
-    std::erase_if(search.fields, [](const field_definition* each) {
-        return each->declared.consistency() == tier::local || each->declared.consistency() == tier::cache;
-    });
     co_await search.run(context_);
 }
 
 net::task<> agent_search::offer_cell(std::string key, cell_scan* filter) {
     const std::string_view id = field_slot::agent_in(key);
-    const auto field = std::ranges::find_if(
-        query_.fields, [&](const field_definition* each) { return each->name == field_slot::field_in(key); });
-    if (field == query_.fields.end() || !wants(id)) {
+    if (!wants(id)) {
         co_return;
     }
-    if (is_only_in_cell(context_, **field, key)) {
-        add(id);
-    } else {
-        co_await examine(key);
-    }
+    add(id);
     if (ids_.size() > query_.limit) {
         filter->before = *ids_.rbegin();
     }
@@ -122,6 +104,7 @@ net::task<> agent_search::offer_cell(std::string key, cell_scan* filter) {
 
 net::task<> agent_search::find_in_memory(const field_definition* field) {
     const std::string prefix = field_slot::key_of(field->name, query_.prefix);
+    const bool is_local = field->declared.consistency() == tier::local;
     std::string from = std::max(prefix, field_slot::key_of(field->name, query_.cursor));
     for (;;) {
         // The maps are walked together, since a slot may pass from one to the other between two turns.
@@ -132,17 +115,20 @@ net::task<> agent_search::find_in_memory(const field_definition* field) {
                 key = next->first;
             }
         };
-        look_at(context_.agreed.records());
-        look_at(context_.slots);
-        look_at(kept_.entries());
+        if (is_local) {
+            look_at(context_.slots);
+            look_at(kept_.entries());
+        } else {
+            look_at(context_.agreed.records());
+        }
         if (!key.starts_with(prefix) || is_beyond(field_slot::agent_in(key))) {
             co_return;
         }
-        if (wants(field_slot::agent_in(key)) && !is_only_in_cell(context_, *field, key)) {
-            co_await examine(key);
+        if (wants(field_slot::agent_in(key)) && (!is_local || open_(key)->has_value())) {
+            add(field_slot::agent_in(key));
         }
         from = key + '\0';
-        steps_ += steps_per_id;
+        steps_ += is_local ? steps_per_slot : steps_per_id;
         if (is_turn_over()) {
             co_await next_turn();
         }
@@ -186,28 +172,6 @@ void agent_search::add(std::string_view id) {
     }
 }
 
-net::task<> agent_search::examine(std::string key) {
-    steps_ += steps_per_slot;
-    const std::shared_ptr<field_slot> slot = open_(key);
-    field_cell& cell = slot->tiers().cell;
-    cell.refresh();
-    const net::monotonic_time deadline = net::later(context_.loop.now(), query_.timeout);
-    try {
-        // An earlier release may have left the value of a consensus field in its cell.
-        if (cell.is_tier_of_cell() || (slot->is_shared() && context_.agreed.find(key) == nullptr)) {
-            co_await cell.until_loaded(deadline, query_.wanted);
-        }
-    } catch (const refusal& why) {
-        throw std::system_error(why.error, why.what());
-    }
-    if (!cell.is_here() && (!cell.is_adopted || cell.is_missing())) {
-        co_await or_throw(slot->until_held(deadline));
-    }
-    if (slot->has_value()) {
-        add(field_slot::agent_in(key));
-    }
-}
-
 bool agent_search::is_turn_over() noexcept {
     steps_ = steps_ < search_steps_per_turn ? steps_ + 1 : 0;
     return steps_ == 0;
@@ -215,7 +179,7 @@ bool agent_search::is_turn_over() noexcept {
 
 net::task<> agent_search::next_turn() {
     co_await net::next_turn();
-    if (!context_.group.is_readable()) {
+    if (needs_group() && !context_.group.is_readable()) {
         co_await context_.group.allow_stale_read(query_.timeout);
     }
     if (context_.host.is_loading()) {

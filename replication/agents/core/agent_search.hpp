@@ -42,7 +42,7 @@ private:
     [[nodiscard]] net::task<> prepare();
     [[nodiscard]] net::task<> find_in_store();
     [[nodiscard]] net::task<> offer_cell(std::string key, cell_scan* filter);
-    /// Searches the group's state, and the slots with their local values.
+    /// Searches the group's state for a consensus field, and the slots for a local one.
     [[nodiscard]] net::task<> find_in_memory(const field_definition* field);
     [[nodiscard]] net::task<> find_in_cache(node_id owner, const field_definition* field);
 
@@ -51,8 +51,7 @@ private:
     /// True if neither this id nor a higher one belongs on the page.
     [[nodiscard]] bool is_beyond(std::string_view id) const;
     void add(std::string_view id);
-    /// Opens a field, and adds its agent if it has a value.
-    [[nodiscard]] net::task<> examine(std::string key);
+    [[nodiscard]] bool needs_group() const;
     /// Counts a step. Returns true if this turn has done enough.
     [[nodiscard]] bool is_turn_over() noexcept;
     /// Throws std::system_error if this node's copies are incomplete afterwards.

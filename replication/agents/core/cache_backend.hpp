@@ -14,7 +14,11 @@ public:
     net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
                                          consistency_level wanted, net::monotonic_time deadline,
                                          shared_trace trace) override;
-    field_source held() override;
+    std::optional<field_source> held() override;
+
+    bool has_value() override { return false; }
+
+    std::optional<field_source> try_read() override;
     net::task<field_source> read(consistency_level wanted, net::monotonic_time deadline) override;
     std::vector<node_id> replicas() const override;
 

@@ -1,9 +1,5 @@
 #include <phoenix/replication/agents/core/cell.hpp>
 
-#include <phoenix/replication/core/number_max.hpp>
-
-#include <tuple>
-
 namespace phoenix::replication::agents::detail {
 
 namespace {
@@ -13,31 +9,6 @@ namespace {
 }
 
 } // namespace
-
-// --- Epochs.
-
-std::strong_ordering tier_epoch::operator<=>(const tier_epoch& other) const noexcept {
-    return std::tie(generation, stage, number, where) <=>
-           std::tie(other.generation, other.stage, other.number, other.where);
-}
-
-void tier_epoch::write(crdt::byte_writer& out) const {
-    out.write_varint(number);
-    out.write_varint(static_cast<std::uint64_t>(where));
-    out.write_varint(generation);
-    out.write_varint(static_cast<std::uint64_t>(stage));
-}
-
-tier_epoch tier_epoch::read(crdt::byte_reader& in) {
-    // The elements of a braced list are evaluated in order.
-    return {in.read_varint(),
-            static_cast<tier>(in.read_varint(static_cast<std::uint64_t>(tier::consensus), "a tier")),
-            in.read_varint(number_max, "a generation"),
-            static_cast<epoch_stage>(
-                in.read_varint(static_cast<std::uint64_t>(epoch_stage::forgotten), "a stage"))};
-}
-
-// --- Times.
 
 write_times write_times::record(node_id node, std::uint64_t time) {
     std::uint64_t& entry = entries_.all_of(node)[0];

@@ -1,16 +1,5 @@
-// The object in a node's store that holds one field of one agent: the field's state, a deadline, the times of its last
-// writes, and a mark.
-//
-// The mark is the latest epoch that has reached the cell. It is set before the cell is copied to the tier `consensus`,
-// and together with the state that comes back from there. So each epoch's state is joined into the cell only once. A
-// field that begins in the tier `consensus` gets a marked cell with its first write, unless it has a TTL.
-//
-// A marked cell forgets nothing (crdt/gc.hpp). Otherwise, a copy outside the store could bring back removed
-// data. A node cannot forget a removal that such a copy lacks without having seen the mark: the mark was written before
-// the copying node joined the removal.
-//
-// After the removal of a field, the mark of its last epoch (epoch_stage::forgotten) ends this. That mark is a
-// tombstone, and is collected like any other.
+// The object in a node's store that holds one field of one agent in the tiers `crdt` and `persistent`: the field's
+// state, a deadline, and the times of its last writes.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -23,36 +12,14 @@
 #include <phoenix/crdt/slice.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/agents/core/policy_rules.hpp>
-#include <phoenix/replication/agents/policy.hpp>
 
 #include <algorithm>
-#include <compare>
 #include <cstdint>
 #include <limits>
-#include <optional>
 #include <span>
 #include <utility>
 
 namespace phoenix::replication::agents::detail {
-
-/// The steps by which the group and the cells forget a removed field: see raft_fields.hpp.
-enum class epoch_stage : std::uint8_t { active, removed, forgotten };
-
-/// The period for which a field stays in one tier. Each promotion, demotion or removal begins the next epoch.
-struct tier_epoch {
-    /// 0 until the field moves for the first time, and again after its removal.
-    std::uint64_t number = 0;
-    tier where = tier::local;
-    /// Orders the epochs across removals; 0 until the group knows the field.
-    std::uint64_t generation = 0;
-    epoch_stage stage = epoch_stage::active;
-
-    friend bool operator==(const tier_epoch&, const tier_epoch&) = default;
-    [[nodiscard]] std::strong_ordering operator<=>(const tier_epoch& other) const noexcept;
-
-    void write(crdt::byte_writer& out) const;
-    [[nodiscard]] static tier_epoch read(crdt::byte_reader& in);
-};
 
 /// The time of each node's last write to a field, in nanoseconds of cluster time. Like the deadline, the entries of an
 /// empty field are first retired by a write, and then collected (crdt/gc.hpp).
@@ -121,7 +88,7 @@ template <crdt::delta_crdt State>
 class cell {
     using body = typename cell_body<State>::type;
     static constexpr bool can_expire = expirable_field<State>;
-    /// Every cell collects its mark, and the store packs a collectable type only if it is removable. So a cell whose
+    /// Every cell collects its times, and the store packs a collectable type only if it is removable. So a cell whose
     /// state has nothing to collect meets those requirements, too.
     static constexpr bool has_start = crdt::removable<body> || !crdt::collectable<body>;
 
@@ -164,20 +131,6 @@ public:
             }
         }
 
-        /// Joins an empty state. Unlike change(), this writes no deadline, which would override a concurrent one.
-        void join_removals(const State& removals) const {
-            body added;
-            if constexpr (can_expire) {
-                body unused;
-                added.update(here, 0, unused, [&](State& state, State& /*delta*/) { state = removals; });
-                added.keep_only({});
-            } else {
-                added = removals;
-            }
-            mine.body_.join(added);
-            delta.body_.join(added);
-        }
-
         void add_times(const write_times& added) const {
             mine.times_.join(added);
             delta.times_.join(added);
@@ -190,13 +143,7 @@ public:
                 }
             }
         }
-
-        void raise_mark(const tier_epoch& epoch) const {
-            delta.mark_ = mine.mark_ = std::max(mine.mark_, std::optional(epoch));
-        }
     };
-
-    [[nodiscard]] const std::optional<tier_epoch>& mark() const noexcept { return mark_; }
 
     [[nodiscard]] const write_times& times() const noexcept { return times_; }
 
@@ -214,8 +161,7 @@ public:
 
     [[nodiscard]] std::uint64_t deadline() const {
         if constexpr (can_expire) {
-            // The store would otherwise remove such a cell again and again.
-            return is_pinned() && is_empty() ? never : body_.deadline();
+            return body_.deadline();
         } else {
             return never;
         }
@@ -225,7 +171,6 @@ public:
     template <class From, class Function>
     [[nodiscard]] static cell converted(const cell<From>& from, const Function& function) {
         cell made = with_body(crdt::convert<body>(from.body_, function));
-        made.mark_ = from.mark_;
         made.times_ = from.times_;
         return made;
     }
@@ -250,7 +195,7 @@ public:
     [[nodiscard]] bool is_removed() const noexcept
         requires has_start
     {
-        return !is_pinned() && is_empty();
+        return is_empty();
     }
 
     [[nodiscard]] crdt::used_numbers start() const noexcept {
@@ -270,11 +215,7 @@ public:
 
     void read_start(crdt::byte_reader& in) { crdt::read_start(in, body_); }
 
-    /// Drops the mark, too: it must not arrive anywhere without the state that was joined with it.
     void keep_only(std::span<const crdt::replica_id> writers) {
-        if (is_pinned()) {
-            mark_.reset();
-        }
         times_.keep_only(writers);
         if constexpr (crdt::removable<body>) {
             body_.keep_only(writers);
@@ -282,9 +223,6 @@ public:
     }
 
     [[nodiscard]] bool has_garbage() const {
-        if (mark_) {
-            return !is_pinned();
-        }
         if constexpr (crdt::collectable<body>) {
             if (body_.has_garbage()) {
                 return true;
@@ -300,23 +238,14 @@ public:
     }
 
     void collect(const cell& stable, [[maybe_unused]] const crdt::replica_id& here) {
-        if (is_pinned()) {
-            return;
-        }
         if constexpr (crdt::collectable<body>) {
             body_.collect(stable.body_, here);
         }
         times_.collect(stable.times_);
-        if (mark_ == stable.mark_) {
-            mark_.reset();
-        }
     }
 
     cell retire([[maybe_unused]] const crdt::replica_id& here, const cell& stable) {
         cell delta;
-        if (is_pinned()) {
-            return delta;
-        }
         if constexpr (crdt::retiring<body>) {
             delta.body_ = body_.retire(here, stable.body_);
         }
@@ -329,21 +258,21 @@ public:
     cell prepare_fold(const crdt::replica_id& here)
         requires crdt::foldable<body>
     {
-        return is_pinned() ? cell() : with_body(body_.prepare_fold(here));
+        return with_body(body_.prepare_fold(here));
     }
 
     cell complete_fold(const crdt::replica_id& here)
         requires crdt::foldable<body>
     {
-        return is_pinned() ? cell() : with_body(body_.complete_fold(here));
+        return with_body(body_.complete_fold(here));
     }
 
-    // --- The requirements of sliceable. A mark travels only with the whole state, unless it is a tombstone.
+    // --- The requirements of sliceable.
 
     [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const
         requires crdt::sliceable<body>
     {
-        return !is_pinned() && body_.is_large(purpose);
+        return body_.is_large(purpose);
     }
 
     [[nodiscard]] cell slice(crdt::slice_cursor& cursor) const
@@ -352,9 +281,6 @@ public:
         cell part = with_body(body_.slice(cursor));
         if (cursor.needs_small_members() && cursor.purpose != crdt::slice_purpose::hash) {
             part.times_ = times_;
-            if (!is_pinned()) {
-                part.mark_ = mark_;
-            }
         }
         return part;
     }
@@ -362,23 +288,21 @@ public:
     // --- The requirements of delta_crdt.
 
     void join(const cell& theirs) {
-        mark_ = std::max(mark_, theirs.mark_);
         times_.join(theirs.times_);
         body_.join(theirs.body_);
     }
 
     /// Like join(), and returns the change of state().
     [[nodiscard]] auto join_and_diff(const cell& theirs) {
-        mark_ = std::max(mark_, theirs.mark_);
         times_.join(theirs.times_);
         return crdt::join_and_diff(body_, theirs.body_);
     }
 
     [[nodiscard]] bool leq(const cell& theirs) const {
-        return mark_ <= theirs.mark_ && times_.leq(theirs.times_) && body_.leq(theirs.body_);
+        return times_.leq(theirs.times_) && body_.leq(theirs.body_);
     }
 
-    [[nodiscard]] bool is_bottom() const { return !mark_ && times_.is_bottom() && crdt::is_bottom(body_); }
+    [[nodiscard]] bool is_bottom() const { return times_.is_bottom() && crdt::is_bottom(body_); }
 
     [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const {
         return meter(times_) + meter(body_);
@@ -387,13 +311,11 @@ public:
     friend bool operator==(const cell&, const cell&) = default;
 
     void write(crdt::byte_writer& out) const {
-        crdt::write_value(out, mark_);
         times_.write(out);
         crdt::write_value(out, body_);
     }
 
     void write_content(crdt::byte_writer& out) const {
-        crdt::write_value(out, is_pinned() ? mark_ : std::nullopt);
         // Nodes retire and collect at different times. Only for a removable state do they agree on is_empty().
         (crdt::removable<body> && !is_empty() ? times_.live() : write_times()).write(out);
         crdt::write_content(out, body_);
@@ -401,7 +323,6 @@ public:
 
     [[nodiscard]] static cell read(crdt::byte_reader& in) {
         cell made;
-        made.mark_ = crdt::read_value<std::optional<tier_epoch>>(in);
         made.times_ = write_times::read(in);
         made.body_ = crdt::read_value<body>(in);
         return made;
@@ -422,10 +343,6 @@ private:
         return made;
     }
 
-    /// True while the cell must forget nothing.
-    [[nodiscard]] bool is_pinned() const noexcept { return mark_ && mark_->stage != epoch_stage::forgotten; }
-
-    std::optional<tier_epoch> mark_;
     write_times times_;
     body body_;
 };

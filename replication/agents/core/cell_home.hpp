@@ -93,7 +93,7 @@ template <class Reply>
     }
 }
 
-/// A search of all shards for the cells of some fields.
+/// A search of all shards for the cells of some fields. It skips the fields that have no cells.
 struct cell_search {
     std::vector<const field_definition*> fields;
     /// run() sets the names of the fields. The visitor may lower `before`.

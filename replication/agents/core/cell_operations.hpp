@@ -12,7 +12,7 @@ public:
     explicit field_removal(field_slot& slot, removal_scope scope = removal_scope::field) noexcept
         : slot_(slot), scope_(scope) {}
 
-    void apply_locally(const crdt::replica_id& /*writer*/) override { slot_.reset_local(nullptr); }
+    void apply_locally(const crdt::replica_id& /*writer*/) override { slot_.clear_local(); }
 
     void apply_to_cell(const cell_change& context) override {
         slot_.check_removal();
@@ -21,9 +21,9 @@ public:
         }
     }
 
-    [[nodiscard]] encoded_state apply_to_raft(encoded_view state, const crdt::replica_id& writer) override {
-        slot_.check_removal();
-        return slot_.has_copies() ? slot_.definition().cells->removed(state, writer) : encoded_state();
+    [[nodiscard]] encoded_state apply_to_raft(encoded_view /*state*/,
+                                              const crdt::replica_id& /*writer*/) override {
+        return {};
     }
 
     [[nodiscard]] bool may_add_data() const noexcept override { return false; }
@@ -37,7 +37,7 @@ private:
     removal_scope scope_;
 };
 
-/// Applies cell_type::amend() to a cell that exists. Only for field_cell::apply() and the store_backend.
+/// Applies cell_type::amend() to a cell that exists. Only for the store_backend.
 class field_amendment final : public field_operation {
 public:
     field_amendment(const field_slot& slot, cell_amendment added) noexcept

@@ -40,9 +40,8 @@ constexpr std::size_t steps_per_decoding = 4;
     if (&object.type() != store.types().find<cell<value_register>>()) {
         return false;
     }
-    // The group's state of a marked cell may have writes that the cell lacks.
     const state_view<cell<value_register>> found(object);
-    return found->mark() || found->state().size() > 1;
+    return found->state().size() > 1;
 }
 
 } // namespace

@@ -32,10 +32,8 @@ template <class State>
     return bytes.empty() ? State() : crdt::decode<State>(bytes);
 }
 
-/// The parts that cell_type::amend() adds to a cell. All are optional.
+/// The parts that cell_type::amend() adds to a cell. Both are optional.
 struct cell_amendment {
-    encoded_view state = {};
-    std::optional<tier_epoch> mark = {};
     std::optional<std::uint64_t> deadline = {};
     write_times times = {};
 };
@@ -43,7 +41,6 @@ struct cell_amendment {
 class cell_type {
 public:
     struct summary {
-        std::optional<tier_epoch> mark;
         /// In cluster time.
         std::uint64_t deadline;
         /// Ignores the deadline.
@@ -72,12 +69,8 @@ public:
 
     [[nodiscard]] virtual bool is_empty(encoded_view state) const = 0;
 
-    /// Returns the tombstones that the removal of a state leaves. Precondition: is_removable().
-    [[nodiscard]] virtual encoded_state removed(encoded_view state, const crdt::replica_id& writer) const = 0;
-
-    /// Returns the join of `state` and the cell's state; nothing if that equals `state`.
-    [[nodiscard]] virtual std::optional<encoded_state> extend(encoded_view state,
-                                                              const stored_object& object) const = 0;
+    /// Returns the cell's state, even if its deadline has passed.
+    [[nodiscard]] virtual encoded_state state_of(const stored_object& object) const = 0;
 };
 
 template <crdt::delta_crdt State>
@@ -97,7 +90,7 @@ public:
     }
 
     [[nodiscard]] summary summarize(const stored_object& object) const override {
-        return {cell_in(object).mark(), cell_in(object).deadline(), cell_in(object).is_empty()};
+        return {cell_in(object).deadline(), cell_in(object).is_empty()};
     }
 
     [[nodiscard]] bool has_delta(const stored_object& object) const override {
@@ -109,19 +102,7 @@ public:
     }
 
     void amend(object_store& store, std::string_view key, const cell_amendment& added) const override {
-        const auto state = decode_state<State>(added.state);
         store.edit<cell<State>>(key, [&](const typename cell<State>::editor& target) {
-            if (added.mark && added.mark->stage == epoch_stage::removed) {
-                target.join_removals(state);
-            } else if (!added.state.empty()) {
-                target.change(0, cell<State>::never, {}, [&](State& mine, State& delta) {
-                    mine.join(state);
-                    delta.join(state);
-                });
-            }
-            if (added.mark) {
-                target.raise_mark(*added.mark);
-            }
             if (added.deadline) {
                 target.set_deadline(*added.deadline);
             }
@@ -143,23 +124,8 @@ public:
         return is_empty_state(decode_state<State>(state));
     }
 
-    [[nodiscard]] encoded_state removed(encoded_view state,
-                                        [[maybe_unused]] const crdt::replica_id& writer) const override {
-        auto decoded = decode_state<State>(state);
-        if constexpr (crdt::removable<State>) {
-            (void)decoded.remove_all(writer);
-        }
-        return crdt::encode(decoded);
-    }
-
-    [[nodiscard]] std::optional<encoded_state> extend(encoded_view state,
-                                                      const stored_object& object) const override {
-        auto joined = decode_state<State>(state);
-        if (cell_in(object).state().leq(joined)) {
-            return std::nullopt;
-        }
-        joined.join(cell_in(object).state());
-        return crdt::encode(joined);
+    [[nodiscard]] encoded_state state_of(const stored_object& object) const override {
+        return crdt::encode(cell_in(object).state());
     }
 };
 

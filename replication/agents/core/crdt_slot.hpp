@@ -60,7 +60,7 @@ private:
             T unused;
             change(state, unused, writer);
             if constexpr (crdt::keeps_tombstones<T> || (crdt::collectable<T> && !crdt::removable<T>)) {
-                if (state.has_garbage() && !slot_.has_copies()) {
+                if (state.has_garbage()) {
                     state.collect(T(state), writer);
                 }
             }
@@ -96,14 +96,7 @@ private:
         return nullptr;
     }
 
-    [[nodiscard]] encoded_state export_local(const crdt::replica_id& /*writer*/,
-                                             crdt::timestamp /*changed_at*/) override {
-        return crdt::encode(local_);
-    }
-
-    void reset_local(const stored_object* object) override {
-        local_ = object != nullptr ? cell_type_of<T>::cell_in(*object).state() : T();
-    }
+    void clear_local() override { local_ = T(); }
 
     [[nodiscard]] std::size_t local_memory() const override {
         return sizeof(*this) + crdt::heap_meter()(local_);

@@ -1,7 +1,4 @@
 // The functions of a field (field.hpp) that do not depend on its type.
-//
-//   const result<> moved = co_await state.quota.promote(tier::consensus);
-//   const field_status status = co_await state.quota.until_settled();
 #pragma once
 
 #include <phoenix/crdt/conflict/strategy.hpp>
@@ -14,35 +11,11 @@
 
 #include <chrono>
 #include <cstddef>
-#include <cstdint>
 #include <memory>
-#include <string>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication::agents {
-
-enum class move_phase : std::uint8_t {
-    settled,   ///< all members use the field's tier
-    promoting, ///< some members may still use a lower tier
-    demoting,  ///< some members may not have learnt of the lower tier yet
-    removing,  ///< the field was removed, and some members may not have returned to its declared tier yet
-};
-
-/// The tier of a field, and the progress of its promotion or demotion, as one node sees them.
-struct field_status {
-    tier current = tier::crdt;
-    /// The number of promotions and demotions since the agent was last removed.
-    std::uint64_t epoch = 0;
-    move_phase phase = move_phase::settled;
-    /// The members that have not confirmed the epoch, ascending.
-    std::vector<node_id> awaited;
-
-    [[nodiscard]] bool is_settled() const noexcept { return phase == move_phase::settled; }
-};
-
-/// Returns a text such as "consensus", or "promoting to consensus, waiting for 2, 3".
-[[nodiscard]] std::string to_string(const field_status& status);
 
 inline constexpr net::nanoseconds default_timeout = std::chrono::seconds(5);
 
@@ -52,30 +25,14 @@ struct field_access;
 
 class field_base {
 public:
-    /// The policy with which the field was declared. status() has its present tier.
+    /// The policy with which the field was declared.
     [[nodiscard]] const policy& declared() const noexcept { return declared_; }
 
-    /// Moves this agent's field to a higher tier, on all nodes. Succeeds once the group has committed the new epoch.
-    /// Until the status is settled, other nodes may still update the field in its old tier; no such change is lost.
-    /// Rejected until the previous move has settled, for a field in the cache or with a deadline, and for more than
-    /// 256 KiB in the tier `consensus`. Needs node::bootstrap().
-    [[nodiscard]] net::task<result<>> promote(tier to, net::nanoseconds timeout = default_timeout);
-
-    /// Like promote(), but to a lower tier. In the tier `local`, each node continues with its own copy of the value.
-    /// A promotion to `consensus` can be undone even before it has settled.
-    [[nodiscard]] net::task<result<>> demote(tier to, net::nanoseconds timeout = default_timeout);
-
-    [[nodiscard]] field_status status() const;
-
-    /// Returns the ids of the nodes that keep the field in its present tier, ascending, as far as this node knows: this
-    /// node (`local`), the owner (`cache`), the group's members (`consensus`), or the agent's replicas. They may be down
-    /// or behind.
+    /// Returns the ids of the nodes that keep the field, ascending, as far as this node knows: this node (`local`), the
+    /// owner (`cache`), the group's members (`consensus`), or the agent's replicas. They may be down or behind.
     [[nodiscard]] std::vector<node_id> replicas() const;
 
-    /// Waits until all members have confirmed the field's tier, or until the timeout. Returns the status.
-    [[nodiscard]] net::task<field_status> until_settled(net::nanoseconds timeout = default_timeout) const;
-
-    /// Empties the field, which stays in its tier. Completes like an update, and is accepted while the memory is full.
+    /// Empties the field. Completes like an update, and is accepted while the memory is full.
     /// In the tiers `crdt` and `persistent`, updates that this node has not seen survive, and a type that is not
     /// crdt::removable is rejected with errc::unsupported_type.
     [[nodiscard]] net::task<result<>> remove(const consistency_level& wanted = consistency_level::local,
@@ -87,7 +44,7 @@ public:
 
     /// Makes the field expire after this time, at most 100 years. Completes like an update. The value is false if the
     /// field is empty. Updates keep the deadline, unless the policy has a TTL or the tier is `cache`. Rejected for a
-    /// field that has moved, and for a type that could not have a TTL.
+    /// type that could not have a TTL.
     [[nodiscard]] net::task<result<bool>>
     expire_after(std::chrono::microseconds time, const consistency_level& wanted = consistency_level::local,
                  net::nanoseconds timeout = default_timeout);

@@ -2,47 +2,11 @@
 
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/replication/agents/core/field_base.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
 namespace phoenix::replication::agents::detail {
-
-namespace {
-
-/// The store undoes a change that the previous version of a type cannot express.
-template <class Change>
-void refuse_if_unsupported(const Change& change) {
-    try {
-        change();
-    } catch (const std::system_error& e) {
-        if (e.code() != errc::unsupported_type) {
-            throw;
-        }
-        throw refusal(e.code(), e.what());
-    }
-}
-
-} // namespace
-
-void field_cell::learn(const tier_epoch& seen) noexcept {
-    if (seen != epoch_ && (!is_recorded_ || seen > epoch_)) {
-        // The first write in the group, and the end of a removal, leave the value where it is.
-        const bool stays = seen.where == epoch_.where && seen.number == 0 &&
-                           (seen.where == tier::consensus || seen.stage == epoch_stage::forgotten);
-        epoch_ = seen;
-        is_adopted = is_adopted && stays;
-    }
-    is_recorded_ = true;
-}
-
-void field_cell::forget_epoch_if_gone() {
-    if (context_.agreed.find(key()) == nullptr && context_.group.is_readable() &&
-        !context_.host.is_loading()) {
-        is_adopted = is_adopted && epoch_.where == field_.declared.consistency();
-        epoch_ = {0, field_.declared.consistency()};
-        is_recorded_ = false;
-    }
-}
 
 const stored_object* field_cell::find_unchanged(const object_store& in) const noexcept {
     // No two objects of a store have the same change number.
@@ -75,46 +39,16 @@ void field_cell::find() {
     const stored_object* const found = in != nullptr ? in->find_object(*field_.stored, key()) : object();
     if (found == nullptr) {
         index_ = no_index;
-        summary_ = {std::nullopt, never};
+        summary_ = {never};
         return;
     }
     note(in, in != nullptr ? in->use(*found) : *found);
-    if (summary_.mark) {
-        learn(*summary_.mark);
-    }
 }
 
 void field_cell::refresh() {
-    if (epoch_.where == tier::cache) {
-        return;
-    }
     if (const object_store* const in = store(); in == nullptr || find_unchanged(*in) == nullptr) {
         find();
     }
-    if (seen_moves_ != context_.agreed.moves()) [[unlikely]] {
-        seen_moves_ = context_.agreed.moves();
-        if (const raft_field* const found = context_.agreed.find_lasting(key())) {
-            const tier_epoch before = epoch_;
-            learn(found->epoch);
-            if (is_fetched_ && !is_adopted && epoch_ != before) {
-                // The replica's answer may lack changes of the previous epoch.
-                is_fetched_ = false;
-                find();
-            }
-        }
-    }
-    if (is_recorded_ && !summary_.mark) [[unlikely]] {
-        forget_epoch_if_gone();
-    }
-}
-
-bool field_cell::is_missing() const {
-    if (is_known()) {
-        return false;
-    }
-    // Once all members have confirmed a promotion, the group has everything that the cell has.
-    const raft_field* const found = epoch_.where == tier::consensus ? context_.agreed.find(key()) : nullptr;
-    return is_tier_of_cell() || (found != nullptr && !found->awaited.empty());
 }
 
 bool field_cell::has_disk() const {
@@ -222,24 +156,6 @@ field_source field_cell::stored_value() const {
     return {{tier::crdt, false, revision_}, stored};
 }
 
-field_source field_cell::raft_value() const {
-    const raft_field* const found = context_.agreed.find(key());
-    if (found == nullptr) {
-        return {{tier::consensus}};
-    }
-    if (!found->state.empty() && found->type == field_.stored->previous_id() && field_.values.conversion) {
-        if (converted_version_ != found->version) {
-            converted_ = field_.values.conversion->up(text_of(found->state));
-            converted_version_ = found->version;
-        }
-        return {{tier::consensus, false, found->version}, nullptr, view_of(converted_)};
-    }
-    if (!found->state.empty() && found->type != field_.stored->id()) {
-        slot_.throw_wrong_type();
-    }
-    return {{tier::consensus, found->state.empty(), found->version}, nullptr, found->state};
-}
-
 // --- Changes.
 
 net::task<result<write_receipt>> field_cell::change(std::function<void()> step,
@@ -258,14 +174,6 @@ net::task<result<write_receipt>> field_cell::change(std::function<void()> step,
     refresh();
     step();
     co_return result<write_receipt>::ok(home_.receipt());
-}
-
-void field_cell::change_soon(std::function<void()> step) {
-    if (is_here()) {
-        step();
-    } else {
-        remote().change_soon(std::move(step), net::later(context_.loop.now(), default_timeout));
-    }
 }
 
 void field_cell::with_draft(object_store& draft, const std::function<void()>& steps) {
@@ -315,7 +223,15 @@ bool field_cell::apply(field_operation& change, bool is_awaited) {
         in, before, now, deadline_after_update(now), {slot_.node(), context_.next_write_time()}};
     in.table().locate(*field_.stored, key(), index_);
     const auto write = [&] {
-        refuse_if_unsupported([&] { change.apply_to_cell(step); });
+        try {
+            change.apply_to_cell(step);
+        } catch (const std::system_error& e) {
+            // The store undoes a change that the previous version of a type cannot express.
+            if (e.code() != errc::unsupported_type) {
+                throw;
+            }
+            throw refusal(e.code(), e.what());
+        }
     };
     if (change.trace == nullptr) [[likely]] {
         write();
@@ -331,22 +247,6 @@ bool field_cell::apply(field_operation& change, bool is_awaited) {
         find();
     }
     return is_awaited && !had_delta && index_ != no_index && field_.cells->has_delta(*object());
-}
-
-void field_cell::join(encoded_view state, const std::optional<tier_epoch>& mark, write_times times) {
-    object_store& in = checked_store();
-    refuse_if_unsupported(
-        [&] { field_.cells->amend(in, key(), {.state = state, .mark = mark, .times = std::move(times)}); });
-    refresh();
-}
-
-void field_cell::seed() {
-    const raft_field* const found = context_.agreed.find(key());
-    if (found != nullptr && found->epoch == epoch_) {
-        const bool has_state = epoch_.where != tier::consensus || epoch_.stage == epoch_stage::removed;
-        observe_stamp(*store(), found->stamp);
-        join(has_state ? raft_value().bytes : encoded_view(), epoch_);
-    }
 }
 
 } // namespace phoenix::replication::agents::detail

@@ -1,7 +1,4 @@
-// A field's cell in the store (cell.hpp), and the epoch that the cell and the Raft group show.
-//
-// Every move passes through the cell. Local changes of an earlier epoch are joined into the cell, and the changes in
-// the cell are joined into the group's state. After a demotion, the group's state is joined into the cell.
+// One field's cell (cell.hpp), as this node sees it.
 //
 // The cell is "here" if this node serves its shard. Otherwise, the accessors show a replica's last answer, and changes
 // run on a borrowed draft (remote_cell.hpp), which counts as being here while they do.
@@ -22,7 +19,7 @@ class field_cell {
 public:
     field_cell(field_context& context, const field_slot& slot)
         : context_(context), slot_(slot), field_(slot.definition()),
-          home_(cell_home::of(context, field_, slot.key())), epoch_{0, field_.declared.consistency()} {}
+          home_(cell_home::of(context, field_, slot.key())) {}
 
     [[nodiscard]] const std::string& key() const noexcept { return slot_.key(); }
 
@@ -33,15 +30,8 @@ public:
 
     [[nodiscard]] bool is_here() const { return store() != nullptr; }
 
-    /// False if the cell is elsewhere, and no replica has answered in this epoch. It then looks empty.
+    /// False if the cell is elsewhere, and no replica has answered. It then looks empty.
     [[nodiscard]] bool is_known() const { return is_fetched_ || is_here(); }
-
-    /// True if the value of the present tier depends on a cell that is not known.
-    [[nodiscard]] bool is_missing() const;
-
-    [[nodiscard]] bool is_tier_of_cell() const noexcept {
-        return epoch_.where == tier::crdt || epoch_.where == tier::persistent;
-    }
 
     /// True if the node that keeps the cell has a directory. Precondition: is_known().
     [[nodiscard]] bool has_disk() const;
@@ -49,21 +39,11 @@ public:
     /// Returns a timestamp above those in the cell.
     [[nodiscard]] crdt::timestamp stamp() const;
 
-    /// Looks at the store and the group again. The accessors below show the state as of the last call.
+    /// Looks at the store again. The accessors below show the state as of the last call.
     void refresh();
-
-    [[nodiscard]] const tier_epoch& epoch() const noexcept { return epoch_; }
 
     /// Returns the unpacked cell; null if there is none. Valid until the store changes or the caller is suspended.
     [[nodiscard]] const stored_object* object() const;
-
-    /// A number that grows whenever the cell may have changed, wherever it is.
-    [[nodiscard]] std::uint64_t last_change() const noexcept { return revision_; }
-
-    /// True if the cell has the mark of the present epoch, or needs none.
-    [[nodiscard]] bool is_marked() const noexcept {
-        return summary_.mark >= epoch_ || epoch_.stage == epoch_stage::forgotten;
-    }
 
     /// False if the cell is missing, empty or expired.
     [[nodiscard]] bool has_value() const {
@@ -78,9 +58,7 @@ public:
     /// Returns the deadline for field_base::expire_after(), which later updates keep.
     [[nodiscard]] std::uint64_t chosen_deadline(std::optional<std::chrono::microseconds> time) const;
 
-    /// The value in the cell, and the value in this node's copy of the group.
     [[nodiscard]] field_source stored_value() const;
-    [[nodiscard]] field_source raft_value() const;
 
     // --- Changes.
 
@@ -94,19 +72,12 @@ public:
     [[nodiscard]] net::task<result<write_receipt>> change(std::function<void()> step,
                                                           net::monotonic_time deadline);
 
-    /// Like change(), for a step that may be lost. The slot stays open until then.
-    void change_soon(std::function<void()> step);
-
     /// Calls `steps` while `draft` stands for the cell's store.
     void with_draft(object_store& draft, const std::function<void()>& steps);
 
-    // --- The parts of a step. Precondition: is_here().
-
-    /// Returns true if the change has certainly made a delta: see field_host::acknowledge_writes().
+    /// Applies an update, as a part of a step. Returns true if that has certainly made a delta: see
+    /// field_host::acknowledge_writes(). Precondition: is_here().
     bool apply(field_operation& change, bool is_awaited);
-    void join(encoded_view state, const std::optional<tier_epoch>& mark, write_times times = {});
-    /// Marks the cell with the group's epoch. After a demotion or a removal, also joins the group's state.
-    void seed();
 
     // --- Waiting. The first two throw `refusal`.
 
@@ -128,9 +99,6 @@ public:
     /// Makes token() name an update that has just ended, even if the shard has come or gone during the update.
     void note_write(write_receipt written) noexcept;
 
-    /// False from a change of the epoch until the slot has followed it.
-    bool is_adopted = true;
-
 private:
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
@@ -142,9 +110,6 @@ private:
     [[nodiscard]] const stored_object* find_unchanged(const object_store& in) const noexcept;
     void find();
     void note(const object_store* in, const stored_object& found);
-    void learn(const tier_epoch& seen) noexcept;
-    /// Returns to the declared tier if neither the cell nor the group has an epoch any more.
-    void forget_epoch_if_gone();
     [[nodiscard]] std::uint64_t deadline_after_update(std::uint64_t now) const noexcept;
     [[nodiscard]] object_store& checked_store() const;
 
@@ -159,20 +124,12 @@ private:
     write_receipt last_write_;
     net::monotonic_time last_write_at_ = {};
 
-    /// The latest epoch that the cell or the group has shown. Until `is_recorded_`, it has the declared tier.
-    tier_epoch epoch_;
-    bool is_recorded_ = false;
-    /// The value of raft_fields::moves() at the last refresh().
-    std::uint64_t seen_moves_ = 0;
-
     /// The index of the cell; no_index if there is none.
     std::size_t index_ = no_index;
     sighting seen_;
+    /// Grows whenever the cell may have changed, wherever it is.
     std::uint64_t revision_ = 0;
-    cell_type::summary summary_{std::nullopt, never};
-    /// The group's state of a CRDT, converted from the previous version, and its raft_field::version.
-    mutable encoded_value converted_;
-    mutable std::uint64_t converted_version_ = 0;
+    cell_type::summary summary_{never};
 };
 
 } // namespace phoenix::replication::agents::detail

@@ -78,12 +78,9 @@ struct field_context {
     const format_catalog* formats = nullptr;
     /// Owns the work that several calls share, or that no call awaits. Null unless the service is running.
     net::scope* tasks = nullptr;
-    /// By field_definition::index: the keyspace of the field's cells; null for the ordinary objects.
+    /// By field_definition::index: the keyspace of the field's cells; null if they are ordinary objects, or absent.
     std::vector<placement::keyspace*> spaces = {};
 
-    /// True once this process has caught up with the group. Before that, its copy may show epochs of fields that all
-    /// members have forgotten, and whose data must not return to the cells.
-    bool has_replayed = false;
     /// Awaited when an update has left a shared field empty.
     std::function<net::task<>(field_slot*, net::monotonic_time deadline)> on_emptied = {};
 
@@ -104,8 +101,8 @@ struct field_context {
         return last_write_time = std::max(now, last_write_time + 1);
     }
 
-    /// Returns an incarnation for writes outside the store. It is above those of all processes. No cell has its dots,
-    /// not even as the tombstones of a removed agent with the same id, except with a probability of 2^-61.
+    /// Returns a new incarnation for writes outside the store. A subscriber that misses a removal thus cannot mistake
+    /// later writes for those that it has. Two results are equal with a probability of 2^-61.
     [[nodiscard]] std::uint64_t next_writer() noexcept {
         const std::array<std::uint64_t, 3> unique{store.self().node, store.self().incarnation, ++writers};
         return (std::uint64_t{1} << 61) | (crdt::hash_bytes(std::as_bytes(std::span(unique))) >> 3);

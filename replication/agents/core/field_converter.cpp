@@ -2,7 +2,9 @@
 
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
-#include <phoenix/replication/agents/core/field_tiers.hpp>
+#include <phoenix/replication/agents/core/field_base.hpp>
+#include <phoenix/replication/agents/core/field_cell.hpp>
+#include <phoenix/replication/agents/core/tier_backend.hpp>
 #include <phoenix/replication/agents/core/value_register.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/failure.hpp>
@@ -76,6 +78,9 @@ private:
 
 void field_converter::declare(const schema& fields, format_catalog& formats) {
     for (const auto& field : fields.fields()) {
+        if (field->declared.consistency() == tier::local) {
+            continue;
+        }
         format_declaration format{field->format, field->values.version, field->shape};
         if (field->values.conversion) {
             fields_.push_back(field.get());
@@ -84,9 +89,7 @@ void field_converter::declare(const schema& fields, format_catalog& formats) {
                 return is_converted_ && std::ranges::count(finalized_, converted) > 0;
             };
         }
-        if (field->declared.consistency() != tier::local || format.version > 1) {
-            formats.declare(std::move(format));
-        }
+        formats.declare(std::move(format));
     }
 }
 
@@ -227,21 +230,17 @@ net::task<> field_converter::find_in_group(key_set* keys) {
 bool field_converter::is_outdated(std::string_view key) const {
     const std::shared_ptr<field_slot> slot = open_(key);
     const field_definition& field = slot->definition();
-    field_tiers& tiers = slot->tiers();
-    tiers.cell.refresh();
-    const raft_field* const agreed = context_.agreed.find(key);
-    const bool has_agreed_state = agreed != nullptr && !agreed->state.empty();
     const bool is_plain = field.values.previous_type != 0;
-    if (tiers.cell.epoch().where == tier::consensus) {
-        return is_plain ? has_previous_value(decode_state<value_register>(tiers.consensus.held().bytes),
-                                             field.values)
-                        : has_agreed_state && agreed->type == field.stored->previous_id();
+    if (field_cell* const cell = slot->find_cell()) {
+        cell->refresh();
+        const stored_object* const object = cell->is_here() ? cell->stored_value().object : nullptr;
+        return is_plain && object != nullptr &&
+               has_previous_value(cell_type_of<value_register>::cell_in(*object).state(), field.values);
     }
-    // After a demotion, the group drops its state once all members have joined it into their cells.
-    const stored_object* const object = tiers.cell.is_here() ? tiers.cell.stored_value().object : nullptr;
-    return (has_agreed_state && !agreed->awaited.empty()) ||
-           (is_plain && object != nullptr &&
-            has_previous_value(cell_type_of<value_register>::cell_in(*object).state(), field.values));
+    const raft_field* const agreed = context_.agreed.find(key);
+    return agreed != nullptr &&
+           (is_plain ? has_previous_value(decode_state<value_register>(agreed->state), field.values)
+                     : agreed->type == field.stored->previous_id());
 }
 
 net::task<> field_converter::convert(std::string key, cell_version stable) {
@@ -249,20 +248,20 @@ net::task<> field_converter::convert(std::string key, cell_version stable) {
     if (!is_outdated(key)) {
         co_return;
     }
-    field_tiers& tiers = slot->tiers();
+    const field_cell* const cell = slot->find_cell();
     const value_rules& rules = slot->definition().values;
     field_rewrite rewrite(*slot);
     result<> status;
     try {
         const net::monotonic_time deadline = net::later(context_.loop.now(), default_timeout);
         status = co_await slot->until_held(deadline);
-        object_store* const store = tiers.cell.store();
+        object_store* const store = cell != nullptr ? cell->store() : nullptr;
         const stored_object* const object = status && store != nullptr && store->self() == stable.copy
-                                                ? tiers.cell.stored_value().object
+                                                ? cell->stored_value().object
                                                 : nullptr;
-        if (status && tiers.cell.epoch().where == tier::consensus) {
+        if (status && slot->where() == tier::consensus) {
             tier_backend::pending_update commit =
-                tiers.consensus.update(rewrite, consistency_level::local, deadline);
+                slot->backend().update(rewrite, consistency_level::local, deadline);
             status = co_await std::move(*commit);
         } else if (object != nullptr && object->changed() <= stable.as_of && rules.previous_type != 0 &&
                    has_previous_value(cell_type_of<value_register>::cell_in(*object).state(), rules)) {

@@ -6,15 +6,15 @@
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/agents/core/agent_search.hpp>
-#include <phoenix/replication/agents/core/cell_operations.hpp>
-#include <phoenix/replication/agents/core/field_tiers.hpp>
+#include <phoenix/replication/agents/core/field_base.hpp>
+#include <phoenix/replication/agents/core/field_cell.hpp>
+#include <phoenix/replication/agents/core/tier_backend.hpp>
 #include <phoenix/replication/agents/core/value_register.hpp>
 #include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/format_rules.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/keyspace/domain_settings.hpp>
-#include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <fmt/format.h>
 
@@ -28,13 +28,8 @@ namespace phoenix::replication::agents::detail {
 
 namespace {
 
-constexpr std::string_view fields_component = "fields";
-/// The interval at which the leader looks for former members, and at which a failed confirmation is repeated.
+/// The interval at which a node looks for lapsed turns, and for copies of shards that have come or gone.
 constexpr std::chrono::milliseconds upkeep_interval(200);
-constexpr std::chrono::seconds upkeep_timeout(2);
-constexpr std::size_t cells_per_turn = 256;
-/// The number of confirmations that share their disk syncs and commits.
-constexpr std::size_t concurrent_confirmations = 64;
 constexpr std::size_t agent_id_bytes_max = 256;
 
 [[nodiscard]] std::vector<field_description> describe(const schema& declared) {
@@ -45,19 +40,22 @@ constexpr std::size_t agent_id_bytes_max = 256;
             rules += ", strategy " + each->values.strategy.name;
         }
         const bool is_local = each->declared.consistency() == tier::local;
-        // The handshake does not compare the shapes of local fields, so they must be equal for a promotion.
         std::string type = each->values.version > 1
                                ? fmt::format("{}{}", field_description::version_prefix, each->values.version)
-                           : is_local ? each->shape
-                                      : each->type;
+                               : each->type;
         all.push_back({each->name, std::move(type), std::move(rules), is_local});
     }
     return all;
 }
 
-/// Even a field that cannot move may have cells from an earlier release.
-[[nodiscard]] bool needs_cells(const policy& rules) noexcept {
-    return rules.consistency() != tier::cache;
+/// Returns the shape of the field's placement format. `space` is null unless the field has a keyspace.
+[[nodiscard]] std::string placement_of(const field_definition& field, const placement::keyspace* space) {
+    const std::string where = fmt::format("tier={}", to_string(field.declared.consistency()));
+    if (space != nullptr) {
+        return fmt::format("{};factor={};field_shards={}", where, space->options().factor,
+                           space->options().shards);
+    }
+    return field.has_cells() ? where + ";on_all_nodes" : where;
 }
 
 [[nodiscard]] std::size_t highest_factor(const schema& declared) noexcept {
@@ -73,14 +71,11 @@ constexpr std::size_t agent_id_bytes_max = 256;
 field_service::field_service(net::loop& owner, object_store& store, change_feed& changes,
                              raft::raft_service& groups, schema declared, const cache_options& cache,
                              bool has_disk)
-    : schema_(std::move(declared)), watches_(changes),
-      agreed_([this](std::string_view key) { note_move(key); }),
-      group_(groups.open("phoenix.fields", agreed_)), cache_(owner, cache),
-      announcements_(describe(schema_), true, has_disk), commits_(owner, group_), conflict_server_(*this),
-      server_(owner, schema_, has_disk),
+    : schema_(std::move(declared)), watches_(changes), agreed_(watches_),
+      group_(groups.open("phoenix.fields", agreed_)), cache_(owner, cache), announcements_(describe(schema_)),
+      commits_(owner, group_), conflict_server_(*this), server_(owner, schema_, has_disk),
       context_{owner,          *this,    store,    agreed_, group_,  cache_,
                announcements_, commits_, watches_, server_, has_disk} {
-    agreed_.set_observer(watches_);
     cache_.set_observer(watches_);
     context_.on_emptied = std::bind_front(&field_service::pass_on_times, this);
     const std::size_t voters = groups.options().bootstrap_expect != 0 ? groups.options().voters_max : 0;
@@ -88,7 +83,6 @@ field_service::field_service(net::loop& owner, object_store& store, change_feed&
 }
 
 field_service::~field_service() {
-    moved_slots_.clear();
     PHOENIX_ASSERT(context_.slots.empty(),
                    "agents, and subscriptions to fields, are destroyed before their node",
                    context_.slots.size());
@@ -100,7 +94,7 @@ void field_service::place_fields(
     context_.spaces.resize(schema_.fields().size());
     for (const auto& field : schema_.fields()) {
         const policy& rules = field->declared;
-        if (rules.is_on_all_nodes() || !needs_cells(rules)) {
+        if (rules.is_on_all_nodes() || !field->has_cells()) {
             continue;
         }
         placement::keyspace*& space = spaces_[rules.factor()];
@@ -122,14 +116,8 @@ void field_service::attach(const node_context& node) {
     context_.formats = &node.host.formats();
     converter_.declare(schema_, node.host.formats());
     for (const auto& field : schema_.fields()) {
-        if (const placement::keyspace* const space = context_.spaces[field->index];
-            needs_cells(field->declared)) {
-            node.host.formats().declare(
-                {.name = std::string(placement_format_prefix) + field->name,
-                 .shape = space != nullptr ? fmt::format("factor={};field_shards={}", space->options().factor,
-                                                         space->options().shards)
-                                           : "on_all_nodes"});
-        }
+        node.host.formats().declare({.name = std::string(placement_format_prefix) + field->name,
+                                     .shape = placement_of(*field, context_.spaces[field->index])});
     }
 }
 
@@ -140,8 +128,8 @@ net::task<> field_service::run() {
 net::task<> field_service::serve(net::scope& children, field_service* self) {
     self->context_.tasks = &children;
     const scope_exit guard([self] { self->context_.tasks = nullptr; });
-    co_await net::when_all(self->watch_members(), self->confirm_moves(), self->watches_.run(),
-                           self->converter_.run(), self->kept_.run(self->census_));
+    co_await net::when_all(self->keep_up(), self->watches_.run(), self->converter_.run(),
+                           self->kept_.run(self->census_));
 }
 
 // --- Slots.
@@ -163,7 +151,7 @@ std::shared_ptr<field_slot> field_service::open(const field_definition& field, s
         return found->second.lock();
     }
     const auto close = [this](field_slot* closed) {
-        closed->close();
+        context_.slots.erase(closed->key());
         kept_.offer(std::unique_ptr<field_slot>(closed));
     };
     std::unique_ptr<field_slot> slot = kept_.take(key);
@@ -211,28 +199,35 @@ net::task<result<agent_page>> field_service::list_ids(std::type_index state, std
 net::task<> field_service::pass_on_times(field_slot* emptied, net::monotonic_time deadline) {
     const std::string_view name = emptied->definition().name;
     try {
+        write_times times = emptied->backend().times();
+        if (times.is_bottom()) {
+            co_return;
+        }
+        // The best heir keeps the times for ever, and takes them without a quorum.
         std::shared_ptr<field_slot> heir;
+        std::pair<bool, bool> best;
         for (const field_definition* const field : fields_of(name.substr(0, name.find('.')))) {
             const std::shared_ptr<field_slot> slot = open(*field, emptied->agent());
-            slot->tiers().cell.refresh();
-            if (slot.get() != emptied && slot->is_shared() && !slot->tiers().cell.is_here()) {
-                co_await slot->tiers().cell.until_loaded(deadline);
+            field_cell* const cell = slot->find_cell();
+            if (slot.get() != emptied && cell != nullptr && !cell->is_here()) {
+                co_await cell->until_loaded(deadline);
             }
-            if (slot->has_value() && slot->is_shared() && slot->tiers().cell.object() != nullptr) {
+            if (!slot->is_shared() || !slot->has_value()) {
+                continue;
+            }
+            const bool expires = cell != nullptr ? cell->has_deadline()
+                                                 : agreed_.records().find(slot->key())->deadline.has_value();
+            if (const std::pair rank(!expires, cell != nullptr); heir == nullptr || rank > best) {
                 heir = slot;
-                if (!slot->tiers().cell.has_deadline()) {
-                    break;
-                }
+                best = rank;
+            }
+            if (best.first && best.second) {
+                break;
             }
         }
         if (heir != nullptr) {
-            write_times times = emptied->times();
             times.record(emptied->node(), context_.next_write_time());
-            field_amendment change(*heir, {.times = std::move(times)});
-            const std::function<void()> step = [&] {
-                heir->tiers().cell.apply(change, false);
-            };
-            [[maybe_unused]] const auto applied = co_await heir->tiers().cell.change(step, deadline);
+            co_await heir->backend().add_times(std::move(times), deadline);
         }
     } catch (const std::system_error& e) {
         rethrow_if_canceled(e);
@@ -240,16 +235,13 @@ net::task<> field_service::pass_on_times(field_slot* emptied, net::monotonic_tim
     }
 }
 
-// --- Moves.
+// --- Upkeep.
 
-net::task<> field_service::watch_members() {
+net::task<> field_service::keep_up() {
     for (;;) {
         co_await net::sleep_for(upkeep_interval);
         server_.drop_lapsed_turns();
         watch_copies();
-        if (group_.core() != nullptr && group_.core()->role() == raft::role::leader) {
-            co_await excuse_former_members();
-        }
     }
 }
 
@@ -265,119 +257,6 @@ void field_service::watch_copies() {
         copies_ = std::move(copies);
         watches_.schedule_all();
     }
-}
-
-net::task<> field_service::excuse_former_members() {
-    if (agreed_.moving().empty() || !announcements_.knows_members()) {
-        co_return;
-    }
-    const std::vector<node_id> members = announcements_.members();
-    std::vector<std::vector<std::byte>> commands;
-    auto next = agreed_.moving().upper_bound(excused_until_);
-    for (std::size_t left = cells_per_turn; left > 0 && next != agreed_.moving().end(); --left, ++next) {
-        const std::string& key = *next;
-        const raft_field& field = *agreed_.find(key);
-        for (const node_id node : field.awaited) {
-            if (!std::ranges::binary_search(members, node)) {
-                commands.push_back(raft_fields::encode(confirm_command{key, field.epoch, node}));
-            }
-        }
-    }
-    excused_until_ = next != agreed_.moving().end() ? *std::prev(next) : std::string();
-    for (std::vector<std::byte>& each : commands) {
-        const result<raft::receipt> sent =
-            co_await group_.propose_if_leading(std::move(each), upkeep_timeout);
-        if (!sent.is_ok()) {
-            break;
-        }
-    }
-}
-
-void field_service::note_move(std::string_view key) {
-    if (const auto found = context_.slots.find(key); found != context_.slots.end()) {
-        if (const std::shared_ptr<field_slot> slot = found->second.lock();
-            slot->tiers().local.has_changes()) {
-            moved_slots_.emplace(key, slot);
-        }
-        watches_.schedule(key);
-    }
-    if (agreed_.moving().contains(key)) {
-        unconfirmed_.emplace(key);
-    }
-    has_moved_.set();
-}
-
-net::task<bool> field_service::hand_over_stranded_changes() {
-    // A restarted node may have updated a local field before it learnt of a promotion that had settled long ago.
-    bool are_handed_over = true;
-    std::size_t visited = 0;
-    const auto slots = std::exchange(moved_slots_, {});
-    for (const auto& each : slots) {
-        const std::shared_ptr<field_slot>& slot = each.second;
-        try {
-            // Nodes that are no replicas would not find such changes in the cell, so a read commits them.
-            const result<field_source> held = co_await slot->locate(consistency_level::local, upkeep_timeout);
-            held.throw_if_failed();
-        } catch (const std::system_error& e) {
-            rethrow_if_canceled(e);
-            moved_slots_.insert(each);
-            are_handed_over = false;
-        }
-        if (++visited % cells_per_turn == 0) {
-            co_await net::yield();
-        }
-    }
-    co_return are_handed_over;
-}
-
-net::task<> field_service::confirm_moves() {
-    for (;;) {
-        co_await has_moved_.wait();
-        has_moved_.reset();
-        std::set<std::string> keys = std::exchange(unconfirmed_, {});
-        bool are_confirmed = co_await hand_over_stranded_changes();
-        while (!keys.empty()) {
-            std::vector<net::task<>> work;
-            while (!keys.empty() && work.size() < concurrent_confirmations) {
-                work.push_back(confirm_or_retry(keys.extract(keys.begin()).value(), &are_confirmed));
-            }
-            co_await net::when_all(std::move(work));
-            co_await net::yield();
-        }
-        if (!are_confirmed) {
-            co_await net::sleep_for(upkeep_interval);
-            has_moved_.set();
-        }
-    }
-}
-
-net::task<> field_service::confirm_or_retry(std::string key, bool* are_confirmed) {
-    const bool is_confirmed = co_await confirm_move(key);
-    if (!is_confirmed) {
-        unconfirmed_.insert(std::move(key));
-        *are_confirmed = false;
-    }
-}
-
-net::task<bool> field_service::confirm_move(std::string key) {
-    const raft_field* const found = agreed_.find(key);
-    if (found == nullptr || !std::ranges::binary_search(found->awaited, context_.store.self().node)) {
-        co_return true;
-    }
-    // Without the field in its schema, this node has no changes of it, but cannot follow the move either.
-    const std::shared_ptr<field_slot> slot = open_key(key);
-    if (slot == nullptr) {
-        co_return true;
-    }
-    try {
-        co_return co_await slot->confirm_epoch(upkeep_timeout);
-    } catch (const std::system_error& e) {
-        rethrow_if_canceled(e);
-        context_.loop.log(net::log_level::error, fields_component, "field_move_failed",
-                          fmt::format("this node cannot follow the move of {}: {}", key, e.what()),
-                          {{"field", key}, {"reason", e.what()}});
-    }
-    co_return false;
 }
 
 // --- Conflicts.
@@ -442,10 +321,7 @@ void field_service::write_metrics(telemetry::metric_writer& out) const {
         .add(context_.slots.size());
     out.gauge("phoenix_fields_kept_bytes", "Memory of the local fields that outlive their handles.")
         .add(kept_.bytes());
-    out.gauge("phoenix_fields_in_group", "Fields that the Raft group holds or remembers.")
-        .add(agreed_.size());
-    out.gauge("phoenix_fields_moving", "Fields whose move or removal awaits a confirmation.")
-        .add(agreed_.moving().size());
+    out.gauge("phoenix_fields_in_group", "Fields that the Raft group holds.").add(agreed_.size());
 }
 
 } // namespace phoenix::replication::agents::detail

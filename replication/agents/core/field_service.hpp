@@ -1,7 +1,6 @@
 // The parts of a node that serve fields, and the background work that they need.
 #pragma once
 
-#include <phoenix/net/event.hpp>
 #include <phoenix/replication/agents/agent_service.hpp>
 #include <phoenix/replication/agents/core/cell_home.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
@@ -16,7 +15,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -87,28 +85,15 @@ private:
 
     [[nodiscard]] net::task<> find_conflict(std::string key, std::map<std::string, field_conflict>* found);
     [[nodiscard]] static net::task<> serve(net::scope& children, field_service* self);
-    [[nodiscard]] net::task<> watch_members();
+    [[nodiscard]] net::task<> keep_up();
     /// Schedules all watches if this node serves other copies of shards than at the last call.
     void watch_copies();
-    [[nodiscard]] net::task<> excuse_former_members();
-    void note_move(std::string_view key);
-    [[nodiscard]] net::task<> confirm_moves();
-    [[nodiscard]] net::task<bool> hand_over_stranded_changes();
-    [[nodiscard]] net::task<> confirm_or_retry(std::string key, bool* are_confirmed);
-    [[nodiscard]] net::task<bool> confirm_move(std::string key);
 
     const schema schema_;
-    net::event has_moved_;
-    /// The fields that have moved while they had local changes, until these are handed over.
-    std::map<std::string, std::shared_ptr<field_slot>> moved_slots_;
     /// By replication factor.
     std::map<std::size_t, placement::keyspace*> spaces_;
     /// For each shard of these keyspaces, the incarnation of the copy that this node serves, or 0.
     std::vector<std::uint64_t> copies_;
-    /// The keys of the moving fields that this node may have to confirm.
-    std::set<std::string> unconfirmed_;
-    /// The key after which excuse_former_members() continues.
-    std::string excused_until_;
     memory_census* census_ = nullptr;
     watch_list watches_;
     raft_fields agreed_;

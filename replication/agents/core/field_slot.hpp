@@ -1,5 +1,4 @@
-// One field of one agent on one node: follows the field's moves, and passes reads and updates to the backend of its
-// present tier (tier_backend.hpp).
+// One field of one agent on one node: passes reads and updates to the backend of the field's tier (tier_backend.hpp).
 //
 // This class does not know the field's type. crdt_slot and value_slot derive from it, and hold the value of the tier
 // `local`.
@@ -29,7 +28,9 @@
 
 namespace phoenix::replication::agents::detail {
 
+class field_cell;
 class field_slot;
+class tier_backend;
 struct field_context;
 
 /// A value in the form of crdt::write_value().
@@ -78,7 +79,7 @@ struct field_definition {
     /// The name and the shape in the format_catalog.
     std::string format;
     std::string shape;
-    /// The type of the field's cells, and its entry in the node's type registry.
+    /// The type of the field's cells, and its entry in the node's type registry. The tier `consensus` uses both, too.
     std::unique_ptr<const cell_type> cells;
     const object_type* stored = nullptr;
     value_rules values;
@@ -86,9 +87,12 @@ struct field_definition {
     bool is_restore_idempotent = true;
     std::unique_ptr<field_slot> (*make_slot)(field_context&, const field_definition&,
                                              std::string_view agent) = nullptr;
-};
 
-struct field_tiers;
+    /// True in the tiers that keep their values in cells.
+    [[nodiscard]] bool has_cells() const noexcept {
+        return declared.consistency() == tier::crdt || declared.consistency() == tier::persistent;
+    }
+};
 
 /// Ends a read or an update before it has had any effect. It never reaches the user's code.
 struct refusal : std::runtime_error {
@@ -152,8 +156,6 @@ struct field_source {
         tier where = tier::local;
         bool is_empty = true;
         std::uint64_t number = 0;
-        /// The last change of the cell, if the value of the tier `consensus` includes changes that are not committed.
-        std::uint64_t uncommitted = 0;
 
         friend bool operator==(const revision&, const revision&) = default;
     };
@@ -193,15 +195,21 @@ public:
 
     [[nodiscard]] const field_definition& definition() const noexcept { return field_; }
 
-    [[nodiscard]] field_tiers& tiers() noexcept { return *tiers_; }
+    [[nodiscard]] tier where() const noexcept { return field_.declared.consistency(); }
+
+    [[nodiscard]] field_context& context() const noexcept { return context_; }
+
+    [[nodiscard]] tier_backend& backend() const noexcept { return *backend_; }
+
+    /// Returns null unless field_definition::has_cells().
+    [[nodiscard]] field_cell* find_cell() const noexcept { return cell_; }
 
     // --- Updates. Exceptions of the user's function propagate.
 
     [[nodiscard]] net::task<result<>> update(std::unique_ptr<field_operation> change,
                                              consistency_level wanted, net::nanoseconds timeout);
 
-    /// See field_base::remove() and agent::remove(). Only the latter undoes a move, and ignores `wanted` in the tiers
-    /// that have no levels.
+    /// See field_base::remove() and agent::remove(). The latter ignores `wanted` in the tiers that have no levels.
     [[nodiscard]] net::task<result<>> remove(removal_scope scope, consistency_level wanted,
                                              net::nanoseconds timeout, shared_trace trace);
 
@@ -237,10 +245,7 @@ public:
     [[nodiscard]] bool has_value();
 
     /// True in the tiers whose values converge on all replicas: not in `local` and `cache`.
-    [[nodiscard]] bool is_shared() const noexcept;
-
-    /// Returns the times of the writes in these tiers, as of the last read or update.
-    [[nodiscard]] write_times times() const;
+    [[nodiscard]] bool is_shared() const noexcept { return where() != tier::local && where() != tier::cache; }
 
     /// Throws the error for a stored value that does not have the field's type.
     [[noreturn]] void throw_wrong_type() const;
@@ -259,25 +264,11 @@ public:
     /// `refusal` and crdt::decode_error.
     [[nodiscard]] virtual std::unique_ptr<field_operation> write_again(encoded_view saved) = 0;
 
-    // --- Moves.
-
-    /// Hands this node's changes over to the present tier, and tells the group. Returns false if that must be repeated.
-    [[nodiscard]] net::task<bool> confirm_epoch(net::nanoseconds timeout);
-
-    /// True if this node has local changes from an earlier epoch. until_held() hands them over.
-    [[nodiscard]] bool has_stranded_changes();
-
-    /// Hands such changes over without waiting. Call this when the last handle ends.
-    void close() noexcept;
-
     // --- Subscribers (field_watch.hpp).
 
     [[nodiscard]] bool is_watched() const noexcept { return is_watched_; }
 
     void set_watched(bool is_watched) noexcept { is_watched_ = is_watched; }
-
-    /// Follows a move of the field, if that is possible without waiting.
-    void try_adopt_epoch();
 
     /// Passes on the delta of an update in the tier `local`. It has the field's type.
     void report_local(const void* delta);
@@ -285,13 +276,12 @@ public:
     // --- For operations.
 
     [[nodiscard]] node_id node() const noexcept;
+
+    /// Returns a timestamp above those in the field.
     [[nodiscard]] crdt::timestamp stamp();
 
     /// True if the previous version of the field must still be written.
     [[nodiscard]] bool writes_previous() const noexcept { return field_.values.conversion && is_pending(); }
-
-    /// In the tier `consensus`: true if a cell may hold data that only the tombstones in the group's state keep out.
-    [[nodiscard]] bool has_copies() const;
 
     /// A buffer that all fields of the node share. Its contents last until the next operation.
     [[nodiscard]] crdt::byte_writer& buffer() noexcept;
@@ -301,34 +291,16 @@ public:
 
     // --- For the tier `local`.
 
-    /// Returns the local value as a state for the cell.
-    [[nodiscard]] virtual encoded_state export_local(const crdt::replica_id& writer,
-                                                     crdt::timestamp changed_at) = 0;
-
-    /// Replaces the local value by that of a cell; by the empty value if `object` is null.
-    virtual void reset_local(const stored_object* object) = 0;
-
+    virtual void clear_local() = 0;
     [[nodiscard]] virtual bool has_local_value() const = 0;
 
     /// Estimates the bytes of the derived object and its local value.
     [[nodiscard]] virtual std::size_t local_memory() const = 0;
 
 private:
-    [[nodiscard]] tier where() const noexcept;
-    /// True if the present tier can be used without until_ready().
-    [[nodiscard]] bool is_ready();
-    [[nodiscard]] net::task<> until_ready(net::monotonic_time deadline);
     [[nodiscard]] bool is_pending() const noexcept;
-    /// True if adopt_epoch() must wait for the group.
-    [[nodiscard]] bool needs_group() const noexcept;
-    /// True if the cell needs join_into_cell() before adopt_epoch().
-    [[nodiscard]] bool must_join() const noexcept;
-    void join_into_cell();
-    void adopt_epoch();
-    /// Runs `step` like field_cell::change(), if the epoch is still the present one. Throws `refusal` if that fails.
-    [[nodiscard]] net::task<> change_in_epoch(std::function<void()> step, net::monotonic_time deadline);
-    /// A quicker has_value() for the shared tiers, which ignores changes that are on their way between tiers.
-    [[nodiscard]] bool has_shared_value() const;
+    /// True while updates must wait for the node to load. Only then does it know the field's cell, and its disputes.
+    [[nodiscard]] bool must_load() const noexcept;
     void check_declaration() const;
     void check_level(const consistency_level& wanted) const;
     result<> failed_read(const refusal& why) const;
@@ -336,7 +308,8 @@ private:
     field_context& context_;
     const field_definition& field_;
     const std::string key_;
-    const std::unique_ptr<field_tiers> tiers_;
+    const std::unique_ptr<tier_backend> backend_;
+    field_cell* const cell_;
     bool is_watched_ = false;
 };
 

@@ -1,6 +1,7 @@
 #include <phoenix/replication/agents/core/field_watch.hpp>
 
-#include <phoenix/replication/agents/core/field_tiers.hpp>
+#include <phoenix/replication/agents/core/field_cell.hpp>
+#include <phoenix/replication/agents/core/local_backend.hpp>
 #include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/shard/store/change_feed.hpp>
 
@@ -31,15 +32,15 @@ subscription follow_field(const field_base& field, const patch_maker& maker, pat
 
 field_watch::field_watch(std::shared_ptr<field_slot> slot, const patch_maker& maker, patch_callback callback,
                          std::function<void()> on_loaded)
-    : slot_(std::move(slot)), tiers_(slot_->tiers()), list_(tiers_.context.watches), maker_(maker),
-      callback_(std::move(callback)), on_loaded_(std::move(on_loaded)) {}
+    : slot_(std::move(slot)), context_(slot_->context()), cell_(slot_->find_cell()), list_(context_.watches),
+      maker_(maker), callback_(std::move(callback)), on_loaded_(std::move(on_loaded)) {}
 
 subscription field_watch::start() {
     list_.add(*slot_, *this);
     // The watch outlives its subscription if the subscriber ends that in its callback.
     subscription started(
         std::shared_ptr<void>(this, [watch = shared_from_this()](void*) { watch->close(); }));
-    if (tiers_.cell.epoch().where != tier::cache) {
+    if (slot_->where() != tier::cache) {
         capture();
     }
     schedule();
@@ -63,8 +64,7 @@ void field_watch::schedule() {
     list_.changes().defer([weak = weak_from_this()] {
         if (const std::shared_ptr<field_watch> watch = weak.lock(); watch != nullptr && watch->is_open_) {
             // A round of the node covers all earlier changes, so it must not wait for the round of a placed copy.
-            if (change_feed* const feed = watch->tiers_.cell.home().changes();
-                watch->copy_ != 0 && feed != nullptr) {
+            if (change_feed* const feed = watch->copy_ != 0 ? watch->cell_->home().changes() : nullptr) {
                 feed->deliver([&](const std::exception_ptr& failure) {
                     watch->list_.changes().defer([failure] { std::rethrow_exception(failure); });
                 });
@@ -77,20 +77,14 @@ void field_watch::schedule() {
 }
 
 void field_watch::update() {
-    if (tiers_.cell.epoch().where == tier::cache) {
+    if (slot_->where() == tier::cache) {
         poll_cache();
     } else {
-        try {
-            slot_->try_adopt_epoch();
-        } catch (...) {
-            report_failure();
-        }
         capture();
         start_fetch();
     }
     deliver();
-    if (is_open_ && on_loaded_ &&
-        (tiers_.cell.epoch().where == tier::cache ? !awaits_first_answer_ : is_held())) {
+    if (is_open_ && on_loaded_ && (slot_->where() == tier::cache ? !awaits_first_answer_ : is_held())) {
         std::exchange(on_loaded_, nullptr)();
     }
 }
@@ -116,7 +110,7 @@ void field_watch::report_failure() {
 // --- Following the cell from node to node.
 
 void field_watch::subscribe() {
-    const cell_home& home = tiers_.cell.home();
+    const cell_home& home = cell_->home();
     const object_type& type = *slot_->definition().stored;
     const object_store* const store = home.store();
     const std::uint64_t copy = store != nullptr && home.space() != nullptr ? store->self().incarnation : 0;
@@ -125,7 +119,6 @@ void field_watch::subscribe() {
         cell_patches_.end();
     }
     if (store != nullptr && !cell_changes_.is_active()) {
-        // In any tier, the cell may show a new epoch or late changes.
         cell_changes_ = home.changes()->subscribe(type, slot_->key(), [this](const change&) {
             if (copy_ == 0) {
                 return shared_from_this()->update();
@@ -134,7 +127,7 @@ void field_watch::subscribe() {
             capture();
         });
     }
-    if (store != nullptr || !tiers_.cell.is_tier_of_cell()) {
+    if (store != nullptr) {
         remote_changes_.end();
     } else if (!remote_changes_.is_active()) {
         // The reported state may be older than this node's own updates, so it only causes a fetch.
@@ -146,28 +139,26 @@ void field_watch::subscribe() {
 }
 
 void field_watch::start_fetch() {
-    field_context& context = tiers_.context;
-    const field_cell& cell = tiers_.cell;
-    if (is_fetching_ || cell.is_here() || (!is_outdated_ && cell.is_adopted && !cell.is_missing())) {
+    if (cell_ == nullptr || is_fetching_ || cell_->is_here() || (!is_outdated_ && cell_->is_known())) {
         return;
     }
-    if (context.tasks == nullptr || context.loop.now() < next_fetch_) {
-        return list_.wake_at(*this, context.loop.now() + held_poll);
+    if (context_.tasks == nullptr || context_.loop.now() < next_fetch_) {
+        return list_.wake_at(*this, context_.loop.now() + held_poll);
     }
     is_fetching_ = true;
     is_outdated_ = false;
-    context.tasks->spawn(fetch(shared_from_this()));
+    context_.tasks->spawn(fetch(shared_from_this()));
 }
 
 net::task<> field_watch::fetch(std::shared_ptr<field_watch> self) {
-    net::loop& loop = self->tiers_.context.loop;
+    net::loop& loop = self->context_.loop;
     const net::monotonic_time deadline = net::later(loop.now(), default_timeout);
-    field_cell& cell = self->tiers_.cell;
+    field_cell& cell = *self->cell_;
     std::string failure;
-    if (!cell.is_adopted || !cell.is_tier_of_cell() || self->tiers_.context.host.is_loading()) {
+    if (self->context_.host.is_loading()) {
         failure = co_await failure_of(or_throw(self->slot_->until_held(deadline)));
     }
-    if (failure.empty() && cell.is_tier_of_cell()) {
+    if (failure.empty()) {
         // The replica that answers may lag behind the one that has reported the change.
         const causal_token reported = cell.home().space()->watched_token(cell.key());
         const consistency_level any = consistency_level::local;
@@ -184,31 +175,26 @@ net::task<> field_watch::fetch(std::shared_ptr<field_watch> self) {
 // --- Making patches.
 
 bool field_watch::is_held() const {
-    const field_cell& cell = tiers_.cell;
-    const bool is_handed_over = (cell.is_adopted || !tiers_.local.has_changes()) && !cell.is_missing();
-    switch (cell.epoch().where) {
-    case tier::local:
-        return cell.is_adopted;
-    case tier::consensus:
-        return is_handed_over && tiers_.context.group.is_readable();
-    default:
-        // Like the subscribers of objects, the watch follows a node that is still loading.
-        return is_handed_over && (cell.is_adopted || cell.is_marked());
-    }
+    // Like the subscribers of objects, the watch follows the cell on a node that is still loading.
+    return cell_ != nullptr ? cell_->is_known()
+                            : slot_->where() == tier::local || context_.group.is_readable();
+}
+
+const local_backend& field_watch::local() const noexcept {
+    return static_cast<const local_backend&>(slot_->backend());
 }
 
 void field_watch::capture() {
     try {
-        tiers_.cell.refresh();
-        const tier where = tiers_.cell.epoch().where;
-        if (where != tier::cache) {
+        if (cell_ != nullptr) {
+            cell_->refresh();
             subscribe();
         }
         if (!is_held()) {
-            list_.wake_at(*this, tiers_.context.loop.now() + held_poll);
-        } else if (maker_.copy_cell != nullptr && tiers_.cell.is_tier_of_cell() && tiers_.cell.is_here()) {
+            list_.wake_at(*this, context_.loop.now() + held_poll);
+        } else if (maker_.copy_cell != nullptr && cell_ != nullptr && cell_->is_here()) {
             follow_cell();
-        } else if (where != tier::cache) {
+        } else {
             cell_patches_.end();
             capture_value();
         }
@@ -223,11 +209,11 @@ void field_watch::follow_cell() {
     }
     revision_.reset();
     const object_type& type = *slot_->definition().stored;
-    const stored_object* const cell = tiers_.cell.object();
+    const stored_object* const cell = cell_->object();
     object_patch& first = queue_patch(cell != nullptr ? maker_.copy_cell(*cell) : type.create_delta());
     first.is_replacement = true;
-    first.last_time = tiers_.context.store.wall_time();
-    cell_patches_ = tiers_.cell.home().changes()->follow(
+    first.last_time = context_.store.wall_time();
+    cell_patches_ = cell_->home().changes()->follow(
         {.type = &type, .key = slot_->key(), .wants_expiry = true, .snapshot = maker_.copy_cell},
         [this](const replication::detail::shared_patch& patch) {
             queue_.push_back(patch);
@@ -239,22 +225,22 @@ void field_watch::follow_cell() {
 }
 
 void field_watch::capture_value() {
-    const field_source source = tiers_.current().held();
+    const field_source source = cell_ != nullptr ? cell_->stored_value() : *slot_->backend().held();
     std::uint64_t end = no_expiry;
     bool has_expired = false;
     if (source.at.where == tier::local) {
-        list_.wake_at(*this, tiers_.local.deadline());
-        end = to_cluster_time(tiers_.local.deadline());
+        list_.wake_at(*this, local().deadline());
+        end = to_cluster_time(local().deadline());
     } else if (source.at.where == tier::consensus) {
         // The group's time may stand still, so only the group can end the TTL.
         has_expired = source.at.number == 0 && slot_->definition().declared.ttl();
-    } else if (const stored_object* const cell = tiers_.cell.object()) {
+    } else if (const stored_object* const cell = cell_->object()) {
         end = cell->deadline();
-        has_expired = end <= tiers_.context.store.wall_time();
-        if (!has_expired && end != no_expiry && !tiers_.cell.is_here()) {
+        has_expired = end <= context_.store.wall_time();
+        if (!has_expired && end != no_expiry && !cell_->is_here()) {
             const std::chrono::microseconds left(
-                std::min<std::uint64_t>(end - tiers_.context.store.wall_time(), 3'600'000'000));
-            list_.wake_at(*this, net::later(tiers_.context.loop.now(), left));
+                std::min<std::uint64_t>(end - context_.store.wall_time(), 3'600'000'000));
+            list_.wake_at(*this, net::later(context_.loop.now(), left));
         }
     }
     if (revision_ != source.at) {
@@ -263,23 +249,23 @@ void field_watch::capture_value() {
     }
 }
 
-void field_watch::expire(tier where) {
-    if (revision_ && revision_->where == where) {
-        replace(nullptr, 0, true);
+void field_watch::clear(bool has_expired) {
+    if (revision_) {
+        replace(nullptr, 0, has_expired);
         revision_.reset();
     }
 }
 
 void field_watch::add_local(const void* delta) {
     // After a gap, such as an update that has thrown, capture() copies the whole value.
-    if (!revision_ || revision_->where != tier::local || revision_->number + 1 != tiers_.local.revision()) {
+    if (!revision_ || revision_->number + 1 != local().revision()) {
         return;
     }
     if (open_delta_ == nullptr) {
         open_delta_ = static_cast<field_delta*>(queue_patch(maker_.copy(*slot_, nullptr, 0)).delta.get());
     }
     maker_.join(*open_delta_, delta);
-    open_delta_->end = to_cluster_time(tiers_.local.deadline());
+    open_delta_->end = to_cluster_time(local().deadline());
     ++revision_->number;
 }
 
@@ -309,15 +295,14 @@ std::uint64_t field_watch::to_cluster_time(net::monotonic_time time) const {
     if (time == net::no_deadline) {
         return no_expiry;
     }
-    const auto left = std::chrono::ceil<std::chrono::microseconds>(tiers_.context.time_left(time));
-    return tiers_.context.store.wall_time() + static_cast<std::uint64_t>(left.count());
+    const auto left = std::chrono::ceil<std::chrono::microseconds>(context_.time_left(time));
+    return context_.store.wall_time() + static_cast<std::uint64_t>(left.count());
 }
 
 // --- The tier `cache`.
 
 void field_watch::poll_cache() {
-    field_context& context = tiers_.context;
-    const net::monotonic_time now = context.loop.now();
+    const net::monotonic_time now = context_.loop.now();
     if (now >= expiry_) {
         // The revision stays, so that an answer that is still on its way does not bring the value back.
         replace(nullptr, 0, true);
@@ -325,12 +310,12 @@ void field_watch::poll_cache() {
     }
     if (!next_request_ || now >= *next_request_) {
         awaits_first_answer_ = !next_request_;
-        const bool is_asked = context.cache.refresh(slot_->key());
+        const bool is_asked = context_.cache.refresh(slot_->key());
         awaits_first_answer_ = awaits_first_answer_ && is_asked;
         // Fields that were opened together must not ask together, since only so many requests may be open.
-        const net::nanoseconds pause = context.cache.lease() / (is_asked ? 4 : 32);
-        next_request_ =
-            now + pause + net::nanoseconds(context.loop.random() % static_cast<std::uint64_t>(pause.count()));
+        const net::nanoseconds pause = context_.cache.lease() / (is_asked ? 4 : 32);
+        next_request_ = now + pause +
+                        net::nanoseconds(context_.loop.random() % static_cast<std::uint64_t>(pause.count()));
     }
     if (now >= confirmed_until_) {
         set_cached(nullptr, net::no_deadline);
@@ -339,9 +324,9 @@ void field_watch::poll_cache() {
 }
 
 void field_watch::set_cached(const cache_entry* entry, net::monotonic_time expiry) {
-    const net::monotonic_time now = tiers_.context.loop.backend().now();
+    const net::monotonic_time now = context_.loop.backend().now();
     awaits_first_answer_ = false;
-    confirmed_until_ = entry != nullptr ? now + tiers_.context.cache.lease() : net::no_deadline;
+    confirmed_until_ = entry != nullptr ? now + context_.cache.lease() : net::no_deadline;
     const field_source source =
         entry != nullptr ? field_source{{tier::cache, false, entry->version}, nullptr, entry->value}
                          : field_source{{tier::cache}};

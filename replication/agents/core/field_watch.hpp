@@ -1,4 +1,4 @@
-// Makes the patches for one subscriber of one field (field_copy.hpp), and follows the field from tier to tier.
+// Makes the patches for one subscriber of one field (field_copy.hpp).
 //
 // The tiers report their changes through the watch_list, from within a write or the application of a Raft entry. So the
 // functions that they call only queue patches. The subscriber gets these in a round of the change_feed.
@@ -18,6 +18,8 @@
 
 namespace phoenix::replication::agents::detail {
 
+class local_backend;
+
 class field_watch : public std::enable_shared_from_this<field_watch> {
 public:
     field_watch(std::shared_ptr<field_slot> slot, const patch_maker& maker, patch_callback callback,
@@ -32,8 +34,8 @@ public:
     /// Queues the present value if it is new. Schedules a retry if this node does not hold the value.
     void capture();
 
-    /// Queues the end of the field's TTL in this tier.
-    void expire(tier where);
+    /// Queues the end of the value, at its deadline or by a write.
+    void clear(bool has_expired);
 
     /// Queues the delta of the last update in the tier `local`. It has the field's type.
     void add_local(const void* delta);
@@ -62,6 +64,8 @@ private:
 
     // --- Making patches.
     [[nodiscard]] bool is_held() const;
+    /// Precondition: the field is local.
+    [[nodiscard]] const local_backend& local() const noexcept;
     void follow_cell();
     void capture_value();
     /// `source` is null for an empty field. `end` is in cluster time.
@@ -72,7 +76,9 @@ private:
     void report_failure();
 
     const std::shared_ptr<field_slot> slot_;
-    field_tiers& tiers_;
+    field_context& context_;
+    /// Null unless the field has cells.
+    field_cell* const cell_;
     watch_list& list_;
     const patch_maker maker_;
     const patch_callback callback_;

@@ -1,7 +1,7 @@
 #include <phoenix/replication/agents/core/kept_fields.hpp>
 
 #include <phoenix/net/event_timer.hpp>
-#include <phoenix/replication/agents/core/field_tiers.hpp>
+#include <phoenix/replication/agents/core/local_backend.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/shard/gc/memory_census.hpp>
 
@@ -13,14 +13,17 @@ namespace phoenix::replication::agents::detail {
 void kept_fields::offer(std::unique_ptr<field_slot> slot) noexcept {
     // The nodes of the two maps, and the headers of the slot's blocks.
     constexpr std::size_t overhead_bytes = 176;
-    local_backend& local = slot->tiers().local;
+    if (slot->where() != tier::local) {
+        return;
+    }
+    auto& local = static_cast<local_backend&>(slot->backend());
     try {
         if (local.deadline() == net::no_deadline || !local.has_value()) {
             return;
         }
         const std::string_view key = slot->key();
         const std::size_t added =
-            overhead_bytes + sizeof(field_tiers) + crdt::heap_meter()(slot->key()) + slot->local_memory();
+            overhead_bytes + sizeof(local) + crdt::heap_meter()(slot->key()) + slot->local_memory();
         // The deadline's node is built aside, so that a failed allocation leaves both maps as they were.
         deadline_index aside{{local.deadline(), key}};
         entry& kept = entries_[key];

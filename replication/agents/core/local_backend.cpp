@@ -18,8 +18,6 @@ tier_backend::pending_update local_backend::update(field_operation& change, cons
         check_memory(context_.store, &change);
         deadline_ = slot_.has_local_value() ? deadline_ : net::no_deadline;
     }
-    changed_at_ = context_.loop.now();
-    has_changes_ = true;
     note_change();
     change.apply_locally(writer_);
     return std::nullopt;
@@ -34,7 +32,6 @@ void local_backend::note_change() {
 
 void local_backend::remove(field_operation& removal) {
     removal.apply_locally(writer_);
-    has_changes_ = false;
     deadline_ = net::no_deadline;
     note_change();
 }
@@ -59,13 +56,13 @@ bool local_backend::has_value() {
     return slot_.has_local_value();
 }
 
-field_source local_backend::held() {
+std::optional<field_source> local_backend::held() {
     expire();
-    return {{tier::local, false, revision_}};
+    return field_source{{tier::local, false, revision_}};
 }
 
 net::task<field_source> local_backend::read(consistency_level /*wanted*/, net::monotonic_time /*deadline*/) {
-    co_return held();
+    co_return *held();
 }
 
 std::vector<node_id> local_backend::replicas() const {
@@ -75,43 +72,10 @@ std::vector<node_id> local_backend::replicas() const {
 void local_backend::expire() {
     if (deadline_ != net::no_deadline && context_.loop.now() >= deadline_) {
         deadline_ = net::no_deadline;
-        has_changes_ = false;
         ++revision_;
-        slot_.reset_local(nullptr);
-        context_.watches.expire(slot_.key(), tier::local);
+        slot_.clear_local();
+        context_.watches.clear(slot_.key(), true);
     }
-}
-
-encoded_state local_backend::export_state() {
-    const auto age = std::chrono::duration_cast<std::chrono::microseconds>(context_.loop.now() - changed_at_);
-    const std::uint64_t now = context_.store.wall_time();
-    return slot_.export_local(writer_, {now - std::min(now, static_cast<std::uint64_t>(age.count())), 0});
-}
-
-void local_backend::hand_over() {
-    expire();
-    if (has_changes_ && cell_.epoch().stage == epoch_stage::active) {
-        // A repetition must not give the same dot another timestamp.
-        if (handed_over_.empty()) {
-            handed_over_ = export_state();
-        }
-        cell_.join(handed_over_, std::nullopt,
-                   write_times().record(slot_.node(), context_.next_write_time()));
-    }
-}
-
-void local_backend::begin_epoch() {
-    has_changes_ = false;
-    handed_over_ = encoded_state();
-    const bool is_demoted = cell_.epoch().where == tier::local && cell_.epoch().number != 0;
-    slot_.reset_local(is_demoted ? cell_.object() : nullptr);
-    ++revision_;
-    deadline_ = net::no_deadline;
-    writer_ = choose_writer();
-}
-
-crdt::replica_id local_backend::choose_writer() const noexcept {
-    return {context_.store.self().node, context_.next_writer()};
 }
 
 } // namespace phoenix::replication::agents::detail

@@ -94,29 +94,17 @@ void remote_cell::waiting_change::end(const result<write_receipt>& found) {
     has_ended.set();
 }
 
-std::shared_ptr<remote_cell::waiting_change> remote_cell::enqueue(std::function<void()> step,
-                                                                  net::monotonic_time deadline) {
+net::task<result<write_receipt>> remote_cell::change(std::function<void()> step,
+                                                     net::monotonic_time deadline) {
     if (context_.tasks == nullptr) {
         throw refusal(errc::not_ready, "this node is not running: await node::run() beside this task");
     }
-    std::shared_ptr<waiting_change> added = waiting_.emplace_back(std::make_shared<waiting_change>());
-    added->deadline = deadline;
-    added->step = std::move(step);
+    const std::shared_ptr<waiting_change> own = waiting_.emplace_back(std::make_shared<waiting_change>());
+    own->deadline = deadline;
+    own->step = std::move(step);
     if (!std::exchange(is_running_, true)) {
         context_.tasks->spawn(run(context_.slots.at(cell_.key()).lock(), this));
     }
-    return added;
-}
-
-void remote_cell::change_soon(std::function<void()> step, net::monotonic_time deadline) {
-    if (waiting_.size() < changes_per_loan && context_.tasks != nullptr) {
-        std::ignore = enqueue(std::move(step), deadline);
-    }
-}
-
-net::task<result<write_receipt>> remote_cell::change(std::function<void()> step,
-                                                     net::monotonic_time deadline) {
-    const std::shared_ptr<waiting_change> own = enqueue(std::move(step), deadline);
     const scope_exit leave([&own] { own->step = nullptr; });
     net::event_timer timer(context_.loop, own->has_ended);
     timer.set(deadline);

@@ -45,10 +45,9 @@ public:
     /// True if no change waits.
     [[nodiscard]] bool is_idle() const noexcept { return !is_running_; }
 
-    /// See field_cell::change() and field_cell::change_soon().
+    /// See field_cell::change().
     [[nodiscard]] net::task<result<write_receipt>> change(std::function<void()> step,
                                                           net::monotonic_time deadline);
-    void change_soon(std::function<void()> step, net::monotonic_time deadline);
 
     /// Makes the running step the last one of its loan, and traces the commit of that loan.
     void trace_commit(shared_trace trace) noexcept { trace_ = std::move(trace); }
@@ -69,9 +68,6 @@ private:
 
     using change_list = std::list<std::shared_ptr<waiting_change>>;
 
-    /// Throws `refusal` unless the node is running.
-    [[nodiscard]] std::shared_ptr<waiting_change> enqueue(std::function<void()> step,
-                                                          net::monotonic_time deadline);
     /// Works until no change waits. `slot` owns `self`.
     [[nodiscard]] static net::task<> run(std::shared_ptr<field_slot> slot, remote_cell* self);
     /// These two make one attempt to carry out the first waiting changes.

@@ -9,15 +9,11 @@ namespace phoenix::replication::agents::detail {
 
 consistency_level store_backend::promised_level() const noexcept {
     const policy& rules = field_.declared;
-    // A field is demoted to `crdt` so that its updates need not wait.
-    const bool keeps_declared =
-        cell_.epoch().where == tier::persistent || cell_.epoch().where == rules.consistency();
-    const durability_level declared = keeps_declared ? rules.durability() : durability_level::memory;
-    if (declared == durability_level::replicated) {
+    if (rules.durability() == durability_level::replicated) {
         return consistency_level::nodes(rules.factor()).durable();
     }
-    const bool needs_disk = declared == durability_level::disk || cell_.epoch().where == tier::persistent;
-    return needs_disk ? consistency_level::local.durable() : consistency_level::local;
+    return rules.durability() == durability_level::disk ? consistency_level::local.durable()
+                                                        : consistency_level::local;
 }
 
 bool store_backend::apply(field_operation& change, consistency_level promised, bool is_awaited) {
@@ -38,6 +34,7 @@ tier_backend::pending_update store_backend::update(field_operation& change, cons
     if (!cell_.can_change_now()) {
         return apply_when_possible(&change, wanted, deadline);
     }
+    cell_.refresh();
     const consistency_level promised = promised_level();
     const bool is_awaited = !promised.is_local() || !wanted.is_local();
     const bool has_own_delta = apply(change, promised, is_awaited);
@@ -49,17 +46,11 @@ tier_backend::pending_update store_backend::update(field_operation& change, cons
 net::task<result<>> store_backend::apply_when_possible(field_operation* change, consistency_level wanted,
                                                        net::monotonic_time deadline) {
     const consistency_level promised = promised_level();
-    const tier_epoch began = cell_.epoch();
-    bool has_moved = false;
     bool has_own_delta = false;
     const std::function<void()> step = [&] {
-        has_moved = cell_.epoch() != began;
-        has_own_delta = !has_moved && apply(*change, promised, true);
+        has_own_delta = apply(*change, promised, true);
     };
     const result<write_receipt> applied = co_await cell_.change(step, deadline);
-    if (has_moved) {
-        co_return result<>::rejected(errc::stale, "the field has moved");
-    }
     if (!applied) {
         co_return applied;
     }
@@ -101,9 +92,6 @@ net::task<result<bool>> store_backend::expire_after(std::optional<std::chrono::m
             "a deadline needs a plain value or a removable CRDT, such as counter, set or map, but no record");
     }
     co_await cell_.until_loaded(deadline);
-    if (!cell_.is_adopted || !cell_.is_tier_of_cell()) {
-        throw refusal(errc::invalid_request, moved_expiry_advice);
-    }
     if (!cell_.has_value()) {
         co_return result<bool>::ok(false);
     }
@@ -116,17 +104,50 @@ net::task<result<bool>> store_backend::expire_after(std::optional<std::chrono::m
     co_return result<bool>(std::move(status), change.was_applied());
 }
 
-field_source store_backend::held() {
+std::optional<field_source> store_backend::held() {
+    cell_.refresh();
+    if (context_.host.is_loading() || !cell_.is_known()) {
+        return std::nullopt;
+    }
     return cell_.stored_value();
 }
 
+net::task<> store_backend::until_held(net::monotonic_time deadline) {
+    return cell_.until_loaded(deadline);
+}
+
+bool store_backend::has_value() {
+    cell_.refresh();
+    return cell_.has_value();
+}
+
+std::optional<field_source> store_backend::try_read() {
+    return cell_.is_here() ? held() : std::nullopt;
+}
+
 net::task<field_source> store_backend::read(consistency_level wanted, net::monotonic_time deadline) {
-    co_await cell_.until_loaded(deadline, wanted);
-    co_return held();
+    // The node may begin to load again during any wait.
+    do {
+        co_await cell_.until_loaded(deadline, wanted);
+    } while (context_.host.is_loading());
+    co_return cell_.stored_value();
 }
 
 std::vector<node_id> store_backend::replicas() const {
     return cell_.home().replicas();
+}
+
+write_times store_backend::times() const {
+    const stored_object* const object = cell_.object();
+    return object != nullptr ? field_.cells->times(*object).live() : write_times();
+}
+
+net::task<> store_backend::add_times(write_times added, net::monotonic_time deadline) {
+    field_amendment change(slot_, {.times = std::move(added)});
+    const std::function<void()> step = [&] {
+        cell_.apply(change, false);
+    };
+    [[maybe_unused]] const auto applied = co_await cell_.change(step, deadline);
 }
 
 } // namespace phoenix::replication::agents::detail

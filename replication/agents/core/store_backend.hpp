@@ -1,25 +1,34 @@
 // The tiers `crdt` and `persistent`, which keep the value in the cell, and differ only in durability.
 #pragma once
 
+#include <phoenix/replication/agents/core/field_cell.hpp>
 #include <phoenix/replication/agents/core/tier_backend.hpp>
 
 namespace phoenix::replication::agents::detail {
 
 class store_backend final : public tier_backend {
 public:
-    using tier_backend::tier_backend;
+    store_backend(field_context& context, field_slot& slot)
+        : tier_backend(context, slot), cell_(context, slot) {}
+
+    [[nodiscard]] field_cell& cell() noexcept { return cell_; }
 
     pending_update update(field_operation& change, consistency_level wanted,
                           net::monotonic_time deadline) override;
     net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
                                          consistency_level wanted, net::monotonic_time deadline,
                                          shared_trace trace) override;
-    field_source held() override;
+    std::optional<field_source> held() override;
+    net::task<> until_held(net::monotonic_time deadline) override;
+    bool has_value() override;
+    std::optional<field_source> try_read() override;
     net::task<field_source> read(consistency_level wanted, net::monotonic_time deadline) override;
     std::vector<node_id> replicas() const override;
+    write_times times() const override;
+    net::task<> add_times(write_times added, net::monotonic_time deadline) override;
 
 private:
-    /// Returns the level at which the policy's durability is met in the present tier.
+    /// Returns the level at which the policy's durability is met.
     [[nodiscard]] consistency_level promised_level() const noexcept;
     /// Changes a cell that is here. Returns the result of field_cell::apply().
     [[nodiscard]] bool apply(field_operation& change, consistency_level promised, bool is_awaited);
@@ -28,6 +37,8 @@ private:
     [[nodiscard]] net::task<result<>> confirm(write_receipt written, bool has_own_delta,
                                               consistency_level promised, consistency_level wanted,
                                               net::monotonic_time deadline);
+
+    field_cell cell_;
 };
 
 } // namespace phoenix::replication::agents::detail

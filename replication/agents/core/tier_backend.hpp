@@ -1,22 +1,24 @@
-// The reads and updates of one field in one tier. All functions may throw `refusal`.
+// The reads and updates of one field in its tier. All functions may throw `refusal`.
 #pragma once
 
-#include <phoenix/replication/agents/core/field_cell.hpp>
+#include <phoenix/replication/agents/core/field_context.hpp>
+#include <phoenix/replication/agents/core/field_slot.hpp>
 
 namespace phoenix::replication::agents::detail {
-
-inline constexpr const char* moved_expiry_advice =
-    "a field that has moved cannot expire, because the tiers have different clocks";
 
 class tier_backend {
 public:
     /// Empty if an update has succeeded without waiting. A coroutine would cost more than the rest of such an update.
     using pending_update = std::optional<net::task<result<>>>;
 
-    tier_backend(field_context& context, field_slot& slot, field_cell& cell) noexcept
-        : context_(context), slot_(slot), field_(slot.definition()), cell_(cell) {}
+    tier_backend(field_context& context, field_slot& slot) noexcept
+        : context_(context), slot_(slot), field_(slot.definition()) {}
 
-    /// `change` must outlive the task. The error is errc::stale if the field has left the tier before the update.
+    tier_backend(const tier_backend&) = delete;
+    tier_backend& operator=(const tier_backend&) = delete;
+    virtual ~tier_backend() = default;
+
+    /// `change` must outlive the task.
     [[nodiscard]] virtual pending_update update(field_operation& change, consistency_level wanted,
                                                 net::monotonic_time deadline) = 0;
 
@@ -26,19 +28,36 @@ public:
                                                                net::monotonic_time deadline,
                                                                shared_trace trace) = 0;
 
-    /// Returns the value that this node holds, without asking other nodes.
-    [[nodiscard]] virtual field_source held() = 0;
+    /// Returns the value that this node holds, without asking other nodes; nothing if until_held() must be awaited.
+    [[nodiscard]] virtual std::optional<field_source> held() = 0;
 
-    /// Returns a value that keeps the tier's promise and meets the level, unless the field has moved meanwhile.
+    /// Also fetches the present value, if only other nodes keep it.
+    [[nodiscard]] virtual net::task<> until_held(net::monotonic_time /*deadline*/) { co_return; }
+
+    /// True if this node holds a value, and the tier is not `cache`.
+    [[nodiscard]] virtual bool has_value() = 0;
+
+    /// Returns the result of read() at the level `local`, if that needs no waiting.
+    [[nodiscard]] virtual std::optional<field_source> try_read() = 0;
+
+    /// Returns a value that keeps the tier's promise, and meets the level.
     [[nodiscard]] virtual net::task<field_source> read(consistency_level wanted,
                                                        net::monotonic_time deadline) = 0;
 
     /// See field_base::replicas().
     [[nodiscard]] virtual std::vector<node_id> replicas() const = 0;
 
-protected:
-    ~tier_backend() = default;
+    // --- Only the shared tiers keep the times of writes.
 
+    /// Returns them as of the last read or update, even if that has emptied the field.
+    [[nodiscard]] virtual write_times times() const { return {}; }
+
+    /// Tries to add times to a field that has a value. Its deadline stays.
+    [[nodiscard]] virtual net::task<> add_times(write_times /*added*/, net::monotonic_time /*deadline*/) {
+        co_return;
+    }
+
+protected:
     /// Refuses to add data while the memory is full.
     static void check_memory(const object_store& store, const field_operation* change = nullptr) {
         if (store.is_memory_full() && (change == nullptr || change->may_add_data())) [[unlikely]] {
@@ -59,7 +78,6 @@ protected:
     field_context& context_;
     field_slot& slot_;
     const field_definition& field_;
-    field_cell& cell_;
 };
 
 } // namespace phoenix::replication::agents::detail

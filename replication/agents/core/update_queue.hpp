@@ -61,7 +61,6 @@ public:
         return commit ? commit->sent.has_value() : position_ == queue_.waiting.begin();
     }
 
-    /// Null if only late changes are to be committed.
     field_operation* const change;
     const net::monotonic_time deadline;
     const std::uint64_t number;

@@ -291,7 +291,8 @@ public:
     restoration(any_value_slot& slot, encoded_value saved) : any_operation(slot), saved_(std::move(saved)) {}
 
 private:
-    void apply_locally(const crdt::replica_id& /*writer*/) override { slot_.set_local_bytes(saved_); }
+    /// Local fields are not restored.
+    void apply_locally(const crdt::replica_id& /*writer*/) override {}
 
     void check(const overwritten& /*old*/) override {}
 
@@ -308,24 +309,6 @@ std::unique_ptr<field_operation> any_value_slot::write_again(encoded_view saved)
         throw refusal(errc::unknown_type, "the saved value has another type");
     }
     return std::make_unique<restoration>(*this, *std::move(found.bytes));
-}
-
-// --- The tier `local`.
-
-encoded_state any_value_slot::export_local(const crdt::replica_id& writer, crdt::timestamp changed_at) {
-    auto stored = decode_state<value_register>(local_origin_);
-    if (const std::optional<encoded_value> bytes = local_bytes()) {
-        const value_rules& rules = definition().values;
-        const resolved_value before = resolve(stored, rules, key());
-        (void)stored.set(writer, in_written_version(next_write(stored, rules, before, node(), *bytes), *this),
-                         changed_at);
-    }
-    return crdt::encode(stored);
-}
-
-void any_value_slot::reset_local(const stored_object* object) {
-    local_origin_ = object != nullptr ? crdt::encode(value_cells::cell_in(*object).state()) : encoded_state();
-    set_local_bytes(bytes_at({{tier::crdt}, object}));
 }
 
 } // namespace phoenix::replication::agents::detail

@@ -128,20 +128,11 @@ protected:
     /// Returns the values of all concurrent writes, in the order of conflict().
     [[nodiscard]] std::vector<encoded_value> siblings_at(const field_source& source) const;
 
-    [[nodiscard]] virtual std::optional<encoded_value> local_bytes() const = 0;
-    virtual void set_local_bytes(const std::optional<encoded_value>& bytes) = 0;
-
 private:
     class decision;
     class restoration;
 
     [[nodiscard]] std::unique_ptr<field_operation> write_again(encoded_view saved) final;
-    [[nodiscard]] encoded_state export_local(const crdt::replica_id& writer,
-                                             crdt::timestamp changed_at) final;
-    void reset_local(const stored_object* object) final;
-
-    /// The register from which the local value was taken at a demotion. A later promotion replaces only these writes.
-    encoded_state local_origin_;
 };
 
 template <crdt::byte_value T>
@@ -181,7 +172,6 @@ public:
     private:
         void apply_locally(const crdt::replica_id& /*writer*/) override {
             static_cast<value_slot&>(slot_).local_ = std::move(value_);
-            static_cast<value_slot&>(slot_).local_source_.clear();
         }
 
         [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
@@ -224,19 +214,7 @@ private:
         }
     }
 
-    [[nodiscard]] std::optional<encoded_value> local_bytes() const override {
-        if constexpr (!crdt::canonical_value<T>) {
-            if (local_ && !local_source_.empty()) {
-                return with_unknown_members(*local_, local_source_);
-            }
-        }
-        return local_ ? std::optional(to_bytes(*local_)) : std::nullopt;
-    }
-
-    void set_local_bytes(const std::optional<encoded_value>& bytes) override {
-        local_ = bytes ? std::optional<T>(decode(*bytes)) : std::nullopt;
-        local_source_ = bytes && !crdt::canonical_value<T> ? *bytes : encoded_value();
-    }
+    void clear_local() override { local_.reset(); }
 
     [[nodiscard]] std::size_t local_memory() const override {
         return sizeof(*this) + crdt::heap_meter()(local_);
@@ -245,8 +223,6 @@ private:
     [[nodiscard]] bool has_local_value() const override { return local_.has_value(); }
 
     std::optional<T> local_;
-    /// The bytes from which `local_` was taken at a demotion, for their unknown members. Empty after set().
-    encoded_value local_source_;
     std::optional<T> decoded_;
     field_source::revision decoded_at_;
 };

@@ -70,10 +70,10 @@ void watch_list::schedule(std::string_view key) {
     for_each(key, [](field_watch& each) { each.schedule(); });
 }
 
-void watch_list::expire(std::string_view key, tier where) {
+void watch_list::clear(std::string_view key, bool has_expired) {
     for_each(key, [&](field_watch& each) {
         each.schedule();
-        each.expire(where);
+        each.clear(has_expired);
     });
 }
 

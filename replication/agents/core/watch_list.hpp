@@ -43,14 +43,14 @@ public:
 
     // --- These call the functions of the same names for each watch of a field.
     void schedule(std::string_view key);
-    void expire(std::string_view key, tier where);
+    void clear(std::string_view key, bool has_expired);
     void add_local(std::string_view key, const void* delta);
 
 private:
     // --- raft_field_observer and cache_observer
     void written(std::string_view key) override;
 
-    void expiring(std::string_view key) override { expire(key, tier::consensus); }
+    void erasing(std::string_view key, bool has_expired) override { clear(key, has_expired); }
 
     void restoring() override { schedule_all(); }
 

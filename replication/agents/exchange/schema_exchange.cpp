@@ -14,11 +14,12 @@ namespace phoenix::replication::agents {
 
 namespace {
 
-[[nodiscard]] codec::frame encode_schema(std::span<const field_description> fields, bool has_group,
-                                         bool has_disk) {
-    codec::field_schema message{.has_group = has_group, .has_disk = has_disk};
+[[nodiscard]] codec::frame encode_schema(std::span<const field_description> fields) {
+    codec::field_schema message;
     for (const field_description& each : fields) {
-        message.fields.push_back({each.name, each.type, each.policy, each.is_local});
+        if (!each.is_local) {
+            message.fields.push_back({each.name, each.type, each.policy});
+        }
     }
     std::ranges::sort(message.fields, {}, &codec::declared_field::name);
     const auto twice = std::ranges::adjacent_find(message.fields, {}, &codec::declared_field::name);
@@ -39,18 +40,13 @@ struct declaration_pair {
     const field_description* own = nullptr;
     const codec::declared_field* other = nullptr;
 
-    [[nodiscard]] bool is_local() const noexcept {
-        return (own == nullptr || own->is_local) && (other == nullptr || other->is_local);
-    }
-
     [[nodiscard]] bool have_same_type() const noexcept {
         return own->type == other->type || own->type.starts_with(field_description::version_prefix) ||
                other->type.starts_with(field_description::version_prefix);
     }
 
     [[nodiscard]] bool differs() const noexcept {
-        return own == nullptr || other == nullptr || own->is_local != other->is_local || !have_same_type() ||
-               own->policy != other->policy;
+        return own == nullptr || other == nullptr || !have_same_type() || own->policy != other->policy;
     }
 };
 
@@ -61,21 +57,22 @@ template <class Field>
                                         : " does not declare it");
 }
 
-/// Returns the reason of each difference between two nodes, by the name of the field. Compares either the fields that
-/// are local wherever they exist, or all others.
+/// Returns the reason of each difference between two nodes, by the name of the field.
 [[nodiscard]] std::map<std::string, std::string>
 compare_schemas(node_id self, std::span<const field_description> own, node_id peer,
-                std::span<const codec::declared_field> other, bool are_local) {
+                std::span<const codec::declared_field> other) {
     std::map<std::string_view, declaration_pair> pairs;
     for (const field_description& each : own) {
-        pairs[each.name].own = &each;
+        if (!each.is_local) {
+            pairs[each.name].own = &each;
+        }
     }
     for (const codec::declared_field& each : other) {
         pairs[each.name].other = &each;
     }
     std::map<std::string, std::string> reasons;
     for (const auto& [name, pair] : pairs) {
-        if (pair.is_local() == are_local && pair.differs()) {
+        if (pair.differs()) {
             reasons.emplace(
                 name,
                 fmt::format("field {} is disputed: {}, but {}. Give both nodes the same declaration and "
@@ -89,15 +86,14 @@ compare_schemas(node_id self, std::span<const field_description> own, node_id pe
 
 } // namespace
 
-schema_exchange::schema_exchange(std::vector<field_description> fields, bool has_group, bool has_disk)
-    : fields_(std::move(fields)), own_announcement_(encode_schema(fields_, has_group, has_disk)),
-      is_disputed_(fields_.size()) {}
+schema_exchange::schema_exchange(std::vector<field_description> fields)
+    : fields_(std::move(fields)), own_announcement_(encode_schema(fields_)), is_disputed_(fields_.size()) {}
 
 // --- Queries.
 
 const schema_exchange::reason_map& schema_exchange::disputes_with(const announcement& peer) const noexcept {
     static const reason_map none;
-    return std::ranges::binary_search(members_, peer.from.node) ? peer.differences : none;
+    return std::ranges::binary_search(members_, peer.from) ? peer.differences : none;
 }
 
 std::string schema_exchange::why_disputed(std::size_t field) const {
@@ -110,31 +106,11 @@ std::string schema_exchange::why_disputed(std::size_t field) const {
     return {};
 }
 
-std::string schema_exchange::why_unshareable(std::size_t field) const {
-    for (const auto& [node, peer] : announcements_) {
-        const auto found = peer.local_differences.find(fields_.at(field).name);
-        if (found != peer.local_differences.end() && std::ranges::binary_search(members_, node)) {
-            return found->second;
-        }
-    }
-    return why_disputed(field);
-}
-
 std::vector<dispute> schema_exchange::disputes() const {
     std::vector<dispute> all;
     for (const auto& [node, peer] : announcements_) {
         for (const auto& [field, reason] : disputes_with(peer)) {
             all.push_back({field, node_id(node), reason});
-        }
-    }
-    return all;
-}
-
-std::vector<schema_exchange::participant> schema_exchange::linked() const {
-    std::vector<participant> all;
-    for (const auto& [node, peer] : announcements_) {
-        if (links_.contains(peer.link)) {
-            all.push_back(peer.from);
         }
     }
     return all;
@@ -180,12 +156,11 @@ void schema_exchange::receive(net::monotonic_time /*now*/, link_id link, const c
         // The sender was fenced, so it no longer speaks for its node.
         return;
     }
-    peer.from = {sender.node, message.has_group, message.has_disk};
+    peer.from = sender.node;
     peer.incarnation = sender.incarnation;
     peer.link = link;
     const node_id self = node_->members().self();
-    peer.differences = compare_schemas(self, fields_, sender.node, message.fields, false);
-    peer.local_differences = compare_schemas(self, fields_, sender.node, message.fields, true);
+    peer.differences = compare_schemas(self, fields_, sender.node, message.fields);
     has_changed_ = true;
     mark_disputed_fields();
 }
@@ -227,7 +202,7 @@ void schema_exchange::log_changes(announcement& peer, protocol_output& out) cons
     if (present == peer.logged) {
         return;
     }
-    const node_id node = peer.from.node;
+    const node_id node = peer.from;
     const std::string with_node = fmt::format(" with node {}", node);
     std::size_t begun = 0;
     for (const auto& [field, reason] : present) {

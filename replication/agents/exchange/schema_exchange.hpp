@@ -1,11 +1,11 @@
 // Tells each peer which fields this node has, and finds the fields that a member declares differently.
 //
-//   schema_exchange schema({{"worker.settings", "configuration", "consensus, factor 3"}}, true, false);
+//   schema_exchange schema({{"worker.settings", "configuration", "consensus, factor 3"}});
 //   self.add(schema);                               // before run()
 //   if (schema.is_disputed(0)) { std::cerr << schema.why_disputed(0); }
 //
-// A field is disputed if a member has it with another type or policy, or lacks it. A field that is local on every node
-// that has it is never disputed. Both nodes log the beginning and the end of a dispute. A dispute lasts until the
+// A field is disputed if a member has it with another type or policy, or lacks it. Local fields are not announced,
+// and never disputed. Both nodes log the beginning and the end of a dispute. A dispute lasts until the
 // member announces other fields, or is no longer a member. It outlasts the link, and never closes one. Announcements
 // are not relayed, and a node without this protocol makes none. Use the exchange only on the loop's thread.
 #pragma once
@@ -40,22 +40,13 @@ struct field_description {
 
 class schema_exchange final : public protocol {
 public:
-    struct participant {
-        node_id node = 0;
-        bool has_group = false;
-        bool has_disk = false;
-
-        friend bool operator==(const participant&, const participant&) = default;
-    };
-
     /// The number of disputes with one member that are logged at a time. One more line counts the others. The rate
     /// limit of the log applies, too.
     static constexpr std::size_t logged_max = 8;
 
-    /// The peers see `has_group` and `has_disk` in linked(). The exchange must outlive its node. Throws
-    /// errc::invalid_options if two fields have the same name, and errc::limit_exceeded if the fields do not fit into
-    /// one frame (codec::field_schema).
-    schema_exchange(std::vector<field_description> fields, bool has_group, bool has_disk);
+    /// The exchange must outlive its node. Throws errc::invalid_options if two fields have the same name, and
+    /// errc::limit_exceeded if the fields do not fit into one frame (codec::field_schema).
+    explicit schema_exchange(std::vector<field_description> fields);
 
     /// `field` is an index into the constructor's `fields`.
     [[nodiscard]] bool is_disputed(std::size_t field) const noexcept { return is_disputed_[field] != 0; }
@@ -63,14 +54,10 @@ public:
     /// Returns the reason of the field's dispute with the lowest node id; empty if the field is not disputed.
     [[nodiscard]] std::string why_disputed(std::size_t field) const;
 
-    /// Like why_disputed(), but also reports a local field that a member declares differently.
-    [[nodiscard]] std::string why_unshareable(std::size_t field) const;
-
     /// Returns all disputes, by node and then by field. They include fields that only the other node has.
     [[nodiscard]] std::vector<dispute> disputes() const;
 
-    /// Returns the linked peers that have announced their fields, ascending.
-    [[nodiscard]] std::vector<participant> linked() const;
+    [[nodiscard]] bool has_links() const noexcept { return !links_.empty(); }
 
     /// Returns the ids of the members and of this node, ascending.
     [[nodiscard]] std::vector<node_id> members() const { return node_->members_and_self(); }
@@ -84,14 +71,12 @@ private:
 
     /// The latest announcement of a node. It is kept while the node is a member, or is linked.
     struct announcement {
-        participant from;
+        node_id from = 0;
         std::uint64_t incarnation = 0;
         /// The link that carried the announcement.
         link_id link = {};
         /// These are disputes only while the node is a member.
         reason_map differences;
-        /// The differences in local fields, which matter only for a promotion.
-        reason_map local_differences;
         /// The disputes at the time of the last tick.
         reason_map logged;
     };

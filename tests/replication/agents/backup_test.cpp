@@ -32,6 +32,7 @@ struct later_order {
     field<int> name;
     field<int> agreed{policy::persistent};
     field<counter> hits{policy::consensus};
+    field<counter> agreed_hits{policy::local};
 };
 
 struct tally {
@@ -133,26 +134,18 @@ BOOST_AUTO_TEST_CASE(overwrite_replaces_values_and_deadlines_but_no_consensus_fi
     BOOST_TEST(lab.value_of(2, lab[2].hits.read()).value() == 5);
 }
 
-BOOST_AUTO_TEST_CASE(a_new_cluster_gets_the_values_and_the_tiers_of_moved_fields) {
+BOOST_AUTO_TEST_CASE(a_new_cluster_gets_the_values) {
     std::vector<std::byte> file;
     {
         order_lab lost;
         lost.fill();
-        lost.apply(2, lost.open<order>(2).draft.promote(tier::persistent));
-        lost.apply(1, lost[1].name.promote(tier::consensus));
-        lost.apply(1, lost[1].agreed_hits.demote(tier::crdt));
-        lost.settle();
-        BOOST_TEST(lost.save().fields == order_count * saved_fields + 1);
+        BOOST_TEST(lost.save().fields == order_count * saved_fields);
         file = lost.finish(1, load_whole_file("/monday"));
     }
     order_lab lab;
     lab.finish(1, store_whole_file("/monday", file));
-    BOOST_TEST(lab.restore().restored == order_count * restored_fields + 1);
+    BOOST_TEST(lab.restore().restored == order_count * restored_fields);
     lab.expect_filled();
-    BOOST_TEST(lab.value_of(3, lab[3].draft.read()) == 7);
-    BOOST_TEST(to_string(lab[3].draft.status()) == "persistent");
-    BOOST_TEST(to_string(lab[3].name.status()) == "consensus");
-    BOOST_TEST(to_string(lab[3].agreed_hits.status()) == "crdt");
 }
 
 BOOST_AUTO_TEST_CASE(another_release_gets_the_fields_that_it_can_read) {
@@ -169,6 +162,7 @@ BOOST_AUTO_TEST_CASE(another_release_gets_the_fields_that_it_can_read) {
     BOOST_TEST(done.restored == order_count * 2U);
     BOOST_TEST(lab.value_of(2, lab[2].agreed.read()) == 7);
     BOOST_TEST(lab.value_of(2, lab[2].hits.read()).value() == 5);
+    BOOST_TEST(done.skipped.at("field worker.agreed_hits: it is in the tier local now") == 30U);
     BOOST_TEST(done.skipped.at("field worker.everywhere: it is not in the schema") == 30U);
     BOOST_TEST(std::ranges::any_of(done.skipped, [](const auto& each) {
         return says(each.first, {"field worker.name", "the backup", "string", "int32"});
@@ -187,22 +181,6 @@ BOOST_AUTO_TEST_CASE(counters_and_logs_wait_for_a_member_that_may_have_restored_
     BOOST_TEST(done.skipped.at("field worker.hits: it can be restored only while all members answer") == 1U);
     BOOST_TEST(done.skipped.at("field worker.history: it can be restored only while all members answer") ==
                1U);
-}
-
-BOOST_AUTO_TEST_CASE(a_field_that_cannot_move_yet_does_not_stop_the_restore) {
-    order_lab lab;
-    lab.apply(1, lab[1].everywhere.set(1));
-    lab.apply(1, lab[1].everywhere.promote(tier::persistent));
-    lab.apply(1, lab[1].agreed.set(2));
-    lab.settle();
-    lab.save();
-    lab.world.lose_power(lab.machine(3));
-    lab.world.run_for(10s);
-
-    (void)lab.text_of(1, lab[1].remove());
-    const restore_result done = lab.restore();
-    BOOST_TEST((done.restored == 1 && done.skipped.size() == 1));
-    BOOST_TEST(lab.value_of(2, lab[2].agreed.read()) == 2);
 }
 
 BOOST_AUTO_TEST_CASE(a_group_that_does_not_exist_is_no_omission_but_an_absent_majority_is) {

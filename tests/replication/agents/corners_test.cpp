@@ -1,4 +1,4 @@
-// Corner cases of fields: full disks, lost replies, moves, the upkeep of the Raft group, and nodes that cannot run.
+// Corner cases of fields: full disks, lost replies, the upkeep of the Raft group, and nodes that cannot run.
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/replication/agents/core/raft_fields.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
@@ -136,6 +136,17 @@ BOOST_AUTO_TEST_CASE(a_value_that_is_too_large_fails_alone) {
     BOOST_TEST(value_of(2, on(2).lease.read()) == "xx");
 }
 
+BOOST_AUTO_TEST_CASE(a_value_that_follows_a_removal_does_not_inherit_the_deadline) {
+    apply(1, on(1).sequence.set(1));
+    BOOST_TEST(value_of(1, on(1).sequence.expire_after(2s)));
+    begin(1, on(1).sequence.set(2));
+    begin(1, on(1).sequence.remove());
+    begin(1, on(1).sequence.update(add_one));
+    expect({"ok", "ok", "ok"});
+    settle();
+    BOOST_TEST(value_of(2, on(2).sequence.read()) == 1);
+}
+
 BOOST_AUTO_TEST_CASE(a_caller_that_gives_up_does_not_harm_the_others) {
     begin(1, on(1).sequence.update(add_one));
     begin(1, cancel_after(on(1).sequence.update(add_one), 100ms));
@@ -230,38 +241,6 @@ BOOST_AUTO_TEST_CASE(a_computed_value_follows_a_local_field) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_moved_field_has_the_durability_of_its_new_tier) {
-    apply(1, on(1).name.promote(tier::persistent));
-    apply(1, on(1).audit.demote(tier::crdt));
-    settle();
-    world.stall_disk(machine(1), 10s);
-    BOOST_TEST(says(text_of(1, on(1).name.set("ann", 1s)), {"unconfirmed", "1 disk"}));
-    apply(1, on(1).audit.update(append_entry, 1ms));
-}
-
-BOOST_AUTO_TEST_CASE(a_snapshot_includes_the_changes_that_a_promotion_has_not_committed_yet) {
-    apply(1, on(1).request_count.update(increment));
-    apply(1, on(1).request_count.promote(tier::consensus));
-    world.isolate(machine(1));
-    BOOST_TEST(value_of(1, on(1).snapshot())[&worker::request_count].value() == 1);
-}
-
-BOOST_AUTO_TEST_CASE(a_local_copy_does_not_bring_back_an_element_that_was_removed_during_its_demotion) {
-    apply(1, on(1).tags.update([](auto tags) { tags.add("old"); }, consistency_level::all));
-    world.isolate(machine(3));
-    apply(1, on(1).tags.demote(tier::local));
-    apply(3, on(3).tags.update([](auto tags) { tags.remove("old"); }));
-    apply(1, on(1).tags.update([](auto tags) { tags.add("new"); }));
-    world.rejoin(machine(3));
-    world.run_for(60s);
-    BOOST_TEST(value_of(1, on(1).tags.read()).contains("old"));
-    apply(1, on(1).tags.promote(tier::crdt));
-    settle();
-    const set<std::string> tags = value_of(2, on(2).tags.read());
-    BOOST_TEST(tags.contains("new"));
-    BOOST_TEST(!tags.contains("old"));
-}
-
 BOOST_AUTO_TEST_CASE(a_member_of_the_group_does_not_found_it_again) {
     apply(1, on(1).sequence.set(1));
     BOOST_TEST(error_of([&] { finish(2, found_again(&node(2))); }) == "no error");
@@ -269,16 +248,21 @@ BOOST_AUTO_TEST_CASE(a_member_of_the_group_does_not_found_it_again) {
 }
 
 BOOST_AUTO_TEST_CASE(commands_that_would_leave_a_field_unusable_are_invalid) {
-    using agents::detail::move_command;
     using agents::detail::raft_fields;
-    const raft_fields fields([](std::string_view /*key*/) {});
+
+    struct : agents::detail::raft_field_observer {
+        void written(std::string_view /*key*/) override {}
+
+        void erasing(std::string_view /*key*/, bool /*has_expired*/) override {}
+
+        void restoring() override {}
+    } nobody;
+
+    const raft_fields fields(nobody);
     const auto validate = [&](const auto& command) {
         fields.validate(raft_fields::encode(command));
     };
-    BOOST_CHECK_NO_THROW(validate(move_command{"tea", {1}, tier::local, {1, 2}}));
-    BOOST_CHECK_THROW(validate(move_command{"tea", {1}, tier::local, {2, 1}}), crdt::decode_error);
-    BOOST_CHECK_THROW(validate(move_command{"tea", {~std::uint64_t{0}}, tier::local, {1}}),
-                      crdt::decode_error);
+    BOOST_CHECK_THROW(validate(agents::detail::expire_command{"tea", ~std::uint64_t{0}}), crdt::decode_error);
     agents::detail::write_command write;
     BOOST_CHECK_NO_THROW(validate(write));
     write.ttl = ~std::uint64_t{0};
@@ -287,7 +271,7 @@ BOOST_AUTO_TEST_CASE(commands_that_would_leave_a_field_unusable_are_invalid) {
 
 BOOST_AUTO_TEST_SUITE_END()
 
-BOOST_AUTO_TEST_CASE(a_snapshot_of_the_group_keeps_deadlines_and_unconfirmed_moves) {
+BOOST_AUTO_TEST_CASE(a_snapshot_of_the_group_keeps_deadlines) {
     state_lab<worker> lab;
     for (const node_id id : {1, 2, 3}) {
         lab.at(id).options.raft.snapshot_after_entries = 10;
@@ -295,7 +279,6 @@ BOOST_AUTO_TEST_CASE(a_snapshot_of_the_group_keeps_deadlines_and_unconfirmed_mov
     lab.bootstrap();
     lab.world.isolate(lab.machine(3));
     lab.apply(1, lab[1].lease.set("ann"));
-    lab.apply(1, lab[1].name.promote(tier::consensus));
     const raft::group group = lab.node(1).agents().group();
     for (const std::uint64_t before = group.status().applied.value; group.status().snapshot.value < before;) {
         lab.apply(1, lab[1].sequence.update(add_one));
@@ -303,33 +286,21 @@ BOOST_AUTO_TEST_CASE(a_snapshot_of_the_group_keeps_deadlines_and_unconfirmed_mov
     lab.restart(1);
     lab.settle();
     BOOST_TEST(lab.value_of(1, lab[1].lease.read()) == "ann");
-    BOOST_TEST(says(metrics_of(lab.node(1)), {"phoenix_fields_moving 1"}));
     lab.world.run_for(15s);
     BOOST_TEST(!lab.value_of(1, lab[1].lease.find()));
 }
 
-BOOST_AUTO_TEST_CASE(a_former_member_leaves_the_group_and_holds_up_no_move) {
+BOOST_AUTO_TEST_CASE(a_former_member_leaves_the_group) {
     state_lab<in_memory> lab;
     for (const node_id id : {1, 2, 3}) {
         lab.at(id).options.members = {};
     }
     lab.bootstrap();
     lab.world.kill(lab.machine(3));
-    lab.apply(1, lab[1].name.promote(tier::consensus));
     lab.settle();
-    BOOST_TEST(says(metrics_of(lab.node(1)), {"phoenix_fields_moving 1"}));
     BOOST_TEST_REQUIRE(lab.node(1).remove_member(3));
     lab.settle();
-    BOOST_TEST(says(metrics_of(lab.node(1)), {"phoenix_fields_moving 0"}));
     BOOST_TEST(lab.node(1).agents().group().status().members.all().size() == 2U);
-}
-
-BOOST_AUTO_TEST_CASE(a_field_cannot_become_persistent_while_a_member_has_no_disk) {
-    state_lab<in_memory> lab;
-    lab.at(3).options.directory = {};
-    lab.bootstrap();
-    BOOST_TEST(
-        says(lab.text_of(1, lab[1].name.promote(tier::persistent)), {"rejected", "directory on node 3"}));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_is_not_running_or_lacks_its_directory_says_so) {

@@ -103,8 +103,7 @@ node_options with_raft_options(const agent_host& host) {
 
 struct agent_process {
     agent_process(net::loop& here, agent_host& host)
-        : schema(host.fields, host.has_group, host.has_disk), server(host.source),
-          self(here, type_registry(), with_raft_options(host)),
+        : schema(host.fields), server(host.source), self(here, type_registry(), with_raft_options(host)),
           group(self.open_group("state", std::make_shared<empty_machine>())),
           commits(
               std::make_shared<commit_exchange>(here, host.has_group ? std::optional(group) : std::nullopt)) {
@@ -205,21 +204,17 @@ BOOST_AUTO_TEST_CASE(nodes_with_the_same_fields_know_each_other_and_have_no_disp
     agent_host& one = here.add({raft_settings, request_count});
     agent_host& two = here.add({request_count, raft_settings});
     agent_host& three = here.add({request_count, raft_settings});
-    two.has_disk = false;
-    three.has_group = false;
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return two.running != nullptr; }, 1s));
     BOOST_TEST(two->schema.members() == ids{2});
     BOOST_TEST(!two->schema.knows_members());
 
     here.all.run_for(5s);
-    using participants = std::vector<schema_exchange::participant>;
-    BOOST_TEST((one->schema.linked() == participants{{2, true, false}, {3, false, true}}));
+    BOOST_TEST(one->schema.has_links());
     BOOST_TEST((two->schema.members() == ids{1, 2, 3} && two->schema.knows_members()));
     BOOST_TEST((one->schema.disputes().empty() && one->schema.why_disputed(0).empty() && one.errors.empty()));
 
     here.all.kill(*three.machine);
     here.all.run_for(1s);
-    BOOST_TEST((one->schema.linked() == participants{{2, true, false}}));
     BOOST_TEST((one->schema.members() == ids{1, 2, 3}));
 }
 
@@ -286,7 +281,7 @@ BOOST_AUTO_TEST_CASE(a_dispute_outlasts_the_link_and_ends_when_the_peer_announce
     here.all.run_for(5s);
     here.all.kill(*two.machine);
     here.all.run_for(60s);
-    BOOST_TEST((one->schema.is_disputed(0) && one->schema.linked().empty()));
+    BOOST_TEST((one->schema.is_disputed(0) && !one->schema.has_links()));
     here.restart(two);
     BOOST_TEST((one->schema.is_disputed(0) && two->schema.is_disputed(0)));
     BOOST_TEST(count_lines(one.errors, "worker.settings is disputed") == 1U);
@@ -333,7 +328,7 @@ BOOST_AUTO_TEST_CASE(the_log_counts_the_disputes_that_it_does_not_name) {
 BOOST_AUTO_TEST_CASE(fields_that_cannot_be_announced_are_refused_at_the_start) {
     const auto error_of = [](std::vector<field_description> fields) {
         try {
-            const schema_exchange schema(std::move(fields), false, false);
+            const schema_exchange schema(std::move(fields));
         } catch (const std::system_error& e) {
             return e.code();
         }

@@ -28,7 +28,7 @@ constexpr consistency_level all = consistency_level::all;
 
 struct worker {
     field<counter> hits{on_two};
-    field<counter> own_hits{policy::local.with_factor(2)};
+    field<counter> own_hits{policy::local};
     field<counter> paid{on_two.with_durability(durability_level::replicated)};
     field<set<std::string>> tags{on_two};
     field<crdt::resettable_counter> visits{on_two};
@@ -348,23 +348,9 @@ BOOST_FIXTURE_TEST_CASE(any_node_lists_and_resolves_a_conflict, factor_lab) {
     BOOST_TEST(value_of(user, on(user).owner.read()) == 1);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_value_survives_every_move_between_tiers_and_a_deletion_frees_it, factor_lab) {
-    std::int64_t expected = 0;
-    std::vector<std::int64_t> seen;
-    const subscription watching =
-        on(user).own_hits.on_change([&](const counter& now) { seen.push_back(now.value()); });
-    for (const tier next :
-         {tier::crdt, tier::consensus, tier::persistent, tier::local, tier::consensus, tier::crdt}) {
-        for (node_id id = 1; id <= 5; ++id, ++expected) {
-            apply(id, on(id).own_hits.update(increment));
-        }
-        field<counter>& hits = on(others[1]).own_hits;
-        world.run_for(100ms);
-        apply(others[1], hits.status().current < next ? hits.promote(next) : hits.demote(next));
-        BOOST_TEST(to_string(finish(others[1], hits.until_settled())) == to_string(next));
-        world.run_for(100ms);
-        BOOST_TEST(value_of(others[2], on(others[2]).own_hits.read(total)) == expected);
-        BOOST_TEST((seen.back() == expected && std::ranges::is_sorted(seen)));
+BOOST_FIXTURE_TEST_CASE(a_deletion_on_a_node_that_is_no_replica_frees_the_agent, factor_lab) {
+    for (node_id id = 1; id <= 5; ++id) {
+        apply(id, on(id).hits.update(increment, all));
     }
     apply(user, on(user).agreed.set(1));
     apply(user, on(user).remove());
@@ -373,21 +359,8 @@ BOOST_FIXTURE_TEST_CASE(a_value_survives_every_move_between_tiers_and_a_deletion
     BOOST_TEST(value_of(user, node(user).agents().list<worker>()).ids.empty());
 
     // The open handles still remember cells that the replicas have freed.
-    apply(replicas[0], on(replicas[0]).agreed.set(2));
-    BOOST_TEST(value_of(user, on(user).agreed.read()) == 2);
-    apply(user, on(user).own_hits.update(increment));
-    apply(replicas[0], on(replicas[0]).own_hits.promote(tier::crdt));
-    world.run_for(1s);
-    BOOST_TEST(value_of(others[1], on(others[1]).own_hits.read(total)) == 1);
-}
-
-BOOST_FIXTURE_TEST_CASE(a_local_value_survives_if_its_agent_is_closed_right_after_a_promotion, factor_lab) {
-    at(user).agents.clear();
-    apply(user, on(user).own_hits.update(increment));
-    apply(user, on(user).own_hits.promote(tier::consensus));
-    at(user).agents.clear();
-    world.run_for(1s);
-    BOOST_TEST(value_of(others[1], on(others[1]).own_hits.read(total)) == 1);
+    apply(user, on(user).hits.update(increment, all));
+    BOOST_TEST(value_of(others[1], on(others[1]).hits.read(total)) == 1);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_without_a_link_to_a_replica_can_use_only_the_other_fields, factor_lab) {
@@ -402,6 +375,7 @@ BOOST_FIXTURE_TEST_CASE(a_node_without_a_link_to_a_replica_can_use_only_the_othe
     BOOST_TEST((finish(user, on(user).snapshot(100ms)).error == errc::unavailable));
     apply(user, on(user).everywhere.set(1));
     apply(user, on(user).own_hits.update(increment));
+    apply(user, on(user).agreed.remove());
 
     world.kill(machine(replicas[0]));
     world.run_for(100ms);

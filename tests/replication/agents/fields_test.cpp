@@ -568,10 +568,6 @@ BOOST_AUTO_TEST_CASE(the_later_commit_wins_in_a_consensus_map_even_if_the_clocks
     restart_all();
     apply(2, on(2).jobs.update(put(job, 2)));
     BOOST_TEST(*value_of(2, on(2).jobs.read()).find(job) == 2);
-    apply(2, on(2).jobs.demote(tier::crdt));
-    settle();
-    apply(3, on(3).jobs.update(put(job, 3)));
-    BOOST_TEST(*value_of(3, on(3).jobs.read()).find(job) == 3);
 }
 
 BOOST_AUTO_TEST_CASE(removed_keys_do_not_fill_a_consensus_map) {
@@ -581,15 +577,6 @@ BOOST_AUTO_TEST_CASE(removed_keys_do_not_fill_a_consensus_map) {
         apply(2, on(2).jobs.update(erase(job)));
     }
     BOOST_TEST(value_of(3, on(3).jobs.read()).empty());
-}
-
-BOOST_AUTO_TEST_CASE(a_key_that_is_removed_after_a_promotion_does_not_return_from_the_old_tier) {
-    const std::string player = "ann";
-    apply(1, on(1).scores.update(put(player, 1)));
-    apply(1, on(1).scores.promote(tier::consensus));
-    apply(1, on(1).scores.update(erase(player)));
-    restart_all();
-    BOOST_TEST(value_of(2, on(2).scores.read()).empty());
 }
 
 BOOST_AUTO_TEST_CASE(a_snapshot_covers_all_tiers_and_does_not_change) {
@@ -704,133 +691,6 @@ BOOST_AUTO_TEST_CASE(the_replicas_of_a_field_follow_its_tier) {
     BOOST_TEST(on(2).page.replicas().size() == 1U);
     BOOST_TEST((on(2).page.replicas() == on(3).page.replicas()));
     BOOST_TEST((on(2).draft.replicas() == ids{2}));
-    apply(2, on(2).draft.promote(tier::crdt));
-    BOOST_TEST((on(2).draft.replicas() == ids{1, 2, 3}));
-}
-
-BOOST_AUTO_TEST_SUITE_END()
-
-BOOST_FIXTURE_TEST_SUITE(moves, worker_lab)
-
-BOOST_AUTO_TEST_CASE(a_promotion_takes_over_the_changes_of_a_node_that_was_cut_off) {
-    apply(2, on(2).request_count.update(increment, consistency_level::all));
-    world.isolate(machine(3));
-    apply(1, on(1).request_count.promote(tier::consensus));
-    apply(3, on(3).request_count.update(increment));
-    apply(2, on(2).request_count.update(increment));
-    settle();
-    BOOST_TEST(to_string(on(1).request_count.status()) == "promoting to consensus, waiting for 3");
-    BOOST_TEST(value_of(1, on(1).request_count.read(total)) == 2);
-    world.rejoin(machine(3));
-    BOOST_TEST(to_string(finish(1, on(1).request_count.until_settled(20s))) == "consensus");
-    BOOST_TEST(value_of(1, on(1).request_count.read(total)) == 3);
-    BOOST_TEST(to_string(open<worker>(1, "8").request_count.status()) == "crdt");
-}
-
-BOOST_AUTO_TEST_CASE(only_a_promotion_to_consensus_can_be_undone_before_it_has_settled) {
-    world.isolate(machine(3));
-    apply(3, on(3).request_count.update(increment));
-    apply(1, on(1).request_count.promote(tier::consensus));
-    apply(1, on(1).request_count.update(increment));
-    apply(1, on(1).request_count.demote(tier::crdt));
-    settle();
-    BOOST_TEST(says(text_of(1, on(1).request_count.promote(tier::consensus)), {"rejected", "waiting for 3"}));
-    world.rejoin(machine(3));
-    BOOST_TEST(value_of(2, on(2).request_count.read(total, consistency_level::all, 20s)) == 2);
-}
-
-BOOST_AUTO_TEST_CASE(a_local_write_before_a_node_learns_of_a_promotion_is_handed_over_with_its_own_time) {
-    apply(1, on(1).scratch.promote(tier::consensus));
-    apply(1, on(1).local_count.promote(tier::crdt));
-    settle();
-    restart(3);
-    apply(3, on(3).local_count.update(increment));
-    apply(3, on(3).scratch.set(1));
-    world.isolate(machine(3));
-    world.pause(machine(3), 2s);
-    world.run_for(1s);
-    apply(1, on(1).scratch.set(2));
-    world.rejoin(machine(3));
-    world.run_for(10s);
-    BOOST_TEST(value_of(1, on(1).local_count.read(total)) == 1);
-    BOOST_TEST(value_of(3, on(3).scratch.read()) == 2);
-}
-
-/// The node is still confirming one move when the next one is committed.
-net::task<> promote_and_close(replication::node* self, int agents) {
-    for (int id = 0; id < agents; ++id) {
-        agent<worker> state = self->open_agent<worker>(std::to_string(id));
-        const result<> written = co_await state.scratch.set(5);
-        const result<> moved = co_await state.scratch.promote(tier::persistent);
-        BOOST_TEST((written && moved));
-    }
-}
-
-BOOST_AUTO_TEST_CASE(a_local_value_survives_if_its_agent_is_closed_right_after_a_promotion) {
-    constexpr int agents = 20;
-    machine(1).here().spawn(promote_and_close(&node(1), agents));
-    settle();
-    for (int id = 0; id < agents; ++id) {
-        BOOST_TEST(value_of(2, open<worker>(2, std::to_string(id)).scratch.read()) == 5);
-    }
-}
-
-BOOST_AUTO_TEST_CASE(a_restarted_node_does_not_fall_back_to_the_declared_tier) {
-    apply(1, on(1).name.promote(tier::consensus));
-    BOOST_TEST(finish(1, on(1).name.until_settled()).is_settled());
-    world.isolate(machine(3));
-    restart(3);
-    BOOST_TEST(says(text_of(3, on(3).name.set("alone", 20s)), {"rejected"}));
-}
-
-BOOST_AUTO_TEST_CASE(a_value_survives_every_move) {
-    std::int64_t expected = 0;
-    for (const tier next : {tier::crdt, tier::consensus, tier::persistent, tier::local, tier::consensus,
-                            tier::local, tier::persistent, tier::crdt}) {
-        for (const node_id id : {1, 2, 3}) {
-            apply(id, on(id).local_count.update(increment));
-            ++expected;
-        }
-        apply(2, on(2).scratch.update(add_one));
-        settle();
-        const auto move = on(1).scratch.status().current < next ? &field_base::promote : &field_base::demote;
-        apply(1, (on(1).local_count.*move)(next, 5s));
-        apply(1, (on(1).scratch.*move)(next, 5s));
-        settle();
-        BOOST_TEST(to_string(on(3).local_count.status()) == to_string(next));
-        BOOST_TEST(value_of(3, on(3).local_count.read(total)) == expected);
-        BOOST_TEST(value_of(3, on(3).scratch.read()) == expected / 3);
-    }
-}
-
-BOOST_AUTO_TEST_CASE(a_removal_made_during_a_promotion_is_not_forgotten) {
-    apply(1, on(1).tags.update([](auto tags) { tags.add("old"); }, consistency_level::all));
-    world.isolate(machine(3));
-    apply(1, on(1).tags.promote(tier::consensus));
-    apply(3, on(3).tags.update([](auto tags) { tags.remove("old"); }));
-    settle();
-    BOOST_TEST(value_of(1, on(1).tags.read()).contains("old"));
-    world.rejoin(machine(3));
-    world.run_for(60s);
-    apply(2, on(2).tags.demote(tier::crdt));
-    world.run_for(60s);
-    restart_all();
-    BOOST_TEST(value_of(1, on(1).tags.read()).size() == 0U);
-}
-
-BOOST_AUTO_TEST_CASE(impossible_moves_are_rejected_with_advice) {
-    BOOST_TEST(says(text_of(1, on(1).name.promote(tier::local)), {"rejected", "use demote()"}));
-    BOOST_TEST(says(text_of(1, on(1).name.demote(tier::consensus)), {"rejected", "use promote()"}));
-    BOOST_TEST(says(text_of(1, on(1).name.promote(tier::cache)), {"rejected", "cache"}));
-    BOOST_TEST(says(text_of(1, on(1).session.promote(tier::consensus)), {"rejected", "TTL"}));
-    apply(1, on(1).name.set(std::string(300'000, 'x')));
-    BOOST_TEST(says(text_of(1, on(1).name.promote(tier::consensus)), {"rejected", "262144 bytes"}));
-}
-
-BOOST_AUTO_TEST_CASE(a_local_value_that_is_too_large_for_consensus_stays_local) {
-    apply(1, on(1).draft.set(std::string(600'000, 'x')));
-    BOOST_TEST(says(text_of(1, on(1).draft.promote(tier::consensus)), {"rejected", "262144 bytes"}));
-    BOOST_TEST(value_of(1, on(1).draft.read()).size() == 600'000U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()
@@ -857,7 +717,7 @@ struct own_string : std::string {
 
 struct second_release {
     field<std::string> name;
-    field<int> limit{policy::consensus};
+    field<int> limit{policy::crdt.with_durability(durability_level::disk)};
     field<own_string> size;
     field<counter> hits;
     field<flag> is_new;
@@ -886,8 +746,8 @@ BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no
     lab.apply(1, lab[1].errors.update(increment));
     upgrade(lab, 3);
     auto& newer = lab.open<second_release>(3);
-    BOOST_TEST(says(lab.text_of(1, lab[1].limit.set(1)), {"rejected", "node 3", "crdt", "consensus"}));
-    BOOST_TEST(says(lab.text_of(3, newer.limit.set(1)), {"rejected", "node 1", "crdt", "consensus"}));
+    BOOST_TEST(says(lab.text_of(1, lab[1].limit.set(1)), {"rejected", "node 3", "memory", "disk"}));
+    BOOST_TEST(says(lab.text_of(3, newer.limit.set(1)), {"rejected", "node 1", "memory", "disk"}));
     BOOST_TEST(says(lab.text_of(1, lab[1].size.set(1)), {"rejected", "int32", "string"}));
     BOOST_TEST(
         says(error_of([&] { lab.value_of(3, newer.size.read()); }), {"worker.size/7", "another type"}));
@@ -901,8 +761,6 @@ BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no
         BOOST_TEST(lab.node(id).agents().disputes().size() == (id == 3 ? 10U : 5U));
     }
     lab.apply(3, newer.private_note.set(1));
-    BOOST_TEST(
-        says(lab.text_of(3, newer.private_note.promote(tier::crdt)), {"rejected", "does not declare"}));
     lab.apply(3, newer.name.set("ann", consistency_level::all));
     lab.apply(1, lab[1].hits.update(increment, consistency_level::all));
     BOOST_TEST(lab.value_of(1, lab[1].name.read()) == "ann");

@@ -33,7 +33,6 @@ struct session {
 constexpr std::array one_of_each_tier{&session::draft, &session::shared, &session::saved, &session::agreed,
                                       &session::cached};
 constexpr std::array counters{&session::own_hits, &session::hits, &session::agreed_hits};
-constexpr std::array movable_tiers{tier::local, tier::crdt, tier::persistent, tier::consensus};
 
 constexpr auto increment = [](auto count) {
     count.increment();
@@ -74,16 +73,12 @@ struct session_lab : testing::state_lab<session> {
         return telemetry::to_string(all);
     }
 
-    [[nodiscard]] static net::task<result<>> move(field_base& target, tier to) {
-        return target.status().current < to ? target.promote(to) : target.demote(to);
-    }
-
     void expect_nothing_left() {
         world.run_for(15s);
         for (const node_id id : {1, 2, 3}) {
             BOOST_TEST(ids_on(id).empty());
             BOOST_TEST(cells_on(id) == 0U);
-            BOOST_TEST(says(metrics_of(id), {"in_group 0", "moving 0", "kept_bytes 0"}));
+            BOOST_TEST(says(metrics_of(id), {"in_group 0", "kept_bytes 0"}));
         }
     }
 
@@ -151,7 +146,6 @@ BOOST_AUTO_TEST_CASE(agents_of_all_tiers_are_listed_once_and_in_pages) {
     }
     apply(1, on(1, "eu/11").agreed.set(1));
     apply(1, on(1, "eu/11").hits.update(increment));
-    apply(1, on(1, "eu/16").shared.promote(tier::consensus));
     for (const auto member : one_of_each_tier) {
         apply(1, (on(1, "eu/gone").*member).set(1));
         apply(1, (on(1, "eu/gone").*member).remove());
@@ -193,40 +187,15 @@ BOOST_AUTO_TEST_CASE(a_deleted_agent_leaves_nothing_behind_and_its_id_can_be_use
     expect_nothing_left();
 }
 
-BOOST_AUTO_TEST_CASE(moved_fields_return_to_their_declared_tiers_and_are_freed) {
+BOOST_AUTO_TEST_CASE(a_counter_begins_at_zero_after_a_deletion_in_every_tier) {
     for (int life = 0; life < 2; ++life) {
-        for (const tier to : movable_tiers) {
-            const std::string name(to_string(to));
-            for (const auto member : counters) {
-                field<counter>& hits = on(1, name).*member;
-                apply(1, hits.update(increment));
-                apply(1, move(hits, to));
-                world.run_for(100ms);
-                apply(1, hits.update(increment));
-                BOOST_TEST(value_of(1, hits.read()).value() == 2);
-            }
-            apply(2, on(2, name).hits.update(increment));
-            world.run_for(100ms);
-            apply(1, on(1, name).remove());
-            world.run_for(100ms);
-            for (const auto member : counters) {
-                const field<counter>& hits = on(2, name).*member;
-                BOOST_TEST(to_string(hits.status()) == to_string(hits.declared().consistency()));
-                BOOST_TEST(value_of(2, hits.read()).value() == 0);
-            }
+        for (const auto member : counters) {
+            apply(1, (on(1).*member).update(increment));
+            BOOST_TEST(value_of(1, (on(1).*member).read()).value() == 1);
         }
+        apply(1, on(1).remove());
     }
     expect_nothing_left();
-}
-
-BOOST_AUTO_TEST_CASE(a_removed_field_stays_in_its_tier) {
-    apply(1, on(1).shared.set(1));
-    apply(1, on(1).shared.promote(tier::consensus));
-    apply(1, on(1).shared.remove());
-    settle();
-    BOOST_TEST(!value_of(2, on(2).shared.find()));
-    BOOST_TEST(to_string(on(2).shared.status()) == "consensus");
-    BOOST_TEST(ids_on(2).empty());
 }
 
 BOOST_AUTO_TEST_CASE(only_updates_that_a_deletion_has_not_seen_survive_it) {
@@ -236,10 +205,8 @@ BOOST_AUTO_TEST_CASE(only_updates_that_a_deletion_has_not_seen_survive_it) {
     const node_id away = on(1).cached.replicas().front() == 3 ? 2 : 3;
     world.isolate(machine(away));
     apply(away, on(away).hits.update(increment));
-    apply(1, on(1).shared.promote(tier::consensus));
     apply(1, on(1).remove());
     world.run_for(20s);
-    BOOST_TEST(to_string(on(1).shared.status()) == "returning to crdt, waiting for " + std::to_string(away));
     BOOST_TEST(
         says(text_of(away, on(away, "8").remove(consistency_level::local, 1s)), {"unknown: only some"}));
     world.rejoin(machine(away));
@@ -259,7 +226,7 @@ BOOST_AUTO_TEST_CASE(a_type_without_removal_keeps_its_agent_from_being_deleted) 
     BOOST_TEST(value_of(1, on(1).shared.read()) == 1);
 }
 
-BOOST_AUTO_TEST_CASE(deletions_amid_moves_and_restarts_lose_no_later_update_and_bring_nothing_back) {
+BOOST_AUTO_TEST_CASE(deletions_amid_restarts_lose_no_later_update_and_bring_nothing_back) {
     constexpr unsigned seed = 1;
     std::minstd_rand random(seed);
     std::array<std::int64_t, 2> expected{};
@@ -268,13 +235,10 @@ BOOST_AUTO_TEST_CASE(deletions_amid_moves_and_restarts_lose_no_later_update_and_
         const node_id id(1 + random() % 3);
         const std::size_t which = random() % 2;
         field<counter>& hits = on(id).*counters[1 + which];
-        if (const auto action = random() % 12; action < 3) {
-            // An earlier move may not have settled.
-            (void)finish(id, move(hits, movable_tiers[1 + random() % 3]));
-        } else if (action < 4) {
+        if (const auto action = random() % 9; action < 1) {
             restart(id);
             run_until([&] { return at(id).running != nullptr && !at(id).running->is_loading(); });
-        } else if (action < 9) {
+        } else if (action < 6) {
             apply(id, hits.update(increment, consistency_level::all.durable(), 20s));
             ++expected[which];
         } else {
@@ -309,7 +273,6 @@ BOOST_AUTO_TEST_CASE(the_version_grows_with_each_change_and_is_equal_on_all_node
     expect_change(1, on(1).agreed.remove());
 
     apply(1, on(1).draft.set(1));
-    apply(1, on(1).hits.promote(tier::consensus));
     world.run_for(10s);
     restart(2);
     BOOST_TEST((described().version == last.version));
@@ -322,6 +285,14 @@ BOOST_AUTO_TEST_CASE(the_version_grows_with_each_change_and_is_equal_on_all_node
     BOOST_TEST(last.version.happens_before(described().version));
     apply(1, on(1).remove());
     BOOST_TEST(described().version.empty());
+
+    // Only a consensus field is left to keep the times of the removed ones.
+    last = described();
+    expect_change(1, on(1).agreed.set(1));
+    expect_change(2, on(2).agreed_hits.update(increment));
+    expect_change(3, on(3).shared.set(1));
+    expect_change(1, on(1).shared.remove());
+    expect_change(1, on(1).agreed_hits.remove());
 }
 
 BOOST_AUTO_TEST_CASE(a_field_can_be_given_a_deadline_in_every_tier) {
@@ -336,7 +307,6 @@ BOOST_AUTO_TEST_CASE(a_field_can_be_given_a_deadline_in_every_tier) {
         BOOST_TEST(value_of(1, number.expire_after(1s)));
         if (member != &session::cached) {
             apply(1, number.set(1));
-            BOOST_TEST(says(text_of(1, number.promote(tier::consensus)), {"rejected", "persist()"}));
         }
         world.run_for(800ms);
         BOOST_TEST(value_of(1, number.read()) == 1);
@@ -344,8 +314,6 @@ BOOST_AUTO_TEST_CASE(a_field_can_be_given_a_deadline_in_every_tier) {
         BOOST_TEST(!value_of(1, number.find()));
     }
     expect_nothing_left();
-    apply(1, on(1).shared.promote(tier::persistent));
-    BOOST_TEST(says(finish(1, on(1).shared.expire_after(1s)).reason, {"has moved"}));
 }
 
 BOOST_AUTO_TEST_CASE(a_token_covers_the_updates_of_fields) {

@@ -16,6 +16,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <array>
 #include <chrono>
 #include <functional>
 #include <map>
@@ -221,6 +222,7 @@ struct service_state {
     field<Feature> cached{policy::cache};
     field<Feature> merged{policy::crdt, crdt::conflict::first_writer<Feature>()};
     field<log<Feature>> audit{policy::audit_log};
+    field<log<Feature>> minutes{policy::consensus};
 
     [[nodiscard]] std::vector<field<Feature>*> plain() { return {&settings, &profile, &cached, &merged}; }
 };
@@ -264,16 +266,9 @@ BOOST_AUTO_TEST_CASE(agent_second_release) {
     lab.apply(1, old.merged.set(first::feature{true}, all));
     BOOST_TEST(lab.value_of(3, wide.merged.read()).percent == 100);
 
-    // An old node edits a field while it is local.
-    lab.apply(1, old.profile.demote(tier::local));
-    lab.settle();
-    lab.apply(1, old.profile.update(toggle));
-    lab.apply(1, old.profile.promote(tier::consensus));
-    lab.settle();
-
     lab.deploy({2, 1}, with_agents<wider::feature>);
     auto& last = lab.open<service_state<wider::feature>>(1);
-    BOOST_TEST((lab.value_of(1, last.profile.read()) == wider::feature{false, 20}));
+    BOOST_TEST((lab.value_of(1, last.profile.read()) == wider::feature{true, 20}));
     BOOST_TEST(lab.value_of(1, last.settings.read()).percent == 20);
     BOOST_TEST(std::ranges::equal(lab.value_of(1, last.audit.read()), std::vector{100, 5}, {},
                                   &wider::feature::percent));
@@ -308,6 +303,85 @@ BOOST_AUTO_TEST_CASE(an_incompatible_newcomer_keeps_loading_and_harms_nobody) {
         BOOST_TEST(lab.get<first::feature>(3, "dark").on);
         BOOST_TEST(!lab.node(1).is_loading());
     }
+}
+
+/// The policy with which the next schema declares `number`.
+policy declared_policy;
+
+struct one_number {
+    field<int> number{runtime_policy(declared_policy)};
+};
+
+[[nodiscard]] release with_policy(const policy& chosen) {
+    return [chosen](schema& kinds) {
+        declared_policy = chosen;
+        kinds.add<one_number>("worker");
+    };
+}
+
+/// Only their tiers tell these apart.
+constexpr std::array all_tiers{policy::local, policy::crdt.on_all_nodes(), policy::persistent.on_all_nodes(),
+                               policy::consensus.with_ttl(1h), policy::cache};
+
+[[nodiscard]] std::string tier_of(const policy& chosen) {
+    return "tier=" + std::string(to_string(chosen.consistency()));
+}
+
+BOOST_AUTO_TEST_CASE(a_release_with_another_tier_is_refused_at_the_start_and_loses_nothing) {
+    for (const policy& before : all_tiers) {
+        release_lab lab(with_policy(before), true, 1);
+        lab.bootstrap();
+        lab.settle();
+        lab.apply(1, lab.open<one_number>(1).number.set(5));
+        for (const policy& after : all_tiers) {
+            if (after != before) {
+                BOOST_TEST(says(lab.refusal_of(1, with_policy(after)),
+                                {"worker.number", tier_of(before), tier_of(after), "new name"}));
+            }
+        }
+        lab.deploy({1}, with_policy(before));
+        const bool is_kept = before != policy::local && before != policy::cache;
+        BOOST_TEST(lab.value_of(1, lab.open<one_number>(1).number.read()) == (is_kept ? 5 : 0));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_node_without_a_disk_does_not_read_a_field_of_another_tier_as_empty) {
+    for (const auto& [before, after] :
+         {std::pair(policy::crdt, policy::consensus), std::pair(policy::consensus, policy::crdt),
+          std::pair(policy::cache, policy::crdt), std::pair(policy::crdt, policy::local)}) {
+        release_lab lab(with_policy(before), false);
+        lab.bootstrap();
+        lab.settle();
+        lab.apply(1, lab.open<one_number>(1).number.set(5));
+        lab.deploy({3}, with_policy(after));
+        lab.world.run_for(15s);
+        BOOST_TEST((lab.node(3).is_loading() && lab.at(3).has_said(tier_of(before))));
+        if (after != policy::local) {
+            BOOST_TEST(!lab.finish(3, lab.open<one_number>(3).number.read()));
+        }
+        lab.deploy({3}, with_policy(before));
+        if (before != policy::cache) {
+            BOOST_TEST(lab.value_of(3, lab.open<one_number>(3).number.read()) == 5);
+        }
+    }
+}
+
+struct with_retired_fields {
+    field<int> number;
+    field<int> shared;
+    field<counter> agreed{policy::consensus};
+};
+
+BOOST_AUTO_TEST_CASE(a_release_can_drop_fields) {
+    release_lab lab([](schema& kinds) { kinds.add<with_retired_fields>("worker"); });
+    lab.bootstrap();
+    auto& old = lab.open<with_retired_fields>(1);
+    lab.apply(1, old.number.set(5));
+    lab.apply(1, old.shared.set(6));
+    lab.apply(1, old.agreed.update([](auto count) { count.increment(); }));
+    lab.deploy({1, 2, 3}, with_policy(policy::crdt));
+    lab.apply(2, lab.open<one_number>(2).number.update([](int& number) { ++number; }));
+    BOOST_TEST(lab.value_of(2, lab.open<one_number>(2).number.read()) == 6);
 }
 
 BOOST_AUTO_TEST_CASE(a_client_with_an_incompatible_shape_is_refused) {
@@ -588,7 +662,8 @@ BOOST_AUTO_TEST_CASE(an_automatic_finalization_survives_the_loss_of_its_node) {
                                      version<first::feature>(&state::profile, 2, forward, down),
                                      version<first::feature>(&state::cached, 2, forward, down),
                                      version<first::feature>(&state::merged, 2, forward, down),
-                                     version<log<first::feature>>(&state::audit, 2, forward, down)});
+                                     version<log<first::feature>>(&state::audit, 2, forward, down),
+                                     version<log<first::feature>>(&state::minutes, 2, forward, down)});
     };
 }
 
@@ -617,7 +692,7 @@ void with_finalized_fields(schema& kinds) {
     using state = service_state<second::feature>;
     kinds.add<state>("service",
                      {version(&state::settings, 2), version(&state::profile, 2), version(&state::cached, 2),
-                      version(&state::merged, 2), version(&state::audit, 2)});
+                      version(&state::merged, 2), version(&state::audit, 2), version(&state::minutes, 2)});
 }
 
 BOOST_AUTO_TEST_CASE(fields_of_all_tiers_are_converted) {
@@ -636,13 +711,12 @@ BOOST_AUTO_TEST_CASE(fields_of_all_tiers_are_converted) {
         BOOST_TEST(lab.value_of(1, old.plain()[index]->read()).on);
         BOOST_TEST(lab.value_of(3, latest.plain()[index]->read()).percent == 100);
     }
-    lab.apply(3, lab.open<state>(3, "agreed").audit.promote(tier::consensus));
-    for (const char* const id : {"7", "agreed"}) {
-        auto& audit = lab.open<state>(3, id).audit;
+    for (auto* const each : {&latest.audit, &latest.minutes}) {
+        auto& audit = *each;
         lab.apply(3, audit.update([](auto all) { all.append({100}); }, consistency_level::all));
         BOOST_TEST(says(lab.text_of(3, audit.update([](auto all) { all.append({20}); })),
                         {"rejected", "finalize_upgrade"}));
-        BOOST_TEST(lab.value_of(1, lab.open<service_state<first::feature>>(1, id).audit.read()).size() == 1U);
+        BOOST_TEST(lab.value_of(1, (each == &latest.audit ? old.audit : old.minutes).read()).size() == 1U);
     }
 
     lab.deploy({2, 1}, convert);
@@ -652,9 +726,9 @@ BOOST_AUTO_TEST_CASE(fields_of_all_tiers_are_converted) {
     for (const auto* const each : {&last.settings, &last.profile, &last.merged}) {
         BOOST_TEST(lab.value_of(2, each->read()).percent == 100);
     }
-    for (const char* const id : {"7", "agreed"}) {
-        BOOST_TEST(std::ranges::equal(lab.value_of(2, lab.open<state>(2, id).audit.read()), std::vector{100},
-                                      {}, &second::feature::percent));
+    for (const auto* const each : {&last.audit, &last.minutes}) {
+        BOOST_TEST(std::ranges::equal(lab.value_of(2, each->read()), std::vector{100}, {},
+                                      &second::feature::percent));
     }
 }
 

@@ -17,6 +17,7 @@ using agents::policy;
 
 struct one_of_each {
     agents::field<int> own{policy::local};
+    agents::field<int> brief{policy::cache_data};
     agents::field<int> shared{policy::crdt};
     agents::field<int> agreed{policy::consensus};
 };
@@ -90,7 +91,7 @@ BOOST_FIXTURE_TEST_CASE(a_refused_write_is_rejected_with_its_cause, result_lab) 
     BOOST_TEST(oversized->value() == 0);
     BOOST_TEST(ends(fields.own.set(1, consistency_level::all), outcome::rejected, errc::invalid_options));
     BOOST_TEST(ends(fields.own.remove(consistency_level::all), outcome::rejected, errc::invalid_options));
-    BOOST_TEST(ends(fields.own.promote(agents::tier::cache), outcome::rejected, errc::invalid_request));
+    BOOST_TEST(ends(fields.brief.persist(), outcome::rejected, errc::invalid_request));
     BOOST_TEST(ends(fields.agreed.set(1, 10ms), outcome::rejected, errc::unavailable));
 }
 

@@ -8,7 +8,7 @@
 
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/agents/core/field_tiers.hpp>
+#include <phoenix/replication/agents/core/field_cell.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
@@ -48,7 +48,7 @@ namespace phoenix::replication::testing {
 
 /// Precondition: the field's node is one of its replicas.
 [[nodiscard]] inline object_store& store_of(const agents::field_base& field) {
-    return *agents::detail::field_access::bound_slot(field)->tiers().cell.store();
+    return *agents::detail::field_access::bound_slot(field)->find_cell()->store();
 }
 
 class agent_machine {

@@ -152,31 +152,6 @@ BOOST_AUTO_TEST_CASE(a_snapshot_is_reported_as_one_change) {
     BOOST_TEST(lab.node(3).agents().group().status().counters.snapshots_installed > 0U);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_subscription_follows_its_field_through_all_moves, watch_lab) {
-    testing::event_log numbers;
-    const subscription first = on(2).tags.on_change(log.recorder());
-    const subscription second = on(2).draft.on_change(numbers.recorder());
-    apply(2, on(2).tags.update(add("0")));
-    apply(2, on(2).draft.set(0));
-    BOOST_TEST(events_after(10ms) == "added +0");
-    BOOST_TEST(numbers.take() == "added 0>0");
-    int number = 0;
-    for (const tier next : {tier::crdt, tier::persistent, tier::consensus, tier::crdt, tier::local,
-                            tier::consensus, tier::local}) {
-        BOOST_TEST_INFO_SCOPE("move " << number << ", to " << to_string(next));
-        for (field_base* const each : std::array<field_base*, 2>{&on(1).tags, &on(1).draft}) {
-            apply(1, next > each->status().current ? each->promote(next) : each->demote(next));
-            BOOST_REQUIRE(finish(1, each->until_settled()).is_settled());
-        }
-        const node_id writer(next == tier::local ? 2 : 3);
-        const std::string name = std::to_string(++number);
-        apply(writer, on(writer).tags.update(add(name.c_str())));
-        apply(writer, on(writer).draft.set(number));
-        BOOST_TEST(events_after(100ms) == "changed +" + name);
-        BOOST_TEST(numbers.take() == "changed " + std::to_string(number - 1) + ">" + name);
-    }
-}
-
 BOOST_FIXTURE_TEST_CASE(a_cached_field_is_removed_with_its_entry_or_its_owner, watch_lab) {
     const node_id owner = on(1).cached.replicas().at(0);
     const node_id other(owner % 3 + 1);

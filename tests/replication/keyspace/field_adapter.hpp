@@ -1,7 +1,7 @@
 // Lets the suite of behaviour use the fields of agents. A key is the id of an agent, which is opened for each call.
 #pragma once
 
-#include <phoenix/replication/agents/core/field_tiers.hpp>
+#include <phoenix/replication/agents/core/field_cell.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 
 #include "behaviour_lab.hpp"
@@ -57,7 +57,7 @@ public:
     net::task<result<std::optional<std::uint64_t>>> deadline(std::string key) override {
         const agents::agent<note> one = open(key);
         const result<> fetched = co_await one.text.read();
-        const auto& cell = agents::detail::field_access::bound_slot(one.text)->tiers().cell;
+        const auto& cell = *agents::detail::field_access::bound_slot(one.text)->find_cell();
         result<std::optional<std::uint64_t>> found(fetched, std::nullopt);
         if (cell.has_value() && cell.has_deadline()) {
             found.value = cell.object()->deadline();
