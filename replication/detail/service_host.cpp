@@ -93,7 +93,7 @@ net::task<> service_host::run() {
         throw_error(
             errc::unknown_type,
             fmt::format("starting a node with agents: if this release has removed or changed the last field "
-                        "of a CRDT type, declare a field of that type again, for example with "
+                        "of a CRDT type, declare a field of that type again, for example with a new name and "
                         "policy::local. The directory is intact. The cause: {}",
                         e.what()));
     }

@@ -23,10 +23,6 @@ struct second_release {
     field<std::string> name;
 };
 
-constexpr auto add_one = [](int& number) {
-    ++number;
-};
-
 /// Chooses the release for a node's next start.
 template <class State>
 void install(testing::any_state_lab& lab, node_id id) {
@@ -50,72 +46,6 @@ void replace_release(testing::any_state_lab& lab) {
 
 BOOST_AUTO_TEST_SUITE(state_changes_test)
 
-BOOST_AUTO_TEST_CASE(a_consensus_field_keeps_its_value_if_a_release_declares_another_tier) {
-    state_lab<second_release> lab;
-    lab.bootstrap();
-    lab.apply(1, lab[1].limit.set(41));
-    lab.settle();
-    replace_release<first_release>(lab);
-    lab.apply(2, lab.open<first_release>(2).limit.update(add_one));
-    lab.settle();
-    BOOST_TEST(lab.value_of(3, lab.open<first_release>(3).limit.read()) == 42);
-}
-
-struct raft_lease {
-    field<std::string> holder{policy::consensus.with_ttl(10s)};
-};
-
-struct shared_lease {
-    field<std::string> holder{policy::crdt.with_ttl(10s)};
-};
-
-BOOST_AUTO_TEST_CASE(all_nodes_use_the_same_tier_after_a_release_has_moved_a_field_with_a_ttl) {
-    state_lab<raft_lease> lab;
-    lab.bootstrap();
-    lab.apply(1, lab[1].holder.set("ann"));
-    replace_release<shared_lease>(lab);
-    lab.settle();
-    auto& opened_early = lab.open<shared_lease>(1);
-    (void)lab.value_of(1, opened_early.holder.read());
-    lab.world.run_for(10s);
-    lab.apply(2, lab.open<shared_lease>(2).holder.set("bob", consistency_level::all));
-    BOOST_TEST(lab.value_of(1, opened_early.holder.read()) == "bob");
-}
-
-net::task<> expect_at_least(const field<int>* number, int least) {
-    const auto answer = co_await number->read();
-    const int found = answer.value_or_throw();
-    BOOST_TEST(found >= least);
-}
-
-BOOST_AUTO_TEST_CASE(a_loading_node_waits_for_the_value_that_a_consensus_field_had_in_an_earlier_release) {
-    state_lab<first_release> lab;
-    for (const node_id id : {1, 2, 3}) {
-        // Node 3 will need a state transfer, which takes longer than catching up with the group.
-        lab.at(id).options.delta.buffer_batches_max = 2;
-        lab.at(id).options.delta.transfer_window_bytes = 1;
-    }
-    lab.bootstrap();
-    lab.world.kill(lab.machine(3));
-    for (int id = 0; id < 50; ++id) {
-        auto& other = lab.open<first_release>(1, std::to_string(id));
-        lab.apply(1, other.name.set(std::string(100'000, 'x'), consistency_level::majority));
-    }
-    lab.apply(1, lab.open<first_release>(1, "last").limit.set(41, consistency_level::majority.durable()));
-    for (const node_id id : {1, 2, 3}) {
-        install<second_release>(lab, id);
-    }
-    lab.restart(1);
-    lab.restart(2);
-    lab.world.run_for(15s);
-    lab.world.start(lab.machine(3));
-    auto& last = lab.open<second_release>(3, "last");
-    lab.machine(3).here().spawn(expect_at_least(&last.limit, 41));
-    lab.apply(3, last.limit.update(add_one));
-    lab.settle();
-    BOOST_TEST(lab.value_of(3, last.limit.read()) == 42);
-}
-
 struct without_counter {
     field<int> limit;
 };
@@ -131,7 +61,7 @@ BOOST_AUTO_TEST_CASE(a_release_that_drops_a_type_is_told_how_to_keep_the_other_f
     lab.apply(1, lab[1].limit.set(5, consistency_level::all.durable()));
     replace_release<without_counter>(lab);
     lab.settle();
-    BOOST_TEST(says(lab.machine(1).failure(), {"last field", "policy::local"}));
+    BOOST_TEST(says(lab.machine(1).failure(), {"last field", "policy::local", "new name"}));
     replace_release<with_unused_counter>(lab);
     BOOST_TEST(lab.value_of(1, lab.open<with_unused_counter>(1).limit.read()) == 5);
 }

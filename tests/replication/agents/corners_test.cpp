@@ -34,9 +34,6 @@ struct in_memory {
     field<std::string> name;
 };
 
-constexpr auto increment = [](auto count) {
-    count.increment();
-};
 constexpr auto add_one = [](int& number) {
     ++number;
 };
