@@ -37,14 +37,6 @@ namespace {
                                                 net::nanoseconds timeout, shared_trace trace) {
     std::vector<net::task<result<>>> removals;
     for (const std::shared_ptr<field_slot>& slot : slots) {
-        try {
-            if (!slot->definition().cells->is_removable() && slot->find_cell() != nullptr) {
-                co_await slot->find_cell()->until_loaded(net::later(slot->context().loop.now(), timeout));
-            }
-            slot->check_removal();
-        } catch (const refusal& why) {
-            co_return slot->named(result<>::rejected(why.error, why.what()));
-        }
         removals.push_back(slot->remove(removal_scope::agent, wanted, timeout, trace));
     }
     const std::vector<result<>> all = co_await net::when_all(std::move(removals));

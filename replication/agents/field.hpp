@@ -77,6 +77,9 @@ public:
     /// In the tiers `consensus` and `cache`, the update is atomic, and `change` is called again if another node was
     /// faster. That can also happen on a node that is no replica of the field. So it should have no other effects. Its
     /// exceptions propagate. A local field or a CRDT keeps the changes that were made before the exception.
+    ///
+    /// If `change` leaves a plain value as it was, or makes no delta, nothing is written: the TTL is not renewed, and
+    /// an empty field stays empty.
     template <class Change>
     net::task<result<>> update(Change&& change, const consistency_level& wanted = consistency_level::local,
                                net::nanoseconds timeout = default_timeout) {
@@ -99,7 +102,7 @@ public:
         return apply<detail::shrinking_operation<operation>>(std::forward<Change>(change), wanted, timeout);
     }
 
-    /// Replaces a plain value.
+    /// Replaces a plain value. This is a write, and renews the TTL, even if the field has that value already.
     template <class Value>
     net::task<result<>> set(Value&& value, const consistency_level& wanted = consistency_level::local,
                             net::nanoseconds timeout = default_timeout) {

@@ -97,7 +97,7 @@ public:
         return made;
     }
 
-    /// Makes the field empty once it has not been updated for this long.
+    /// Makes the field empty once it has not been written for this long. See field::update().
     [[nodiscard]] constexpr policy with_ttl(std::chrono::milliseconds time) const noexcept {
         policy made = *this;
         made.ttl_ = time;

@@ -21,8 +21,13 @@ net::task<result<>> cache_backend::compare_and_swap(field_operation* change, net
     for (;;) {
         const auto before = co_await context_.cache.get(slot_.key(), context_.time_left(deadline));
         encoded_state next = change->apply_to_cached(before ? encoded_view(before->value) : encoded_view());
+        if (before && !change->is_modification) {
+            co_return result<>();
+        }
+        // After a miss, only the owner can confirm that there is no value to change. It gets one that ends at once.
+        const net::nanoseconds life = change->is_modification ? ttl : net::nanoseconds(1);
         const std::uint64_t version = before ? before->version : 0;
-        result<> stored = co_await context_.cache.put_if(slot_.key(), version, std::move(next), ttl,
+        result<> stored = co_await context_.cache.put_if(slot_.key(), version, std::move(next), life,
                                                          context_.time_left(deadline));
         if (stored.error != errc::conflict) {
             co_return stored;

@@ -1,5 +1,9 @@
 // The object in a node's store that holds one field of one agent in the tiers `crdt` and `persistent`: the field's
 // state, a deadline, and the times of its last writes.
+//
+// A state that is not crdt::removable is removed by beginning a new generation. A join keeps only the states of the
+// highest generation, so such a removal also takes the updates that are concurrent with it. The generation is never
+// collected: a node that had forgotten it would write in an old one, and the other nodes would drop these writes.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -16,6 +20,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <limits>
+#include <optional>
 #include <span>
 #include <utility>
 
@@ -74,6 +79,18 @@ template <class State>
     }
 }
 
+/// Calls work(), and then after(), even if the former throws.
+template <class Work, class After>
+void run_then(const Work& work, const After& after) {
+    try {
+        work();
+    } catch (...) {
+        after();
+        throw;
+    }
+    after();
+}
+
 template <class State>
 struct cell_body {
     using type = State;
@@ -106,29 +123,48 @@ public:
 
         /// Calls change(state, state_delta), which changes the state and joins the change into `state_delta`. If the
         /// cell has expired at `now`, it is cleared first. Afterwards, it expires at `deadline`. `time` goes into the
-        /// write_times, unless it is 0.
+        /// write_times, unless it is 0. The changes that were made before an exception stay.
+        ///
+        /// A change without an effect leaves the cell and the delta as they were. Its deadline would prolong the
+        /// values of others, and its delta would mislead field_host::acknowledge_writes().
         template <class Change>
         void change(std::uint64_t now, std::uint64_t deadline, write_time time, Change&& change) const {
-            try {
-                if constexpr (can_expire) {
-                    mine.body_.update(here, now, delta.body_, std::forward<Change>(change));
-                } else {
-                    std::forward<Change>(change)(mine.body_, delta.body_);
-                }
-            } catch (...) {
-                // The changes that were made before the exception stay.
-                end_change(deadline, time);
-                throw;
+            const bool starts_anew = can_expire && (mine.is_empty() || now >= mine.deadline());
+            if (!starts_anew && deadline == mine.deadline() && mine.generation_ == 0) [[likely]] {
+                // The common case saves a delta of its own, since only the time depends on the effect.
+                run_then([&] { update(mine.body_, now, delta.body_, change); }, [&] { record(time); });
+                return;
             }
-            end_change(deadline, time);
+            std::optional<body> restarted;
+            body& target = starts_anew ? restarted.emplace(mine.body_) : mine.body_;
+            body made;
+            State effect;
+            State* made_state = nullptr;
+            const auto apply = [&](State& state, State& state_delta) {
+                made_state = &state_delta;
+                change(state, effect);
+            };
+            const auto keep_if_effective = [&] {
+                if (crdt::is_bottom(effect)) {
+                    return;
+                }
+                if (restarted) {
+                    mine.body_ = std::move(*restarted);
+                }
+                made_state->join(effect);
+                delta.join(mine.with_body(std::move(made)));
+                set_deadline(deadline);
+                record(time);
+            };
+            run_then([&] { update(target, now, made, apply); }, keep_if_effective);
         }
 
-        void end_change(std::uint64_t deadline, write_time time) const {
-            set_deadline(deadline);
-            // A change without an effect must not make a delta: see field_host::acknowledge_writes().
-            if (time.nanoseconds != 0 && !crdt::is_bottom(delta.body_)) {
-                delta.times_.join(mine.times_.record(time.node, time.nanoseconds));
-            }
+        /// Removes a state of any type, together with all concurrent changes.
+        void begin_generation() const {
+            cell next;
+            next.generation_ = mine.generation_ + 1;
+            mine.join(next);
+            delta.join(next);
         }
 
         void add_times(const write_times& added) const {
@@ -139,8 +175,24 @@ public:
         void set_deadline([[maybe_unused]] std::uint64_t deadline) const {
             if constexpr (can_expire) {
                 if (mine.body_.deadline() != deadline) {
-                    delta.body_.join(mine.body_.expire_at(here, deadline));
+                    delta.join(mine.expire_at(here, deadline));
                 }
+            }
+        }
+
+        template <class Change>
+        void update(body& target, [[maybe_unused]] std::uint64_t now, body& target_delta,
+                    Change& change) const {
+            if constexpr (can_expire) {
+                target.update(here, now, target_delta, change);
+            } else {
+                change(target, target_delta);
+            }
+        }
+
+        void record(write_time time) const {
+            if (time.nanoseconds != 0 && !crdt::is_bottom(delta.body_)) {
+                delta.times_.join(mine.times_.record(time.node, time.nanoseconds));
             }
         }
     };
@@ -170,7 +222,9 @@ public:
     /// Returns a cell of another version with its state converted by crdt::convert().
     template <class From, class Function>
     [[nodiscard]] static cell converted(const cell<From>& from, const Function& function) {
-        cell made = with_body(crdt::convert<body>(from.body_, function));
+        cell made;
+        made.generation_ = from.generation_;
+        made.body_ = crdt::convert<body>(from.body_, function);
         made.times_ = from.times_;
         return made;
     }
@@ -192,10 +246,11 @@ public:
         return cell();
     }
 
+    /// The store would try again and again to collect a generation.
     [[nodiscard]] bool is_removed() const noexcept
         requires has_start
     {
-        return is_empty();
+        return generation_ == 0 && is_empty();
     }
 
     [[nodiscard]] crdt::used_numbers start() const noexcept {
@@ -239,7 +294,9 @@ public:
 
     void collect(const cell& stable, [[maybe_unused]] const crdt::replica_id& here) {
         if constexpr (crdt::collectable<body>) {
-            body_.collect(stable.body_, here);
+            if (generation_ == stable.generation_) {
+                body_.collect(stable.body_, here);
+            }
         }
         times_.collect(stable.times_);
     }
@@ -247,7 +304,9 @@ public:
     cell retire([[maybe_unused]] const crdt::replica_id& here, const cell& stable) {
         cell delta;
         if constexpr (crdt::retiring<body>) {
-            delta.body_ = body_.retire(here, stable.body_);
+            if (generation_ == stable.generation_) {
+                delta = with_body(body_.retire(here, stable.body_));
+            }
         }
         if (is_empty() && times_ == stable.times_) {
             delta.times_ = times_.retire();
@@ -279,6 +338,7 @@ public:
         requires crdt::sliceable<body>
     {
         cell part = with_body(body_.slice(cursor));
+        part.generation_ = generation_;
         if (cursor.needs_small_members() && cursor.purpose != crdt::slice_purpose::hash) {
             part.times_ = times_;
         }
@@ -289,20 +349,35 @@ public:
 
     void join(const cell& theirs) {
         times_.join(theirs.times_);
-        body_.join(theirs.body_);
+        if (theirs.generation_ > generation_) [[unlikely]] {
+            generation_ = theirs.generation_;
+            body_ = theirs.body_;
+        } else if (theirs.generation_ == generation_) {
+            body_.join(theirs.body_);
+        }
     }
 
     /// Like join(), and returns the change of state().
-    [[nodiscard]] auto join_and_diff(const cell& theirs) {
+    [[nodiscard]] crdt::diff<body> join_and_diff(const cell& theirs) {
+        if (theirs.generation_ != generation_) [[unlikely]] {
+            auto difference = theirs.generation_ > generation_ ? crdt::diff_between(body_, theirs.body_)
+                                                               : crdt::diff<body>();
+            join(theirs);
+            return difference;
+        }
         times_.join(theirs.times_);
         return crdt::join_and_diff(body_, theirs.body_);
     }
 
     [[nodiscard]] bool leq(const cell& theirs) const {
-        return times_.leq(theirs.times_) && body_.leq(theirs.body_);
+        return times_.leq(theirs.times_) &&
+               (generation_ == theirs.generation_ ? body_.leq(theirs.body_)
+                                                  : generation_ < theirs.generation_);
     }
 
-    [[nodiscard]] bool is_bottom() const { return times_.is_bottom() && crdt::is_bottom(body_); }
+    [[nodiscard]] bool is_bottom() const {
+        return generation_ == 0 && times_.is_bottom() && crdt::is_bottom(body_);
+    }
 
     [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const {
         return meter(times_) + meter(body_);
@@ -311,11 +386,13 @@ public:
     friend bool operator==(const cell&, const cell&) = default;
 
     void write(crdt::byte_writer& out) const {
+        out.write_varint(generation_);
         times_.write(out);
         crdt::write_value(out, body_);
     }
 
     void write_content(crdt::byte_writer& out) const {
+        out.write_varint(generation_);
         // Nodes retire and collect at different times. Only for a removable state do they agree on is_empty().
         (crdt::removable<body> && !is_empty() ? times_.live() : write_times()).write(out);
         crdt::write_content(out, body_);
@@ -323,6 +400,7 @@ public:
 
     [[nodiscard]] static cell read(crdt::byte_reader& in) {
         cell made;
+        made.generation_ = in.read_varint();
         made.times_ = write_times::read(in);
         made.body_ = crdt::read_value<body>(in);
         return made;
@@ -337,12 +415,15 @@ private:
     template <crdt::delta_crdt>
     friend class cell;
 
-    [[nodiscard]] static cell with_body(body delta) {
+    /// Wraps a delta of the present state.
+    [[nodiscard]] cell with_body(body delta) const {
         cell made;
+        made.generation_ = crdt::is_bottom(delta) ? 0 : generation_;
         made.body_ = std::move(delta);
         return made;
     }
 
+    std::uint64_t generation_ = 0;
     write_times times_;
     body body_;
 };

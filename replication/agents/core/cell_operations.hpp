@@ -15,9 +15,9 @@ public:
     void apply_locally(const crdt::replica_id& /*writer*/) override { slot_.clear_local(); }
 
     void apply_to_cell(const cell_change& context) override {
-        slot_.check_removal();
-        if (context.before != nullptr && !context.before->is_removed()) {
-            context.store.remove(context.before->index());
+        const cell_type& cells = *slot_.definition().cells;
+        if (context.before != nullptr && !cells.summarize(*context.before).is_empty) {
+            cells.remove(context.store, *context.before);
         }
     }
 

@@ -184,10 +184,10 @@ cell_version cell_server::commit(object_store& store, std::string_view key, cons
 }
 
 cell_page cell_server::scan(const object_store& store, const cell_scan& wanted) const {
-    std::map<std::string_view, const object_type*> types;
+    std::map<std::string_view, const field_definition*> fields;
     for (const std::string& name : wanted.fields) {
         if (const field_definition* const field = schema_.find_field(name)) {
-            types.emplace(name, field->stored);
+            fields.emplace(name, field);
         }
     }
     cell_page page{.copy = store.self()};
@@ -199,14 +199,17 @@ cell_page cell_server::scan(const object_store& store, const cell_scan& wanted) 
             break;
         }
         const stored_object& object = store.at(index);
-        const auto field = types.find(field_slot::field_in(object.key()));
+        const auto field = fields.find(field_slot::field_in(object.key()));
         const std::string_view id = field_slot::agent_in(object.key());
-        if (field == types.end() || field->second != &object.type() || !id.starts_with(wanted.prefix) ||
-            id <= wanted.after || (!wanted.before.empty() && id >= wanted.before)) {
+        if (field == fields.end() || field->second->stored != &object.type() ||
+            !id.starts_with(wanted.prefix) || id <= wanted.after ||
+            (!wanted.before.empty() && id >= wanted.before)) {
             continue;
         }
         steps += steps_per_decoding;
-        if (!object.is_expired(now) && (!wanted.wants_conflicts || may_have_conflict(store, object))) {
+        const cell_type::summary found = field->second->cells->summarize(object);
+        if (!found.is_empty && now < found.deadline &&
+            (!wanted.wants_conflicts || may_have_conflict(store, object))) {
             page.keys.emplace_back(object.key());
         }
     }

@@ -53,6 +53,7 @@ public:
     virtual const object_type& register_in(type_registry& types, std::string name,
                                            std::uint32_t version) const = 0;
 
+    /// The object may be packed.
     [[nodiscard]] virtual summary summarize(const stored_object& object) const = 0;
 
     [[nodiscard]] virtual bool has_delta(const stored_object& object) const = 0;
@@ -65,6 +66,10 @@ public:
     /// Makes an encoded cell, which is a delta under the store's identity, a local change. Throws like amend().
     virtual void adopt(object_store& store, std::string_view key, encoded_view delta) const = 0;
 
+    /// Empties a cell of the store. Throws like amend().
+    virtual void remove(object_store& store, const stored_object& object) const = 0;
+
+    /// False if remove() begins a new generation.
     [[nodiscard]] virtual bool is_removable() const noexcept = 0;
 
     [[nodiscard]] virtual bool is_empty(encoded_view state) const = 0;
@@ -90,7 +95,8 @@ public:
     }
 
     [[nodiscard]] summary summarize(const stored_object& object) const override {
-        return {cell_in(object).deadline(), cell_in(object).is_empty()};
+        const state_view<cell<State>> found(object);
+        return {found->deadline(), found->is_empty()};
     }
 
     [[nodiscard]] bool has_delta(const stored_object& object) const override {
@@ -116,6 +122,15 @@ public:
             target.mine.join(added);
             target.delta.join(added);
         });
+    }
+
+    void remove(object_store& store, const stored_object& object) const override {
+        if constexpr (crdt::removable<State>) {
+            store.remove(object.index());
+        } else {
+            store.edit<cell<State>>(
+                object.key(), [](const typename cell<State>::editor& target) { target.begin_generation(); });
+        }
     }
 
     [[nodiscard]] bool is_removable() const noexcept override { return crdt::removable<State>; }

@@ -42,8 +42,9 @@ private:
     public:
         void apply_locally(const crdt::replica_id& writer) final {
             T delta;
-            change(slot_.local_, delta, writer);
-            if (slot_.is_watched()) [[unlikely]] {
+            run_then([&] { change(slot_.local_, delta, writer); },
+                     [&] { is_modification = !crdt::is_bottom(delta); });
+            if (slot_.is_watched() && is_modification) [[unlikely]] {
                 slot_.report_local(&delta);
             }
         }
@@ -57,8 +58,9 @@ private:
 
         [[nodiscard]] encoded_state apply_to_raft(encoded_view bytes, const crdt::replica_id& writer) final {
             T state = decode_state<T>(bytes);
-            T unused;
-            change(state, unused, writer);
+            T delta;
+            change(state, delta, writer);
+            is_modification = !crdt::is_bottom(delta);
             if constexpr (crdt::keeps_tombstones<T> || (crdt::collectable<T> && !crdt::removable<T>)) {
                 if (state.has_garbage()) {
                     state.collect(T(state), writer);

@@ -33,8 +33,8 @@ public:
     [[nodiscard]] std::vector<node_id> replicas() const;
 
     /// Empties the field. Completes like an update, and is accepted while the memory is full.
-    /// In the tiers `crdt` and `persistent`, updates that this node has not seen survive, and a type that is not
-    /// crdt::removable is rejected with errc::unsupported_type.
+    /// In the tiers `crdt` and `persistent`, updates that this node has not seen survive. A type that is not
+    /// crdt::removable loses these, too, and leaves a small record for ever.
     [[nodiscard]] net::task<result<>> remove(const consistency_level& wanted = consistency_level::local,
                                              net::nanoseconds timeout = default_timeout);
 

@@ -149,8 +149,7 @@ net::task<> field_cell::until_node_loaded(net::monotonic_time deadline) {
 
 field_source field_cell::stored_value() const {
     const stored_object* const stored = object();
-    if (stored == nullptr || stored->shows_nothing() ||
-        (summary_.deadline != never && context_.store.wall_time() >= summary_.deadline)) {
+    if (stored == nullptr || !has_value()) {
         return {{tier::crdt}};
     }
     return {{tier::crdt, false, revision_}, stored};

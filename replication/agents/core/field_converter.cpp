@@ -32,12 +32,12 @@ constexpr std::size_t conversions_per_turn = 128;
 /// Writes the present value again, with its original time and deadline.
 class field_rewrite final : public field_operation {
 public:
-    explicit field_rewrite(const field_slot& slot) noexcept : slot_(slot), rules_(slot.definition().values) {}
+    explicit field_rewrite(const field_slot& slot) noexcept : slot_(slot), rules_(slot.definition().values) {
+        is_modification = false;
+    }
 
     /// A local value is never encoded in the previous version.
     void apply_locally(const crdt::replica_id& /*writer*/) override {}
-
-    [[nodiscard]] bool is_modification() const noexcept override { return false; }
 
     void apply_to_cell(const cell_change& context) override {
         const cell<value_register>& before = cell_type_of<value_register>::cell_in(*context.before);

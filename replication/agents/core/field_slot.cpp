@@ -141,14 +141,6 @@ net::task<result<>> field_slot::update(std::unique_ptr<field_operation> change, 
     co_return named(std::move(status));
 }
 
-void field_slot::check_removal() {
-    if (cell_ != nullptr && !field_.cells->is_removable() && has_value()) {
-        throw refusal(
-            errc::unsupported_type,
-            fmt::format("expected a removable type, such as counter or set, found {}", field_.type));
-    }
-}
-
 net::task<result<>> field_slot::remove(removal_scope scope, consistency_level wanted,
                                        net::nanoseconds timeout, shared_trace trace) {
     std::unique_ptr<field_operation> removal = std::make_unique<field_removal>(*this, scope);

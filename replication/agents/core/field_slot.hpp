@@ -130,15 +130,15 @@ public:
     /// False if the operation is accepted even while the memory is full.
     [[nodiscard]] virtual bool may_add_data() const noexcept { return true; }
 
-    /// False if the operation leaves the agent's version as it is.
-    [[nodiscard]] virtual bool is_modification() const noexcept { return true; }
-
     [[nodiscard]] virtual bool is_removal() const noexcept { return false; }
 
     /// True if the operation is a part of the removal of the whole agent.
     [[nodiscard]] virtual bool removes_agent() const noexcept { return false; }
 
     shared_trace trace;
+    /// False if the last application has left the value as readers saw it. It then renews no TTL, and leaves the
+    /// agent's version as it is. A cell does not rely on this for a CRDT, since it sees the delta.
+    bool is_modification = true;
 };
 
 template <class Operation>
@@ -212,9 +212,6 @@ public:
     /// See field_base::remove() and agent::remove(). The latter ignores `wanted` in the tiers that have no levels.
     [[nodiscard]] net::task<result<>> remove(removal_scope scope, consistency_level wanted,
                                              net::nanoseconds timeout, shared_trace trace);
-
-    /// Throws `refusal` if the field has a value that its type cannot remove.
-    void check_removal();
 
     /// See field_base::expire_after(). Without `time`, removes the deadline.
     [[nodiscard]] net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,

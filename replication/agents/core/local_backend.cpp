@@ -1,6 +1,7 @@
 #include <phoenix/replication/agents/core/local_backend.hpp>
 
 #include <phoenix/replication/agents/core/watch_list.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 
 namespace phoenix::replication::agents::detail {
 
@@ -11,6 +12,7 @@ tier_backend::pending_update local_backend::update(field_operation& change, cons
         remove(change);
         return std::nullopt;
     }
+    const net::monotonic_time before = deadline_;
     if (const auto ttl = field_.declared.ttl()) {
         check_memory(context_.store, &change);
         deadline_ = net::later(context_.loop.now(), *ttl);
@@ -19,6 +21,8 @@ tier_backend::pending_update local_backend::update(field_operation& change, cons
         deadline_ = slot_.has_local_value() ? deadline_ : net::no_deadline;
     }
     note_change();
+    // The subscribers of a CRDT get the new deadline with the delta, so it is set first.
+    const scope_exit at_end([&] { deadline_ = change.is_modification ? deadline_ : before; });
     change.apply_locally(writer_);
     return std::nullopt;
 }

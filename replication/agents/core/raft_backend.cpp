@@ -169,7 +169,7 @@ std::vector<std::byte> raft_backend::write_command_for(field_operation& change,
         previous = field_.values.conversion->down_exactly(text_of(next));
         written = view_of(previous);
     }
-    if (change.is_modification()) {
+    if (change.is_modification) {
         write_time_ = context_.next_write_time();
     }
     const std::chrono::microseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
@@ -302,8 +302,7 @@ net::task<result<raft::log_index>> raft_backend::until_accepted(field_operation*
 net::task<result<>> raft_backend::commit(field_operation* change, consistency_level wanted,
                                          net::monotonic_time deadline) {
     const result<raft::log_index> accepted = co_await until_accepted(change, deadline);
-    if (accepted && change->is_modification() &&
-        field_.declared.durability() == durability_level::replicated &&
+    if (accepted && change->is_modification && field_.declared.durability() == durability_level::replicated &&
         voters_in(context_.group) / 2 < field_.declared.factor() / 2) {
         co_return too_few_members();
     }

@@ -151,6 +151,9 @@ void any_value_slot::any_operation::apply_to_cell(const cell_change& context) {
         context.before != nullptr ? &value_cells::cell_in(*context.before) : nullptr;
     written_value next = found != nullptr && context.now < found->deadline() ? replace(found->state())
                                                                              : replace(value_register());
+    if (!is_modification) {
+        return;
+    }
     const crdt::timestamp time = context.store.stamp();
     context.store.edit<cell<value_register>>(slot_.key(), [&](const cell<value_register>::editor& target) {
         target.change(
@@ -163,7 +166,11 @@ void any_value_slot::any_operation::apply_to_cell(const cell_change& context) {
 encoded_state any_value_slot::any_operation::apply_to_raft(encoded_view bytes,
                                                            const crdt::replica_id& writer) {
     auto stored = decode_state<value_register>(bytes);
-    (void)stored.set(writer, replace(stored), slot_.stamp());
+    written_value next = replace(stored);
+    if (!is_modification) {
+        return {bytes.begin(), bytes.end()};
+    }
+    (void)stored.set(writer, std::move(next), slot_.stamp());
     crdt::byte_writer& out = slot_.buffer();
     out.clear();
     crdt::encode(out, stored);

@@ -150,14 +150,32 @@ public:
     private:
         void apply_locally(const crdt::replica_id& /*writer*/) override {
             std::optional<T>& local = static_cast<value_slot&>(slot_).local_;
-            function_(local ? *local : local.emplace());
+            if (local && !slot_.definition().declared.ttl()) {
+                // Nothing depends on whether this changes the value.
+                function_(*local);
+                return;
+            }
+            const bool was_empty = !local;
+            const auto stay_empty = [&] {
+                if (was_empty && !is_modification) {
+                    local.reset();
+                }
+            };
+            run_then([&] { call(local ? *local : local.emplace()); }, stay_empty);
         }
 
         [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> before) override {
             using held = crdt::value_slot<T>;
             held value = before ? static_cast<value_slot&>(slot_).template decode<held>(*before) : held();
-            crdt::update_slot<T>(value, function_);
+            crdt::update_slot<T>(value, [this](T& known) { call(known); });
             return to_bytes(value, slot_.buffer());
+        }
+
+        /// Compares the known members only, since the stored bytes may come from another release.
+        void call(T& value) {
+            const encoded_value before(to_bytes(value, slot_.buffer()));
+            run_then([&] { function_(value); },
+                     [&] { is_modification = to_bytes(value, slot_.buffer()) != before; });
         }
 
         Function function_;

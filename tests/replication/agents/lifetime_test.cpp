@@ -1,7 +1,11 @@
 // The life of an agent: listing, its version, expiry, removal, and a new agent with the same id.
+#include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/crdt/two_phase_set.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
+#include "../event_log.hpp"
 #include "state_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -73,11 +77,11 @@ struct session_lab : testing::state_lab<session> {
         return telemetry::to_string(all);
     }
 
-    void expect_nothing_left() {
+    void expect_nothing_left(std::size_t cells = 0) {
         world.run_for(15s);
         for (const node_id id : {1, 2, 3}) {
             BOOST_TEST(ids_on(id).empty());
-            BOOST_TEST(cells_on(id) == 0U);
+            BOOST_TEST(cells_on(id) == cells);
             BOOST_TEST(says(metrics_of(id), {"in_group 0", "kept_bytes 0"}));
         }
     }
@@ -217,13 +221,26 @@ BOOST_AUTO_TEST_CASE(only_updates_that_a_deletion_has_not_seen_survive_it) {
     BOOST_TEST(ids_on(1) == texts{"7"});
 }
 
-BOOST_AUTO_TEST_CASE(a_type_without_removal_keeps_its_agent_from_being_deleted) {
-    apply(1, on(1).total.update(increment));
-    apply(1, on(1).shared.set(1));
-    BOOST_TEST(says(text_of(1, on(1).remove()), {"rejected", "worker.total/7", "removable"}));
-    BOOST_TEST((finish(1, on(1).total.remove()).error == errc::unsupported_type));
+BOOST_AUTO_TEST_CASE(a_type_without_removal_loses_the_updates_that_a_deletion_has_not_seen) {
+    testing::event_log events;
+    const subscription watching = on(2).total.on_change(events.recorder());
+    apply(3, on(3).total.update([](auto total) { total.increment(5); }, consistency_level::all));
     BOOST_TEST((finish(1, on(1).total.expire_after(1s)).error == errc::unsupported_type));
-    BOOST_TEST(value_of(1, on(1).shared.read()) == 1);
+    world.isolate(machine(3));
+    apply(3, on(3).total.update(increment));
+    apply(1, on(1).total.remove());
+    // The other nodes must not bring back the old count, however long after the removal they return.
+    world.run_for(20s);
+    BOOST_TEST(ids_on(2).empty());
+    apply(2, on(2).total.update(increment));
+    world.rejoin(machine(3));
+    world.run_for(10s);
+    apply(3, on(3).total.update(increment, consistency_level::all));
+    settle();
+    BOOST_TEST(events.take() == "added 0>5; removed 5>0; added 0>1; changed 1>2");
+    for (const node_id id : {1, 2, 3}) {
+        BOOST_TEST(value_of(id, on(id).total.read()).value() == 2);
+    }
 }
 
 BOOST_AUTO_TEST_CASE(deletions_amid_restarts_lose_no_later_update_and_bring_nothing_back) {
@@ -240,10 +257,13 @@ BOOST_AUTO_TEST_CASE(deletions_amid_restarts_lose_no_later_update_and_bring_noth
             run_until([&] { return at(id).running != nullptr && !at(id).running->is_loading(); });
         } else if (action < 6) {
             apply(id, hits.update(increment, consistency_level::all.durable(), 20s));
+            apply(id, on(id).total.update(increment, consistency_level::all.durable(), 20s));
             ++expected[which];
         } else {
             BOOST_TEST_REQUIRE(finish(id, node(id).agents().group().catch_up()).is_ok());
             BOOST_TEST_REQUIRE(value_of(id, hits.read(consistency_level::all)).value() == expected[which]);
+            BOOST_TEST_REQUIRE(value_of(id, on(id).total.read(consistency_level::all)).value() ==
+                               expected[0] + expected[1]);
             apply(id, on(id).remove(consistency_level::all.durable(), 20s));
             expected = {};
         }
@@ -251,7 +271,8 @@ BOOST_AUTO_TEST_CASE(deletions_amid_restarts_lose_no_later_update_and_bring_noth
     }
     settle();
     apply(1, on(1).remove());
-    expect_nothing_left();
+    // Only the generation of `total` stays.
+    expect_nothing_left(1);
 }
 
 BOOST_AUTO_TEST_CASE(the_version_grows_with_each_change_and_is_equal_on_all_nodes) {
@@ -324,6 +345,175 @@ BOOST_AUTO_TEST_CASE(a_token_covers_the_updates_of_fields) {
     world.rejoin(machine(2));
     apply(2, on(2).reach(token, 10s));
     BOOST_TEST(value_of(2, on(2).shared.read()) == 1);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+BOOST_AUTO_TEST_SUITE(agent_ending_test)
+
+/// Of four nodes, one is no replica.
+template <class State>
+struct four_node_lab : testing::state_lab<State> {
+    four_node_lab() : testing::state_lab<State>(4) {
+        this->bootstrap();
+        this->settle();
+    }
+};
+
+/// The default types of the specification.
+struct specified {
+    field<crdt::pn_counter> counters;
+    field<crdt::two_phase_set<std::string>> flags;
+    field<crdt::lww_register<int>> registers;
+    field<crdt::lww_map<std::string, int>> maps;
+    field<crdt::or_set<std::string>> sets;
+};
+
+BOOST_FIXTURE_TEST_CASE(any_node_deletes_an_agent_with_the_default_types_of_the_specification,
+                        four_node_lab<specified>) {
+    constexpr consistency_level all = consistency_level::all;
+    const auto add = [](auto names) {
+        names.add("ann");
+    };
+    for (node_id id = 1; id <= 4; ++id) {
+        BOOST_TEST_INFO_SCOPE("node " << id);
+        agent<specified>& state = (*this)[id];
+        apply(id, state.counters.update(increment, all));
+        apply(id, state.flags.update(add, all));
+        apply(id, state.registers.update([](auto one, crdt::timestamp now) { one.set(1, now); }, all));
+        apply(id, state.maps.update([](auto map, crdt::timestamp now) { map.put("ann", 1, now); }, all));
+        apply(id, state.sets.update(add, all));
+        BOOST_TEST(value_of(id, state.counters.read()).value() == 1);
+        BOOST_TEST(value_of(id, state.flags.read()).contains("ann"));
+        apply(id, state.flags.update([](auto names) { names.remove("ann"); }, all));
+        apply(id, state.remove(all.durable()));
+
+        const node_id other(id % 4 + 1);
+        restart(other);
+        // Every other pause outlasts a collection.
+        world.run_for(id % 2 == 0 ? 15s : 2s);
+        BOOST_TEST(value_of(other, node(other).agents().list<specified>()).ids.empty());
+        BOOST_TEST(!value_of(other, (*this)[other].describe()).last_modified);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_large_state_that_is_sent_in_slices_replaces_the_removed_one) {
+    testing::state_lab<specified> lab;
+    for (const node_id id : {1, 2, 3}) {
+        lab.at(id).options.delta.buffer_batches_max = 2;
+    }
+    const auto fill = [](const char* prefix) {
+        return [prefix](auto names) {
+            for (std::size_t number = 0; number <= crdt::unsliced_entries_max; ++number) {
+                names.add(prefix + std::to_string(number));
+            }
+        };
+    };
+    lab.apply(1, lab[1].flags.update(fill("old"), consistency_level::all.durable()));
+    lab.world.kill(lab.machine(3));
+    lab.apply(1, lab[1].flags.remove(consistency_level::majority));
+    for (int batch = 0; batch < 4; ++batch) {
+        lab.apply(1, batch == 0 ? lab[1].flags.update(fill("new"), consistency_level::majority)
+                                : lab[1].counters.update(increment, consistency_level::majority));
+    }
+    lab.world.start(lab.machine(3));
+    lab.settle();
+    const auto flags = lab.value_of(3, lab[3].flags.read());
+    BOOST_TEST((flags.size() == crdt::unsliced_entries_max + 1 && !flags.contains("old0")));
+}
+
+struct claims {
+    field<int> own{policy::local.with_ttl(3s)};
+    field<int> shared{policy::crdt.with_ttl(3s)};
+    field<int> saved{policy::persistent.with_ttl(3s)};
+    field<int> agreed{policy::consensus.with_ttl(3s)};
+    field<int> cached{policy::cache.with_ttl(3s)};
+    field<set<int>> own_set{policy::local.with_ttl(3s)};
+    field<set<int>> shared_set{policy::crdt.with_ttl(3s)};
+    field<set<int>> agreed_set{policy::consensus.with_ttl(3s)};
+};
+
+constexpr std::array plain_claims{&claims::own, &claims::shared, &claims::saved, &claims::agreed,
+                                  &claims::cached};
+constexpr std::array sets_of_claims{&claims::own_set, &claims::shared_set, &claims::agreed_set};
+
+constexpr auto take_if_free = [](int& owner) {
+    owner = owner == 0 ? 9 : owner;
+};
+constexpr auto remove_other = [](auto owners) {
+    owners.remove(9);
+};
+
+BOOST_FIXTURE_TEST_CASE(an_update_that_changes_nothing_renews_no_ttl_and_a_write_of_the_same_value_does,
+                        four_node_lab<claims>) {
+    const auto add_owner = [](auto owners) {
+        owners.add(1);
+    };
+    for (node_id id = 1; id <= 4; ++id) {
+        for (const bool renews : {false, true}) {
+            BOOST_TEST_INFO_SCOPE("node " << id << (renews ? ", a write" : ", no change"));
+            agent<claims>& state = (*this)[id];
+            for (const bool is_first : {true, false}) {
+                for (const auto member : plain_claims) {
+                    apply(id,
+                          is_first || renews ? (state.*member).set(1) : (state.*member).update(take_if_free));
+                }
+                for (const auto member : sets_of_claims) {
+                    apply(id, is_first || renews ? (state.*member).update(add_owner)
+                                                 : (state.*member).update(remove_other));
+                }
+                world.run_for(2s);
+            }
+            for (const auto member : plain_claims) {
+                BOOST_TEST(value_of(id, (state.*member).find()).has_value() == renews,
+                           to_string((state.*member).declared()));
+            }
+            for (const auto member : sets_of_claims) {
+                BOOST_TEST(value_of(id, (state.*member).read()).contains(1) == renews,
+                           to_string((state.*member).declared()));
+            }
+        }
+    }
+}
+
+BOOST_FIXTURE_TEST_CASE(an_update_that_changes_nothing_leaves_an_empty_field_alone, four_node_lab<claims>) {
+    const auto release = [](int& owner) {
+        owner = 0;
+    };
+    agent<claims>& state = (*this)[1];
+    for (const auto member : plain_claims) {
+        apply(1, (state.*member).update(release));
+        BOOST_TEST(!value_of(1, (state.*member).find()), to_string((state.*member).declared()));
+    }
+
+    // Such an update must neither replace a concurrent claim, nor give it a later deadline.
+    const std::vector<node_id> replicas = state.shared.replicas();
+    const node_id owner = replicas[0];
+    const node_id contender = replicas[1];
+    world.isolate(machine(contender));
+    apply(owner, (*this)[owner].shared.set(1));
+    apply(owner, (*this)[owner].shared_set.update([](auto owners) { owners.add(1); }));
+    world.run_for(2500ms);
+    apply(contender, (*this)[contender].shared.update(release));
+    apply(contender, (*this)[contender].shared_set.update(remove_other));
+    world.rejoin(machine(contender));
+    world.run_for(2s);
+    BOOST_TEST(!value_of(owner, (*this)[owner].shared.find(consistency_level::all)));
+    BOOST_TEST(value_of(owner, (*this)[owner].shared_set.read()).empty());
+}
+
+BOOST_FIXTURE_TEST_CASE(an_update_does_not_take_an_unknown_value_for_an_unchanged_one,
+                        four_node_lab<claims>) {
+    const auto release = [](int& owner) {
+        owner = 0;
+    };
+    const node_id away((*this)[1].cached.replicas().at(0) % 4 + 1);
+    const node_id other(away % 4 + 1);
+    world.isolate(machine(away));
+    (void)finish(other, (*this)[other].agreed.set(1));
+    for (const auto member : {&claims::agreed, &claims::cached}) {
+        BOOST_TEST(!finish(away, ((*this)[away].*member).update(release, 500ms)));
+    }
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -245,6 +245,10 @@ BOOST_AUTO_TEST_CASE(agent_second_release) {
     lab.deploy({3}, with_agents<wider::feature>);
     auto& wide = lab.open<service_state<wider::feature>>(3);
     BOOST_TEST((lab.value_of(3, wide.settings.read()) == wider::feature{true, 100}));
+    // Encoding the new member is no change.
+    const agent_description written = lab.value_of(3, wide.describe());
+    lab.apply(3, wide.settings.update([](wider::feature& /*value*/) {}));
+    BOOST_TEST((lab.value_of(3, wide.describe()).version == written.version));
     lab.apply(3, wide.audit.update([](auto audit) { audit.append({true, 5}); }));
     for (std::size_t index = 0; index < old.plain().size(); ++index) {
         lab.apply(3, wide.plain()[index]->set(wider::feature{false, 20}));
@@ -368,7 +372,7 @@ BOOST_AUTO_TEST_CASE(a_node_without_a_disk_does_not_read_a_field_of_another_tier
 
 struct with_retired_fields {
     field<int> number;
-    field<int> shared;
+    field<int> shared{policy::crdt.with_factor(2)};
     field<counter> agreed{policy::consensus};
 };
 
