@@ -8,8 +8,8 @@
 // The validator checks the siblings (the concurrent values) from the newest write to the oldest (writer_order.hpp). The
 // first valid one wins, and the outcome's why() lists the newer siblings that were rejected. If no sibling is valid,
 // the context's `current` value (the last known good configuration) stays in force without being checked again. Without
-// a current value, the conflict stays unresolved. A validator can also reject a value by throwing. The strategy is
-// thread-safe if the validator is.
+// a current value, the conflict stays unresolved. A validator can also reject a value by throwing. A field with this
+// strategy rejects each invalid write. The strategy is thread-safe if the validator is.
 #pragma once
 
 #include <phoenix/crdt/conflict/writer_order.hpp>
@@ -44,7 +44,8 @@ template <byte_value Value>
         throw_error(errc::invalid_operation,
                     "configuration: expected a validator, found none: to accept all values, use last_writer");
     }
-    return {"configuration", [check = std::move(check)](const context<Value>& about) {
+    return {"configuration",
+            [check](const context<Value>& about) {
                 std::string refused;
                 for (const sibling<Value>* const each : newest_first(about.siblings)) {
                     const std::optional<std::string> complaint = complaint_of(check, each->value);
@@ -59,6 +60,9 @@ template <byte_value Value>
                 }
                 return outcome<Value>::unresolved("expected a valid configuration or a last known good one" +
                                                   refused);
+            },
+            [check](const Value* /*before*/, const Value& after) {
+                return complaint_of(check, after);
             }};
 }
 

@@ -11,9 +11,9 @@
 // resolution. If several replicas resolve the same conflict concurrently and get the same result, the register contains
 // this result several times. Equal siblings do not count as a conflict.
 //
-// A resolution can be a sibling in a later conflict, like any other write. Strategies that combine counters, lists or
-// claims could therefore count the same change twice: use such strategies with versioned.hpp instead. The strategies
-// that work here are `last_writer`, `first_writer`, `configuration`, `legal_transition` and unions of sets.
+// A resolution can be a sibling in a later conflict, like any other write. So once a write has been replaced, the
+// past of the siblings is unknown, and strategies that merge changes leave the conflict unresolved: use these with
+// versioned.hpp. `last_writer`, `first_writer`, `configuration` and `legal_transition` always work.
 #pragma once
 
 #include <phoenix/crdt/causal_context.hpp>
@@ -35,6 +35,7 @@ template <class Value>
     }
     about.siblings = std::move(all);
     about.replaces.clear();
+    about.has_unknown_past = stored.context().count() > stored.size();
     return about;
 }
 

@@ -119,15 +119,19 @@ private:
 
 } // namespace
 
+matches common_items(const value::list& a, const value::list& b, std::size_t edits_max) {
+    numbering number;
+    const numbers first = number(a);
+    return edit_graph(first, number(b)).longest(edits_max);
+}
+
 value::list merge_lists(const value::list& ancestor, std::span<const value::list* const> made,
                         std::size_t edits_max) {
-    numbering number;
-    const numbers before = number(ancestor);
     std::vector<std::size_t> kept_by(ancestor.size(), 0);
     // `inserted[i]` holds the items that were inserted before item `i` of the ancestor.
     std::vector<std::vector<const value*>> inserted(ancestor.size() + 1);
     for (const value::list* const items : made) {
-        matches kept = edit_graph(before, number(*items)).longest(edits_max);
+        matches kept = common_items(ancestor, *items, edits_max);
         kept.emplace_back(ancestor.size(), items->size());
         std::size_t index = 0;
         std::size_t next = 0;
@@ -160,10 +164,8 @@ value::list common_subsequence(std::span<const value::list* const> lists, std::s
     }
     value::list common = *lists.front();
     for (const value::list* const each : lists.subspan(1)) {
-        numbering number;
-        const numbers mine = number(common);
         value::list left;
-        for (const auto& [in_common, in_each] : edit_graph(mine, number(*each)).longest(edits_max)) {
+        for (const auto& [in_common, in_each] : common_items(common, *each, edits_max)) {
             left.push_back(common[in_common]);
         }
         common = std::move(left);

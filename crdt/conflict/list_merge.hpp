@@ -16,11 +16,17 @@
 
 #include <cstddef>
 #include <span>
+#include <utility>
+#include <vector>
 
 namespace phoenix::crdt::conflict {
 
 [[nodiscard]] value::list merge_lists(const value::list& ancestor, std::span<const value::list* const> made,
                                       std::size_t edits_max);
+
+/// Returns a longest common subsequence, as pairs of an index in `a` and one in `b`. Throws like merge_lists().
+[[nodiscard]] std::vector<std::pair<std::size_t, std::size_t>>
+common_items(const value::list& a, const value::list& b, std::size_t edits_max);
 
 /// Returns a common subsequence of all lists. With more than two lists, the result need not be a longest one.
 [[nodiscard]] value::list common_subsequence(std::span<const value::list* const> lists,

@@ -1,7 +1,8 @@
 #include <phoenix/crdt/conflict/metrics.hpp>
 
 #include <phoenix/crdt/conflict/apportion.hpp>
-#include <phoenix/crdt/conflict/writer_order.hpp>
+#include <phoenix/crdt/conflict/merge_plan.hpp>
+#include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/explain.hpp>
 
@@ -11,6 +12,7 @@
 #include <cmath>
 #include <cstddef>
 #include <limits>
+#include <memory>
 #include <numeric>
 #include <optional>
 #include <utility>
@@ -116,6 +118,115 @@ verdict unite(const std::vector<const metric_set*>& sets) {
 template <class Kind>
 const Kind* ancestor_of(const context<metric>& about) {
     return about.ancestor ? std::get_if<Kind>(&*about.ancestor) : nullptr;
+}
+
+verdict merge_metrics(context<metric> about) {
+    about.siblings = latest(about.siblings);
+    const std::optional<verdict> refused = detail::without_ancestor(about);
+    if (const auto counters = all_of_kind<metric_counter>(about.siblings)) {
+        return refused ? *refused : sum(*counters, ancestor_of<metric_counter>(about));
+    }
+    if (all_of_kind<metric_gauge>(about.siblings)) {
+        return last_write(about, "");
+    }
+    if (const auto histograms = all_of_kind<metric_histogram>(about.siblings)) {
+        return refused ? *refused : merge(*histograms, ancestor_of<metric_histogram>(about));
+    }
+    if (const auto sets = all_of_kind<metric_set>(about.siblings)) {
+        return unite(*sets);
+    }
+    return last_write(about, "not all metrics are of one kind: ");
+}
+
+std::optional<std::string> check_metric(const metric* /*before*/, const metric& after) {
+    try {
+        if (const auto* const histogram = std::get_if<metric_histogram>(&after)) {
+            histogram->validate();
+        }
+        return std::nullopt;
+    } catch (const std::system_error& e) {
+        return e.what();
+    }
+}
+
+// --- A metric as a merged_value. A histogram is a map of layers, each with a counter for each bucket.
+
+/// The key of a layer: the number of resets before it, and its bounds.
+using layer_id = std::pair<std::uint64_t, std::vector<double>>;
+
+metric_histogram sum_of_layers(const value& layers) {
+    std::vector<metric_histogram> all;
+    for (const auto& [id, counts] : detail::entries_of(&layers)) {
+        metric_histogram& layer =
+            all.emplace_back(metric_histogram{detail::value_from<layer_id>(id).second, {}});
+        for (std::size_t bucket = 0; bucket <= layer.bounds.size(); ++bucket) {
+            layer.counts.push_back(
+                static_cast<std::uint64_t>(detail::integer_at(&counts, std::to_string(bucket))));
+        }
+    }
+    return merged(all);
+}
+
+/// Adds the growth of a histogram to its layers. Moving their counts to one layer instead would double them, if two
+/// writers did so at once.
+value histogram_to_value(const metric_histogram& after, const value* stored) {
+    value::map layers = detail::entries_of(stored);
+    layer_id id{0, after.bounds};
+    for (const auto& each : layers) {
+        id.first = std::max(id.first, detail::value_from<layer_id>(each.first).first);
+    }
+    metric_histogram growth = after;
+    if (!layers.empty()) {
+        const metric_histogram before = sum_of_layers(*stored);
+        if (before.bounds == after.bounds &&
+            std::ranges::equal(before.counts, after.counts, std::less_equal())) {
+            growth = growth_of(after, before);
+        } else {
+            // Subtracting would take the counts below zero, if two writers reset them at once.
+            layers.clear();
+            ++id.first;
+        }
+    }
+    value& layer = layers[detail::bytes_of(id)];
+    value::map counts = detail::entries_of(&layer);
+    for (std::size_t bucket = 0; bucket < growth.counts.size(); ++bucket) {
+        if (const std::string key = std::to_string(bucket); growth.counts[bucket] != 0) {
+            counts[key] = static_cast<std::uint64_t>(detail::integer_at(&layer, key)) + growth.counts[bucket];
+        }
+    }
+    layer = value(std::move(counts));
+    return value(std::move(layers));
+}
+
+value metric_to_value(const metric& after, const value* stored) {
+    if (const auto* const counter = std::get_if<metric_counter>(&after)) {
+        return counter->count;
+    }
+    if (const auto* const gauge = std::get_if<metric_gauge>(&after)) {
+        return gauge->level;
+    }
+    if (const auto* const set = std::get_if<metric_set>(&after)) {
+        return value(value::set(set->elements.begin(), set->elements.end()));
+    }
+    return histogram_to_value(std::get<metric_histogram>(after), stored);
+}
+
+metric metric_from_value(const value& stored) {
+    if (const auto* const count = stored.as<std::int64_t>()) {
+        return metric_counter{*count};
+    }
+    if (const auto* const level = stored.as<double>()) {
+        return metric_gauge{*level};
+    }
+    if (const auto* const elements = stored.as<value::set>()) {
+        metric_set made;
+        for (const value& each : *elements) {
+            made.elements.insert(each.as<std::string>() != nullptr ? *each.as<std::string>()
+                                                                   : to_string(each));
+        }
+        return made;
+    }
+    return sum_of_layers(stored);
 }
 
 } // namespace
@@ -245,23 +356,9 @@ metric_histogram merged(std::span<const metric_histogram> all) {
 }
 
 strategy<metric> metrics() {
-    return {"metrics", [](const context<metric>& all) {
-                context<metric> about = all;
-                about.siblings = latest(all.siblings);
-                if (const auto counters = all_of_kind<metric_counter>(about.siblings)) {
-                    return sum(*counters, ancestor_of<metric_counter>(about));
-                }
-                if (all_of_kind<metric_gauge>(about.siblings)) {
-                    return last_write(about, "");
-                }
-                if (const auto histograms = all_of_kind<metric_histogram>(about.siblings)) {
-                    return merge(*histograms, ancestor_of<metric_histogram>(about));
-                }
-                if (const auto sets = all_of_kind<metric_set>(about.siblings)) {
-                    return unite(*sets);
-                }
-                return last_write(about, "not all metrics are of one kind: ");
-            }};
+    detail::merge_plan plan{.kinds = {value::kind::integer, value::kind::set, value::kind::map}};
+    plan.translate<metric>(metric_to_value, metric_from_value);
+    return {"metrics", merge_metrics, check_metric, std::make_shared<detail::merge_plan>(std::move(plan))};
 }
 
 } // namespace phoenix::crdt::conflict

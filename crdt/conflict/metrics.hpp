@@ -21,7 +21,11 @@
 //   histogram without bounds has a single bucket, whose count goes to the last bucket of the result.
 // - Sets: the union.
 //
-// If the siblings are of several kinds, the last writer wins. An ancestor of another kind is ignored.
+// If the siblings are of several kinds, the last writer wins. An ancestor of another kind is ignored. With
+// context::has_unknown_past, counters and histograms stay unresolved.
+//
+// A field with this strategy keeps the metric as a CRDT, so its counts are exact with any number of writers. There, the
+// reset of a histogram and the removal of an element take away what their writer has seen.
 #pragma once
 
 #include <phoenix/crdt/conflict/strategy.hpp>

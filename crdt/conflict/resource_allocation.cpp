@@ -1,13 +1,16 @@
 #include <phoenix/crdt/conflict/resource_allocation.hpp>
 
 #include <phoenix/crdt/conflict/apportion.hpp>
+#include <phoenix/crdt/conflict/merge_plan.hpp>
+#include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/explain.hpp>
 
 #include <fmt/format.h>
 
 #include <charconv>
-#include <limits>
+#include <functional>
+#include <memory>
 #include <utility>
 #include <vector>
 
@@ -16,10 +19,9 @@ namespace phoenix::crdt::conflict {
 namespace {
 
 void add(std::int64_t& total, std::int64_t amount) {
-    if (amount > std::numeric_limits<std::int64_t>::max() - total) {
+    if (__builtin_add_overflow(total, amount, &total)) {
         throw_error(errc::counter_overflow, "expected claims with a sum within 64 bits, found a larger one");
     }
-    total += amount;
 }
 
 void expect_positive(const std::string& name, std::int64_t amount) {
@@ -38,14 +40,24 @@ void expect_available(std::int64_t available) {
     }
 }
 
-claims total_of(const sibling_set<claims>& siblings) {
-    claims all;
+std::int64_t amount_of(const claims& all, const std::string& name) {
+    const auto found = all.amounts.find(name);
+    return found != all.amounts.end() ? found->second : 0;
+}
+
+/// Returns the ancestor's claims, plus the difference of each sibling from them.
+claims total_of(const sibling_set<claims>& siblings, const claims& ancestor) {
+    claims all = ancestor;
     for (const sibling<claims>& each : siblings) {
         for (const auto& [name, amount] : each.value.amounts) {
             expect_positive(name, amount);
-            add(all.amounts[name], amount);
+            add(all.amounts[name], amount - amount_of(ancestor, name));
+        }
+        for (const auto& [name, amount] : ancestor.amounts) {
+            add(all.amounts[name], each.value.amounts.contains(name) ? 0 : -amount);
         }
     }
+    std::erase_if(all.amounts, [](const auto& each) { return each.second < 1; });
     return all;
 }
 
@@ -66,6 +78,66 @@ std::int64_t number_from(const std::string& text) {
                     "expected a whole number in the metadata \"available\", found " + quoted_text(text));
     }
     return number;
+}
+
+outcome<claims> merge_claims(const resource_options& options, context<claims> about) {
+    about.siblings = latest(about.siblings);
+    if (const std::optional<outcome<claims>> refused = detail::without_ancestor(about)) {
+        return *refused;
+    }
+    const claims asked = total_of(about.siblings, about.ancestor.value_or(claims()));
+    const std::int64_t sum = sum_of(asked);
+    const auto given = about.metadata.find("available");
+    const std::int64_t available =
+        given != about.metadata.end() ? number_from(given->second) : options.available.value_or(sum);
+    return outcome<claims>::resolved(share(asked, available),
+                                     fmt::format("{} asked for, {} available: {}", sum, available,
+                                                 sum <= available ? "all granted" : "scaled in proportion"));
+}
+
+std::optional<std::string> check_claims(const resource_options& options, const claims* /*before*/,
+                                        const claims& after) {
+    try {
+        if (const std::int64_t sum = sum_of(after); sum > options.available.value_or(sum)) {
+            return fmt::format("expected claims on at most {} units, found {}", *options.available, sum);
+        }
+        return std::nullopt;
+    } catch (const std::system_error& e) {
+        return e.what();
+    }
+}
+
+// --- Claims as a merged_value. Each name has a counter "claimed", and a register "cut" for the part of it that was not
+// granted. Each writer that sees scaled claims makes the same cut, so subtracting it from the counter would repeat it.
+
+claims claims_from_value(const resource_options& options, const value& stored) {
+    claims asked;
+    for (const auto& [name, entry] : detail::entries_of(&stored)) {
+        std::int64_t amount = detail::integer_at(&entry, "claimed");
+        add(amount, -detail::integer_at(&entry, "cut"));
+        if (amount > 0 && detail::find_key(&entry, "claimed") != nullptr) {
+            asked.amounts.emplace(name, amount);
+        }
+    }
+    claims granted = options.available ? share(asked, *options.available) : asked;
+    std::erase_if(granted.amounts, [](const auto& each) { return each.second == 0; });
+    return granted;
+}
+
+value claims_to_value(const resource_options& options, const claims& after, const value* stored) {
+    const claims before = stored != nullptr ? claims_from_value(options, *stored) : claims();
+    value::map entries;
+    for (const auto& [name, amount] : after.amounts) {
+        std::int64_t claimed = detail::integer_at(detail::find_key(stored, name), "claimed");
+        const std::int64_t cut = claimed - amount_of(before, name);
+        add(claimed, amount - amount_of(before, name));
+        value::map entry{{"claimed", claimed}};
+        if (cut != 0) {
+            entry.emplace("cut", cut);
+        }
+        entries.emplace(name, value(std::move(entry)));
+    }
+    return value(std::move(entries));
 }
 
 } // namespace
@@ -128,18 +200,12 @@ claims share(const claims& asked, std::int64_t available) {
 
 strategy<claims> resource_allocation(const resource_options& options) {
     options.validate();
-    return {
-        "resource_allocation", [options](const context<claims>& about) {
-            const claims asked = total_of(latest(about.siblings));
-            const std::int64_t sum = sum_of(asked);
-            const auto given = about.metadata.find("available");
-            const std::int64_t available =
-                given != about.metadata.end() ? number_from(given->second) : options.available.value_or(sum);
-            claims granted = share(asked, available);
-            return outcome<claims>::resolved(
-                std::move(granted), fmt::format("{} asked for, {} available: {}", sum, available,
-                                                sum <= available ? "all granted" : "scaled in proportion"));
-        }};
+    detail::merge_plan plan{.kinds = {value::kind::map},
+                            .otherwise = map_merge({.by_key = {{"claimed", counter_merge()}}})};
+    plan.translate<claims>(std::bind_front(claims_to_value, options),
+                           std::bind_front(claims_from_value, options));
+    return {"resource_allocation", std::bind_front(merge_claims, options),
+            std::bind_front(check_claims, options), std::make_shared<detail::merge_plan>(std::move(plan))};
 }
 
 } // namespace phoenix::crdt::conflict

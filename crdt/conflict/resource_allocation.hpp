@@ -4,11 +4,16 @@
 //                                      {.by = d2, .value = {{{"batch", 3}}}}}};
 //   resolve(asked, resource_allocation({.available = 6}));   // web 4, batch 2
 //
-// Claims with the same name in several concurrent writes are added up. If all claims together exceed the available
+// The claim of each name is that of the ancestor (context::ancestor), plus each concurrent write's difference from it.
+// So a claim that nobody has changed stays as it is, and new claims with the same name are added up. With
+// context::has_unknown_past, the conflict stays unresolved. If all claims together exceed the available
 // amount, this amount is divided in proportion to the claims, in whole units (apportion.hpp). The grants then add up to
 // exactly the available amount, and none exceeds its claim. The available amount is the entry "available" in the
 // context's metadata or, without such an entry, the value in `resource_options`. A claim below 1 is invalid and leaves
 // the conflict unresolved.
+//
+// A field with this strategy keeps the claims as a CRDT, and omits names that are granted nothing. It rejects a write
+// whose claims are invalid or exceed the available amount. The next write after a scaling makes the grants final.
 #pragma once
 
 #include <phoenix/crdt/conflict/strategy.hpp>

@@ -1,13 +1,16 @@
 #include <phoenix/crdt/conflict/semantic.hpp>
 
 #include <phoenix/crdt/conflict/list_merge.hpp>
+#include <phoenix/crdt/conflict/merge_plan.hpp>
 #include <phoenix/crdt/error.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdint>
 #include <limits>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -46,14 +49,22 @@ struct fork {
     const T* ancestor = nullptr;
 };
 
-/// Returns a strategy that drops outdated siblings with latest(), and passes the others to merge().
+context<value> of_latest(context<value> about) {
+    about.siblings = latest(about.siblings);
+    return about;
+}
+
+/// Returns a strategy that drops outdated siblings, and passes the others to merge().
 template <class Merge>
-strategy<value> of_latest(std::string name, Merge merge) {
-    return {std::move(name), [merge = std::move(merge)](const context<value>& about) {
-                context<value> concurrent = about;
-                concurrent.siblings = latest(about.siblings);
-                return merge(concurrent);
-            }};
+strategy<value> merging(std::string name, Merge merge, detail::merge_plan plan) {
+    return {.name = std::move(name),
+            .decide =
+                [merge = std::move(merge)](const context<value>& about) {
+                    const context<value> concurrent = of_latest(about);
+                    const std::optional<said> refused = detail::without_ancestor(concurrent);
+                    return refused ? *refused : merge(concurrent);
+                },
+            .plan = std::make_shared<detail::merge_plan>(std::move(plan))};
 }
 
 template <class Number>
@@ -138,32 +149,15 @@ said merge_all_lists(const context<value>& about, std::size_t edits_max) {
                     lists->ancestor != nullptr ? "their ancestor" : "their common subsequence"));
 }
 
-const value* find(const value::map* entries, const std::string& key) {
-    if (entries == nullptr) {
-        return nullptr;
-    }
-    const auto found = entries->find(key);
-    return found != entries->end() ? &found->second : nullptr;
-}
-
-const char* data_type_of(const std::vector<sibling<value>>& siblings) {
+/// Under a key, a number is a register.
+const char* data_type_of_key(const std::vector<sibling<value>>& siblings) {
     if (siblings.empty()) {
         return "";
     }
-    const value::kind first = siblings.front().value.what();
-    if (!std::ranges::all_of(siblings, [&](const auto& each) { return each.value.what() == first; })) {
-        return "register";
-    }
-    switch (first) {
-    case value::kind::set:
-        return "set";
-    case value::kind::list:
-        return "list";
-    case value::kind::map:
-        return "map";
-    default:
-        return "register";
-    }
+    const value& first = siblings.front().value;
+    const bool are_alike =
+        std::ranges::all_of(siblings, [&](const auto& each) { return each.value.what() == first.what(); });
+    return are_alike && first.what() >= value::kind::list ? data_type_of(first) : "register";
 }
 
 struct key_conflict {
@@ -172,21 +166,21 @@ struct key_conflict {
     const value* before = nullptr;
 };
 
-key_conflict conflict_of(const std::string& key, const context<value>& about, const fork<value::map>& maps) {
+key_conflict conflict_of(const std::string& key, const context<value>& about) {
     key_conflict found;
-    found.before = find(maps.ancestor, key);
+    found.before = detail::find_key(about.ancestor ? &*about.ancestor : nullptr, key);
     std::vector<sibling<value>> writers;
     for (const sibling<value>& each : about.siblings) {
-        const value* const held = find(each.value.as<value::map>(), key);
+        const value* const held = detail::find_key(&each.value, key);
         if (held == nullptr) {
             found.removed = found.before != nullptr;
         } else if (found.before == nullptr || *held != *found.before) {
             writers.push_back({each.by, each.time, each.clock, *held});
         }
     }
-    const value* const current = about.current ? find(about.current->as<value::map>(), key) : nullptr;
+    const value* const current = detail::find_key(about.current ? &*about.current : nullptr, key);
     found.about = {.object = about.object.empty() ? key : about.object + "/" + key,
-                   .data_type = data_type_of(writers),
+                   .data_type = data_type_of_key(writers),
                    .operation_type = about.operation_type,
                    .siblings = std::move(writers),
                    .ancestor = found.before != nullptr ? std::optional(*found.before) : std::nullopt,
@@ -216,6 +210,11 @@ private:
     std::string text_;
 };
 
+const strategy<value>& rule_for(const map_rules& rules, const std::string& key) {
+    const auto own = rules.by_key.find(key);
+    return own != rules.by_key.end() ? own->second : rules.otherwise;
+}
+
 said merge_maps(const context<value>& about, const map_rules& rules) {
     const auto maps = fork<value::map>::of(about);
     if (!maps) {
@@ -230,16 +229,14 @@ said merge_maps(const context<value>& about, const map_rules& rules) {
     value::map merged;
     reasons why;
     for (const std::string& key : keys) {
-        const key_conflict at = conflict_of(key, about, *maps);
+        const key_conflict at = conflict_of(key, about);
         if (at.about.siblings.empty()) {
             if (!at.removed) {
                 merged.emplace(key, *at.before);
             }
             continue;
         }
-        const auto own = rules.by_key.find(key);
-        const strategy<value>& rule = own != rules.by_key.end() ? own->second : rules.otherwise;
-        const said found = decide(rule, at.about);
+        const said found = decide(rule_for(rules, key), at.about);
         if (!found) {
             return said::unresolved(fmt::format("key {}: {}", quoted_text(key), found.why()));
         }
@@ -249,6 +246,39 @@ said merge_maps(const context<value>& about, const map_rules& rules) {
         merged.emplace(key, found.result());
     }
     return said::resolved(value(std::move(merged)), why.text());
+}
+
+/// Lets the strategy of each key judge its change.
+std::optional<std::string> check_keys(const map_rules& rules, const value* before, const value& after) {
+    for (const auto& [key, held] : detail::entries_of(&after)) {
+        const strategy<value>& rule = rule_for(rules, key);
+        const value* const old = detail::find_key(before, key);
+        if (rule.check && (old == nullptr || *old != held)) {
+            const value empty;
+            if (const auto complaint = rule.check(old != nullptr || before == nullptr ? old : &empty, held)) {
+                return fmt::format("key {}: {}", quoted_text(key), *complaint);
+            }
+        }
+    }
+    return std::nullopt;
+}
+
+said decide_semantic(const context<value>& about) {
+    if (about.data_type == "counter") {
+        return decide(counter_merge(), about);
+    }
+    if (about.data_type == "set") {
+        return decide(set_merge(), about);
+    }
+    if (about.data_type == "map") {
+        return decide(map_merge(), about);
+    }
+    if (about.data_type == "list") {
+        return decide(list_merge(), about);
+    }
+    const bool is_known = about.data_type == "register" || about.data_type.empty();
+    return last_write(of_latest(about),
+                      is_known ? "" : "unknown data type " + quoted_text(about.data_type) + ": ");
 }
 
 void expect_function(const std::string& field, const strategy<value>& rule) {
@@ -274,48 +304,60 @@ void map_rules::validate() const {
     expect_function("otherwise", otherwise);
 }
 
+const char* data_type_of(const value& held) noexcept {
+    constexpr std::array by_kind{"counter", "counter", "register", "register", "list", "set", "map"};
+    return by_kind[static_cast<std::size_t>(held.what())];
+}
+
 strategy<value> counter_merge() {
-    return of_latest("counter", merge_counters);
+    return merging("counter", merge_counters, {{value::kind::integer, value::kind::real}});
 }
 
 strategy<value> set_merge() {
-    return of_latest("set", merge_sets);
+    return merging("set", merge_sets, {{value::kind::set}});
 }
 
 strategy<value> list_merge(const list_options& options) {
     options.validate();
-    return of_latest(
-        "list", [options](const context<value>& about) { return merge_all_lists(about, options.edits_max); });
+    const auto merge = [options](const context<value>& about) {
+        return merge_all_lists(about, options.edits_max);
+    };
+    return merging("list", merge, {{value::kind::list}});
 }
 
 strategy<value> map_merge(map_rules rules) {
     rules.validate();
-    return of_latest(
-        "map", [rules = std::move(rules)](const context<value>& about) { return merge_maps(about, rules); });
+    const auto merge = [rules](const context<value>& about) {
+        return merge_maps(about, rules);
+    };
+    strategy<value> made = merging(
+        "map", merge, {.kinds = {value::kind::map}, .by_key = rules.by_key, .otherwise = rules.otherwise});
+    made.check = std::bind_front(check_keys, std::move(rules));
+    return made;
 }
 
-outcome<value> decide_semantic(const context<value>& about) {
-    const auto by = [&](const strategy<value>& rule) {
-        return decide(rule, about);
-    };
-    if (about.data_type == "counter") {
-        return by(counter_merge());
-    }
-    if (about.data_type == "set") {
-        return by(set_merge());
-    }
-    if (about.data_type == "map") {
-        return by(map_merge());
-    }
-    if (about.data_type == "list") {
-        return by(list_merge());
-    }
-    const strategy<value> last = of_latest("register", [&](const context<value>& concurrent) {
-        return last_write(concurrent, about.data_type == "register" || about.data_type.empty()
-                                          ? ""
-                                          : "unknown data type " + quoted_text(about.data_type) + ": ");
-    });
-    return by(last);
+strategy<value> detail::semantic_merge() {
+    using enum value::kind;
+    return {.name = "semantic",
+            .decide = decide_semantic,
+            .plan = std::make_shared<merge_plan>(
+                merge_plan{.kinds = {integer, real, list, set, map}, .counts_under_keys = false})};
+}
+
+const value::map& detail::entries_of(const value* held) noexcept {
+    static const value::map none;
+    const value::map* const entries = held != nullptr ? held->as<value::map>() : nullptr;
+    return entries != nullptr ? *entries : none;
+}
+
+const value* detail::find_key(const value* held, std::string_view key) {
+    const auto found = entries_of(held).find(key);
+    return found != entries_of(held).end() ? &found->second : nullptr;
+}
+
+std::int64_t detail::integer_at(const value* held, std::string_view key) {
+    const value* const found = find_key(held, key);
+    return found != nullptr && found->as<std::int64_t>() != nullptr ? *found->as<std::int64_t>() : 0;
 }
 
 } // namespace phoenix::crdt::conflict

@@ -8,9 +8,7 @@
 // are merged as follows, relative to their common ancestor (context::ancestor) if it is known:
 //
 // - "counter": the ancestor plus the sum of the siblings' differences from it. Without an ancestor, the sum of the
-//   siblings. Values are integers or reals. If an integer total exceeds 64 bits, the conflict stays unresolved. The
-//   total is correct only if every sibling was derived directly from the ancestor: an increment that is in two siblings
-//   but not in the ancestor counts twice. Use pn_counter if this can happen.
+//   siblings. Values are integers or reals. If an integer total exceeds 64 bits, the conflict stays unresolved.
 // - "set": the elements that any sibling added, plus the ancestor's elements that no sibling removed. Without an
 //   ancestor, the union. A removal wins over a sibling that merely kept the element.
 // - "map": each key has its own strategy, which sees only the siblings that changed the key. A change wins over a
@@ -21,6 +19,9 @@
 //   is used instead. If a list differs from the ancestor by more than edits_max removals and insertions, the conflict
 //   stays unresolved.
 // - "register" and unknown data types: the last writer.
+//
+// These merges need the value from which all siblings derive, so context::has_unknown_past leaves the conflict
+// unresolved. A field of an agent has no such limit: it keeps the value as a CRDT, with the data type of its kind.
 //
 // If any sibling is not of the value::kind that the data type requires, the last writer wins. An ancestor of another
 // kind is ignored. For types other than `value`, semantic<V>() is last_writer<V>(). Source of the list merge:
@@ -39,12 +40,17 @@
 
 namespace phoenix::crdt::conflict {
 
-[[nodiscard]] outcome<value> decide_semantic(const context<value>& about);
+/// Returns the data type that a value's kind implies: "counter", "set", "map", "list" or "register".
+[[nodiscard]] const char* data_type_of(const value& held) noexcept;
+
+namespace detail {
+[[nodiscard]] strategy<value> semantic_merge();
+}
 
 template <byte_value Value>
 [[nodiscard]] strategy<Value> semantic() {
     if constexpr (std::same_as<Value, value>) {
-        return {"semantic", decide_semantic};
+        return detail::semantic_merge();
     } else {
         return {"semantic", last_writer<Value>().decide};
     }

@@ -164,7 +164,30 @@ struct context {
     std::vector<dot> replaces = {};
     /// True if the conflict is about only a part of the object, such as a key of a map.
     bool is_part = false;
+    /// True if the siblings may share changes that `ancestor` lacks, or if they share some and there is no `ancestor`.
+    /// The strategies that merge changes then leave the conflict unresolved.
+    bool has_unknown_past = false;
 };
+
+/// Returns the writes that all siblings had seen, by their clocks. Returns nothing if some of them share further
+/// writes, since no value is then the ancestor of all.
+template <byte_value Value>
+[[nodiscard]] std::optional<version_vector> common_past(const sibling_set<Value>& siblings) {
+    std::optional<version_vector> common;
+    for (auto one = siblings.begin(); one != siblings.end(); ++one) {
+        for (auto other = siblings.begin(); other != one; ++other) {
+            version_vector shared;
+            for (const version_vector::entry each : one->clock) {
+                shared.advance(each.replica, std::min(each.counter, other->clock.at(each.replica)));
+            }
+            if (common && *common != shared) {
+                return std::nullopt;
+            }
+            common = std::move(shared);
+        }
+    }
+    return common.value_or(version_vector());
+}
 
 namespace detail {
 

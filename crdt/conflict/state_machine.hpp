@@ -1,24 +1,31 @@
-// Resolves conflicts between states of a state machine: only transitions from the current state are legal.
+// Resolves conflicts between states of a state machine, so that the machine follows its paths and never goes back.
 //
 //   const state_machine<std::string> door{.transitions = {{"closed", "open"}, {"closed", "locked"}},
 //                                         .priority = {{"locked", 1}}};
 //   resolve({.siblings = {...}, .current = "closed"}, legal_transition(door));
 //
-// A sibling (one of the concurrent writes) is legal if there is a transition from the current state to the sibling's
-// state. Of the legal siblings, the one whose state has the highest priority wins. If priorities are equal, the last
-// write wins (writer_order.hpp). States without an entry in `priority` have priority 0. If no sibling is legal, the
-// machine keeps its current state. If the context has no current state, the conflict stays unresolved. A write of the
-// current state itself is legal only if there is a transition from this state to itself.
+// A sibling (one of the concurrent writes) is legal if a path of one or more transitions leads to its state from the
+// current one. If the context has no current state, each state of the machine is legal. A sibling is behind another one
+// if a path leads from its state to the other's, but none leads back; paths through the current state do not count. Of
+// the legal siblings that are not behind, the one whose state has the highest priority wins, and among equals the last
+// write (writer_order.hpp). States without an entry in `priority` have priority 0. If no sibling is legal, the machine
+// keeps its current state; without one, the conflict stays unresolved.
+//
+// A field with this strategy accepts a write only if it takes one transition, or keeps the state. An empty field is in
+// the state `State()`. If the machine has no such state, the first write may choose any of its states.
 #pragma once
 
 #include <phoenix/crdt/conflict/writer_order.hpp>
 
 #include <algorithm>
 #include <concepts>
+#include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
 namespace phoenix::crdt::conflict {
 
@@ -48,36 +55,84 @@ struct state_machine {
         return transitions.contains({from, to});
     }
 
+    [[nodiscard]] bool has(const State& state) const {
+        return std::ranges::any_of(
+            transitions, [&](const auto& each) { return each.first == state || each.second == state; });
+    }
+
+    /// True if one or more transitions lead from `from` to `to`, without passing through `avoided` on the way.
+    [[nodiscard]] bool has_path(const State& from, const State& to, const State* avoided = nullptr) const {
+        std::set<State> reached;
+        for (std::vector<const State*> open{&from}; !open.empty();) {
+            const State& state = *open.back();
+            open.pop_back();
+            for (const auto& [source, target] : transitions) {
+                if (source == state && reached.insert(target).second &&
+                    (avoided == nullptr || target != *avoided)) {
+                    open.push_back(&target);
+                }
+            }
+        }
+        return reached.contains(to);
+    }
+
     [[nodiscard]] int priority_of(const State& state) const {
         const auto found = priority.find(state);
         return found != priority.end() ? found->second : 0;
     }
 };
 
+namespace detail {
+
+template <class State>
+[[nodiscard]] outcome<State> follow_paths(const state_machine<State>& machine, const context<State>& about) {
+    const State* const start = about.current && machine.has(*about.current) ? &*about.current : nullptr;
+    const sibling_set<State> legal = latest(about.siblings).where([&](const sibling<State>& each) {
+        return start != nullptr ? machine.has_path(*start, each.value) : machine.has(each.value);
+    });
+    if (legal.empty()) {
+        return about.current
+                   ? outcome<State>::resolved(*about.current, "stays in " + shown(*about.current) +
+                                                                  ": no sibling is a legal next state")
+                   : outcome<State>::unresolved("expected a sibling with a state of the machine, or "
+                                                "the current state, found neither");
+    }
+    const sibling_set<State> furthest = legal.where([&](const sibling<State>& each) {
+        return std::ranges::none_of(legal, [&](const sibling<State>& other) {
+            return machine.has_path(each.value, other.value, start) &&
+                   !machine.has_path(other.value, each.value, start);
+        });
+    });
+    // Among equal priorities, `max_element` returns the first sibling. Sorting makes that one the latest write.
+    const auto newest = newest_first(furthest);
+    const sibling<State>& chosen = **std::ranges::max_element(
+        newest, {}, [&](const sibling<State>* each) { return machine.priority_of(each->value); });
+    return outcome<State>::resolved(
+        chosen.value, (start != nullptr ? "legal from " + shown(*start) + ", " : "") + "highest priority (" +
+                          std::to_string(machine.priority_of(chosen.value)) + ") of the " +
+                          std::to_string(furthest.size()) + " furthest siblings, " + write_text(chosen));
+}
+
+template <class State>
+[[nodiscard]] std::optional<std::string> check_step(const state_machine<State>& machine, const State* before,
+                                                    const State& after) {
+    if (!machine.has(after)) {
+        return "expected a state of the machine, found " + shown(after);
+    }
+    if (before != nullptr && machine.has(*before) && *before != after && !machine.leads(*before, after)) {
+        return "expected a transition from " + shown(*before) + ", found none to " + shown(after);
+    }
+    return std::nullopt;
+}
+
+} // namespace detail
+
+/// Throws like state_machine::validate().
 template <class State>
 [[nodiscard]] strategy<State> legal_transition(state_machine<State> machine) {
     machine.validate();
-    return {
-        "state_machine", [machine = std::move(machine)](const context<State>& about) {
-            if (!about.current) {
-                return outcome<State>::unresolved("expected the current state of the machine, found none");
-            }
-            const sibling_set<State> legal = latest(about.siblings).where([&](const sibling<State>& each) {
-                return machine.leads(*about.current, each.value);
-            });
-            if (legal.empty()) {
-                return outcome<State>::resolved(*about.current, "stays in " + shown(*about.current) +
-                                                                    ": no sibling is a legal next state");
-            }
-            // Among equal priorities, `max_element` returns the first sibling. Sorting makes that one the latest write.
-            const auto newest = newest_first(legal);
-            const sibling<State>& chosen = **std::ranges::max_element(
-                newest, {}, [&](const sibling<State>* each) { return machine.priority_of(each->value); });
-            return outcome<State>::resolved(
-                chosen.value, "legal from " + shown(*about.current) + ", highest priority (" +
-                                  std::to_string(machine.priority_of(chosen.value)) + ") of " +
-                                  std::to_string(legal.size()) + " legal siblings, " + write_text(chosen));
-        }};
+    return {"state_machine", std::bind_front(&detail::follow_paths<State>, machine),
+            std::bind_front(&detail::check_step<State>, machine)};
 }
 
 } // namespace phoenix::crdt::conflict

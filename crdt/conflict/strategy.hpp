@@ -25,7 +25,7 @@
 // | `manual.hpp` | manual: a queue for decisions by a person or a program |
 // | `configuration.hpp` | configuration: the newest valid value, else the last known good one |
 // | `metrics.hpp` | metrics: adds counters, merges histograms, unites sets, takes the latest gauge |
-// | `state_machine.hpp` | legal_transition: the legal next state with the highest priority; among equals, the latest |
+// | `state_machine.hpp` | legal_transition: the state that is furthest along a legal path; else by priority |
 // | `resource_allocation.hpp` | resource_allocation: grants all claims if they fit, else scales them down |
 // | `registry.hpp` | finds a strategy by name or by data type |
 //
@@ -41,16 +41,27 @@
 
 #include <exception>
 #include <functional>
+#include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
 namespace phoenix::crdt::conflict {
+
+namespace detail {
+struct merge_plan;
+}
 
 template <byte_value Value>
 struct strategy {
     std::string name;
     /// Called with at least one sibling.
     std::function<outcome<Value>(const context<Value>&)> decide;
+    /// Optional. Returns the reason why `after` may not replace `before`, or nothing if it may. A field of an agent asks
+    /// before each write. `before` is null if the write is no step from a value: a manual decision, or a restore.
+    std::function<std::optional<std::string>(const Value* before, const Value& after)> check = {};
+    /// Set by the strategies that merge changes. A field then keeps its value as a CRDT, and does not call `decide`.
+    std::shared_ptr<const detail::merge_plan> plan = {};
 };
 
 /// Calls the strategy. If there are no siblings, or if the strategy throws, the outcome is unresolved.

@@ -16,7 +16,8 @@ namespace phoenix::crdt::conflict {
 
 template <byte_value Value>
 [[nodiscard]] strategy<Value> vector_clock(strategy<Value> fallback) {
-    return {"vector_clock", [fallback = std::move(fallback)](const context<Value>& about) {
+    return {"vector_clock",
+            [fallback](const context<Value>& about) {
                 context<Value> concurrent = about;
                 concurrent.siblings = latest(about.siblings);
                 if (concurrent.siblings.size() == 1) {
@@ -29,7 +30,8 @@ template <byte_value Value>
                                   fallback.name + ": " + said.why();
                 return said ? outcome<Value>::resolved(std::move(said).result(), std::move(why))
                             : outcome<Value>::unresolved(std::move(why));
-            }};
+            },
+            fallback.check, fallback.plan};
 }
 
 template <byte_value Value>

@@ -131,7 +131,7 @@ Register set(Register& stored, const replica_id& here, value_in<Register> value,
 
 /// Returns a copy of the context `about`, filled with the register's siblings. A stored resolution is expanded into the
 /// siblings that it resolved. Outdated siblings are left out (see latest() in sibling.hpp). If the given context has no
-/// ancestor, the ancestor of a stored resolution is used, if there is one.
+/// ancestor, that of a stored resolution is used, if its siblings had the same common past.
 template <versioned_register Register>
 [[nodiscard]] context<value_in<Register>> context_of(const Register& stored,
                                                      context<value_in<Register>> about = {}) {
@@ -141,12 +141,16 @@ template <versioned_register Register>
         const auto own = detail::siblings_of(by, written);
         all.insert(all.end(), own.begin(), own.end());
         about.replaces.push_back(by);
-        if (!about.ancestor) {
-            about.ancestor = written.ancestor;
-        }
     }
     std::ranges::sort(about.replaces);
     about.siblings = latest(sibling_set<value_in<Register>>(std::move(all)));
+    const std::optional<version_vector> past = common_past(about.siblings);
+    for (const auto& [by, written] : stored.siblings()) {
+        if (!about.ancestor && past && common_past(written.stands_for) == past) {
+            about.ancestor = written.ancestor;
+        }
+    }
+    about.has_unknown_past = !past || (!about.ancestor && !past->empty());
     return about;
 }
 

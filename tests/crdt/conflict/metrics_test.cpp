@@ -231,6 +231,14 @@ BOOST_AUTO_TEST_CASE(claims_are_scaled_down_in_proportion_if_their_sum_is_not_av
                "batch 3, web 6");
 }
 
+BOOST_AUTO_TEST_CASE(only_the_changes_of_claims_are_added) {
+    context<claims> about = claimed({{{{"db", 4}, {"web", 3}, {"old", 1}}}, {{{"db", 4}, {"web", 4}}}});
+    about.ancestor = claims{{{"db", 4}, {"web", 2}, {"old", 1}}};
+    BOOST_TEST(to_string(value_by(resource_allocation(), about)) == "db 4, web 5");
+    about.has_unknown_past = true;
+    BOOST_TEST(!decide(resource_allocation(), about).is_resolved());
+}
+
 BOOST_AUTO_TEST_CASE(the_available_amount_may_come_from_the_metadata) {
     context<claims> about = claimed({{{{"web", 6}}}, {{{"batch", 3}}}});
     about.metadata["available"] = "3";

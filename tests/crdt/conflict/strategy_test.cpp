@@ -243,18 +243,47 @@ BOOST_AUTO_TEST_CASE(a_state_machine_takes_only_legal_transitions) {
     BOOST_TEST(value_by(rule, about) == "ajar");
     about.siblings = {written<std::string>(alice, 5, "open"), written<std::string>(carol, 5, "ajar")};
     BOOST_TEST(value_by(rule, about) == "ajar");
-    about.current = "open";
-    about.siblings = {written<std::string>(alice, 9, "locked"), written<std::string>(bob, 1, "ajar")};
-    BOOST_TEST(value_by(rule, about) == "open");
-    BOOST_TEST(decide(rule, about).why() == "stays in \"open\": no sibling is a legal next state");
-    about.siblings = {written<std::string>(alice, 9, "locked"), written<std::string>(bob, 1, "closed")};
-    BOOST_TEST(value_by(rule, about) == "closed");
+    about.current = "ajar";
+    about.siblings = {written<std::string>(alice, 9, "locked"), written<std::string>(bob, 1, "open")};
+    BOOST_TEST(value_by(rule, about) == "ajar");
+    BOOST_TEST(decide(rule, about).why() == "stays in \"ajar\": no sibling is a legal next state");
     about.current = "closed";
     about.siblings = {clocked<std::string>(alice, 9, "locked", {alice}),
                       clocked<std::string>(bob, 1, "open", {alice, bob})};
     BOOST_TEST(value_by(rule, about) == "open");
     about.current.reset();
+    about.siblings = {written<std::string>(alice, 9, "melted")};
     BOOST_TEST(!decided(about, rule).is_resolved());
+}
+
+BOOST_AUTO_TEST_CASE(a_state_machine_follows_paths) {
+    state_machine<std::string> order{
+        .transitions = {{"new", "paid"}, {"paid", "packed"}, {"packed", "shipped"}, {"paid", "cancelled"}},
+        .priority = {{"paid", 2}, {"cancelled", 1}}};
+    const auto race = [&](std::optional<std::string> current, const std::string& early,
+                          const std::string& late) {
+        return value_by(
+            legal_transition(order),
+            text_context{.siblings = {written(alice, 1, early), written(bob, 2, late)}, .current = current});
+    };
+    for (const auto& current : {std::optional<std::string>("new"), std::optional<std::string>()}) {
+        BOOST_TEST(race(current, "packed", "packed") == "packed");
+        BOOST_TEST(race(current, "shipped", "paid") == "shipped");
+        BOOST_TEST(race(current, "cancelled", "shipped") == "cancelled");
+    }
+    // In a cycle, the order of two states depends on where both writers began.
+    order.transitions.emplace("shipped", "new");
+    BOOST_TEST(race("new", "shipped", "packed") == "shipped");
+    BOOST_TEST(race("packed", "new", "shipped") == "new");
+}
+
+BOOST_AUTO_TEST_CASE(a_state_machine_judges_each_step) {
+    const auto check = legal_transition(state_machine<int>{.transitions = {{1, 2}, {2, 3}}}).check;
+    const std::array<int, 4> states{0, 1, 2, 3};
+    BOOST_TEST(
+        (!check(&states[1], 2) && !check(&states[2], 2) && !check(&states[0], 2) && !check(nullptr, 3)));
+    BOOST_TEST(check(&states[1], 3).value() == "expected a transition from 1, found none to 3");
+    BOOST_TEST(check(nullptr, 4).value() == "expected a state of the machine, found 4");
 }
 
 BOOST_AUTO_TEST_CASE(an_invalid_state_machine_is_refused) {

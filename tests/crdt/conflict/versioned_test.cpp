@@ -64,6 +64,30 @@ std::vector<replica> three_with_five() {
 
 } // namespace
 
+BOOST_AUTO_TEST_CASE(an_unknown_ancestor_is_not_the_empty_value) {
+    std::vector<replica> all = three_with_five();
+    all[0].set(2, 6);
+    all[1].state.join(all[0].state);
+    all[2].set(3, 6);
+    all[0].set(4, 7);
+    all[2].state.join(all[0].state);
+    BOOST_TEST(!resolve(context_of(all[2].state), counter_merge()).is_resolved());
+    BOOST_TEST(
+        (resolve(context_of(all[2].state, {.ancestor = 5}), counter_merge()).result().value == value(8)));
+
+    // Two of the three writes now share an increment that the ancestor lacks.
+    all[1].set(5, 7);
+    sync(all);
+    BOOST_TEST(!resolve(context_of(all[2].state, {.ancestor = 5}), counter_merge()).is_resolved());
+
+    causal_register<value> mine;
+    (void)mine.set(alice, 5, {1, 0});
+    causal_register<value> theirs = mine;
+    (void)mine.set(alice, 6, {2, 0});
+    mine.join(theirs.set(bob, 6, {3, 0}));
+    BOOST_TEST(!resolve(context_of(mine), counter_merge()).is_resolved());
+}
+
 BOOST_AUTO_TEST_CASE(a_register_has_a_value_after_its_first_write) {
     stored state;
     BOOST_TEST(!in_conflict(state));
