@@ -40,6 +40,9 @@ template <class Value>
 struct change_event : detail::event_diff<Value> {
     change_kind kind = change_kind::changed;
     std::string_view key;
+    /// Only for a field with a plain value: true while its conflict is unresolved. A conflict that opens, changes or
+    /// ends is an event, even if the value stays the same.
+    bool has_conflict = false;
 };
 
 /// A change of an object of any type. Valid during the callback.

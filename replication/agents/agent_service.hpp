@@ -11,10 +11,12 @@
 #include <phoenix/replication/admin/field_conflict.hpp>
 #include <phoenix/replication/agents/cache/cache_status.hpp>
 #include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/core/subscription.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/result.hpp>
 
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -60,6 +62,11 @@ public:
     /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. Throws like
     /// field::read().
     [[nodiscard]] virtual net::task<std::vector<field_conflict>> conflicts() = 0;
+
+    /// Calls `callback` for each conflict in the fields of which this node is a replica, whether their agents are open or
+    /// not: for those that are open now, and then whenever one opens or gets other writes. Every replica reports a
+    /// conflict, and may do so again after a restart or a shard's move. The callback runs on the loop, between updates.
+    [[nodiscard]] virtual subscription on_conflict(std::function<void(const field_conflict&)> callback) = 0;
 
     /// Resolves a conflict in favour of `found.writes[write]`. field::resolve() takes any value instead.
     [[nodiscard]] virtual net::task<result<>> resolve(const field_conflict& found, std::size_t write) = 0;

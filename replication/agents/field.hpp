@@ -63,8 +63,9 @@ public:
     /// An impossible policy is a compile error. Wrap a policy that is not a constant in runtime_policy().
     field(detail::constant_or_runtime_policy<T, false> given) : field_base(given.value) {}
 
-    /// A field whose concurrent writes are combined by a function, such as those of crdt/conflict/strategy.hpp. In the
-    /// function's context, `ancestor` and `current` are the last value that all of the writers had seen.
+    /// A field whose concurrent writes are combined by a function, such as those of crdt/conflict/strategy.hpp. The
+    /// function's context has an `ancestor`, which is also its `current` value, only if that is known for certain: see
+    /// docs/guides/agents.md. An update that the strategy's `check` objects to is rejected with errc::invalid_request.
     template <std::same_as<T> Value>
     field(detail::constant_or_runtime_policy<T, true> given, crdt::conflict::strategy<Value> strategy)
         : field_base(given.value, detail::on_bytes(std::move(strategy))) {}

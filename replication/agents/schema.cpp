@@ -15,7 +15,10 @@ constexpr std::size_t kind_bytes_max = 64;
 
 /// Returns the name under which the cells of a field are registered with the node.
 [[nodiscard]] std::string cell_type_name(const detail::field_definition& field, bool is_crdt) {
-    return is_crdt ? "field:" + replication::detail::shortened_name(field.type) : "field";
+    if (is_crdt) {
+        return "field:" + replication::detail::shortened_name(field.type);
+    }
+    return field.values.is_merged ? "merged field" : "field";
 }
 
 } // namespace

@@ -28,6 +28,7 @@ namespace phoenix::simulation {
 [[nodiscard]] net::sim::outcome run_rebalance(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_presence(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_tiers(const net::sim::run_options& options);
+[[nodiscard]] net::sim::outcome run_strategies(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_releases(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_all_features(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_steady(const net::sim::run_options& options);

@@ -36,14 +36,6 @@ constexpr std::size_t steps_per_decoding = 4;
     return start_of(*fresh);
 }
 
-[[nodiscard]] bool may_have_conflict(const object_store& store, const stored_object& object) {
-    if (&object.type() != store.types().find<cell<value_register>>()) {
-        return false;
-    }
-    const state_view<cell<value_register>> found(object);
-    return found->state().size() > 1;
-}
-
 } // namespace
 
 void check_cell_change(object_store& store, const object_type& type, std::string_view key) {
@@ -207,9 +199,10 @@ cell_page cell_server::scan(const object_store& store, const cell_scan& wanted) 
             continue;
         }
         steps += steps_per_decoding;
+        const value_rules& rules = field->second->values;
         const cell_type::summary found = field->second->cells->summarize(object);
         if (!found.is_empty && now < found.deadline &&
-            (!wanted.wants_conflicts || may_have_conflict(store, object))) {
+            (!wanted.wants_conflicts || (rules.may_conflict() && !resolve(object, rules).conflict.empty()))) {
             page.keys.emplace_back(object.key());
         }
     }

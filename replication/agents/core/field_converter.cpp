@@ -67,7 +67,7 @@ private:
         if (!found.conflict.empty() || !found.has_expected_type) {
             throw refusal(errc::conflict, "resolve its conflict first");
         }
-        return next_write(stored, rules_, found, written_value::converter, *found.bytes);
+        return next_write(stored, rules_, found, written_value::converter, write_kind::set, *found.bytes);
     }
 
     const field_slot& slot_;

@@ -88,6 +88,10 @@ public:
         }
     }
 
+    [[nodiscard]] friend bool has_conflict(const field_copy& copy) noexcept {
+        return copy.ticket_.has_value();
+    }
+
     friend void apply_patch(field_copy& copy, const object_patch& patch) { copy.apply(patch); }
 
     [[nodiscard]] friend std::optional<replication::detail::event_diff<T>>
@@ -102,7 +106,8 @@ public:
         const field_copy before = std::exchange(copy, std::move(next));
         if constexpr (mergeable<T>) {
             return replication::detail::unless_empty(crdt::diff_between(value_in(before), value_in(copy)));
-        } else if (crdt::encode(before.value_) != crdt::encode(copy.value_)) {
+        } else if (before.ticket_ != copy.ticket_ ||
+                   crdt::encode(before.value_) != crdt::encode(copy.value_)) {
             return crdt::value_diff<T>{before.value_, copy.value_};
         } else {
             return std::nullopt;
@@ -112,6 +117,7 @@ public:
 private:
     struct value_delta final : field_delta {
         T value = T();
+        std::optional<std::uint64_t> ticket;
     };
 
     [[nodiscard]] static std::unique_ptr<field_delta> copy_value(field_slot& slot, const field_source* source,
@@ -121,6 +127,9 @@ private:
                 source != nullptr ? static_cast<slot_of<T>&>(slot).value(*source) : nullptr) {
             made->value = *value;
             made->end = end;
+            if (const std::optional<field_conflict> open = slot.conflict(*source)) {
+                made->ticket = open->ticket;
+            }
         }
         return made;
     }
@@ -136,6 +145,7 @@ private:
             is_in_cell_ = delta == nullptr;
             cell_ = cell_state();
             value_ = delta != nullptr ? delta->value : T();
+            ticket_ = delta != nullptr ? delta->ticket : std::nullopt;
         }
         end_ = delta != nullptr ? delta->end : 0;
         if constexpr (mergeable<T>) {
@@ -167,6 +177,8 @@ private:
     cell_state cell_;
     T value_ = T();
     std::uint64_t end_ = 0;
+    /// That of the open conflict, if there is one.
+    std::optional<std::uint64_t> ticket_;
 };
 
 } // namespace phoenix::replication::agents::detail

@@ -50,7 +50,9 @@ constexpr std::size_t agent_id_bytes_max = 256;
 
 /// Returns the shape of the field's placement format. `space` is null unless the field has a keyspace.
 [[nodiscard]] std::string placement_of(const field_definition& field, const placement::keyspace* space) {
-    const std::string where = fmt::format("tier={}", to_string(field.declared.consistency()));
+    // A merged value has cells of another type than a register, so neither could read the other's.
+    const std::string where = fmt::format("tier={}{}", to_string(field.declared.consistency()),
+                                          field.values.is_merged ? ";merging_strategy" : "");
     if (space != nullptr) {
         return fmt::format("{};factor={};field_shards={}", where, space->options().factor,
                            space->options().shards);
@@ -115,6 +117,7 @@ void field_service::attach(const node_context& node) {
     census_ = node.domains.census;
     context_.formats = &node.host.formats();
     converter_.declare(schema_, node.host.formats());
+    conflicts_.declare(schema_);
     for (const auto& field : schema_.fields()) {
         node.host.formats().declare({.name = std::string(placement_format_prefix) + field->name,
                                      .shape = placement_of(*field, context_.spaces[field->index])});
@@ -241,6 +244,7 @@ net::task<> field_service::keep_up() {
     for (;;) {
         co_await net::sleep_for(upkeep_interval);
         server_.drop_lapsed_turns();
+        conflicts_.follow_copies();
         watch_copies();
     }
 }
@@ -281,7 +285,7 @@ net::task<std::vector<field_conflict>> field_service::conflicts() {
         return find_conflict(std::move(key), &found);
     };
     for (const auto& field : schema_.fields()) {
-        if (field->values.kind == conflict_strategy::manual || field->values.needs_ancestor()) {
+        if (field->values.may_conflict()) {
             search.fields.push_back(field.get());
         }
     }
@@ -319,6 +323,8 @@ void field_service::write_metrics(telemetry::metric_writer& out) const {
     }
     out.gauge("phoenix_fields_open", "Fields of the agents that are open on this node.")
         .add(context_.slots.size());
+    out.gauge("phoenix_field_conflicts", "Open conflicts in the fields of which this node is a replica.")
+        .add(conflicts_.open_count());
     out.gauge("phoenix_fields_kept_bytes", "Memory of the local fields that outlive their handles.")
         .add(kept_.bytes());
     out.gauge("phoenix_fields_in_group", "Fields that the Raft group holds.").add(agreed_.size());

@@ -3,6 +3,7 @@
 
 #include <phoenix/replication/agents/agent_service.hpp>
 #include <phoenix/replication/agents/core/cell_home.hpp>
+#include <phoenix/replication/agents/core/conflict_watch.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
 #include <phoenix/replication/agents/core/field_converter.hpp>
 #include <phoenix/replication/agents/core/kept_fields.hpp>
@@ -60,6 +61,10 @@ private:
         return resolve(found.field, found.agent, found.ticket, write);
     }
 
+    subscription on_conflict(std::function<void(const field_conflict&)> callback) override {
+        return conflicts_.subscribe(std::move(callback));
+    }
+
     std::vector<dispute> disputes() const override { return announcements_.disputes(); }
 
     agents::cache_status cache_status() const override { return cache_.status(); }
@@ -105,6 +110,7 @@ private:
     cell_server server_;
     field_context context_;
     kept_fields kept_;
+    conflict_watch conflicts_{context_};
     field_converter converter_{context_, [this](std::string_view key) {
                                    return open_key(key);
                                }};

@@ -36,6 +36,9 @@ struct field_context;
 /// A value in the form of crdt::write_value().
 using encoded_value = std::string;
 
+/// The call that has written a plain value.
+enum class write_kind : std::uint8_t { set, update, resolve, restore };
+
 /// The conversions of a field's plain value, or of its encoded state if it is a CRDT.
 struct field_conversion {
     std::string previous_shape;
@@ -59,12 +62,18 @@ struct value_rules {
     bool has_semantics = false;
     /// Used for all kinds but `last_writer`, `first_writer` and `manual`.
     crdt::conflict::strategy<encoded_value> strategy;
+    /// At most one of these is true, and only in the tiers with concurrent writes. See value_register.hpp.
+    bool is_merged = false;
+    bool keeps_history = false;
     /// The default value of the type.
     encoded_value initial;
     /// Returns a value as readable text.
     std::function<std::string(const encoded_value&)> show;
 
-    [[nodiscard]] bool needs_ancestor() const noexcept { return static_cast<bool>(strategy.decide); }
+    /// True if the strategy may leave a conflict unresolved.
+    [[nodiscard]] bool may_conflict() const noexcept {
+        return is_merged || (keeps_history && kind != conflict_strategy::first_writer);
+    }
 };
 
 /// Everything that a node knows about one field of one kind of agent. schema::add() creates it.

@@ -1,8 +1,10 @@
 #include <phoenix/replication/agents/core/value_register.hpp>
 
-#include <phoenix/crdt/conflict/writer_order.hpp>
+#include <phoenix/crdt/conflict/merge_plan.hpp>
+#include <phoenix/crdt/conflict/semantic.hpp>
 
 #include <algorithm>
+#include <array>
 #include <span>
 #include <tuple>
 #include <utility>
@@ -25,21 +27,18 @@ namespace {
            std::tuple(writes_in(other), other.writer, std::string_view(other.bytes));
 }
 
-/// Returns the latest version that all writes in the register have seen; null if none is known.
-[[nodiscard]] const value_version* common_ancestor(std::span<const register_write> writes) {
-    const value_version* found = nullptr;
-    for (const auto& sibling : writes) {
-        for (const value_version& each : sibling.value.history().ancestors) {
-            const auto has_seen = [&](const auto& other) {
-                return each.clock.leq(other.value.history().clock);
-            };
-            if ((found == nullptr || is_older(*found, each)) && std::ranges::all_of(writes, has_seen)) {
-                found = &each;
-            }
-        }
+struct register_write {
+    crdt::dot by;
+    crdt::timestamp time;
+    written_value value;
+
+    /// Returns the dots of this write and of those that led to it; an empty clock if it has no history.
+    [[nodiscard]] crdt::version_vector clock() const {
+        crdt::version_vector all = value.history().seen;
+        all.advance(by.replica, value.past != nullptr ? by.counter : 0);
+        return all;
     }
-    return found;
-}
+};
 
 [[nodiscard]] std::pair<crdt::timestamp, crdt::replica_id>
 order_of_write(const register_write& write) noexcept {
@@ -70,53 +69,137 @@ void remember(std::vector<value_version>& versions, const value_version& seen) {
     }
 }
 
-/// Returns the history of the write with which `node` replaces the contents of `stored`.
+/// Returns the concurrent writes that count, in the latest version.
+[[nodiscard]] std::vector<register_write> effective_writes(const value_register& stored,
+                                                           const value_rules& rules) {
+    std::vector<register_write> writes;
+    std::vector<register_write> rewrites;
+    const auto siblings = stored.siblings();
+    for (const auto& each : siblings) {
+        // A delta removes only the writes that it replaces itself. If the deltas in between are late, an earlier write
+        // stays in the register, but is not in conflict.
+        const auto has_seen_it = [&](const auto& other) {
+            return other.value.history().seen.at(each.by.replica) >= each.by.counter;
+        };
+        if (std::ranges::none_of(siblings, has_seen_it)) {
+            (each.value.writer == written_value::converter ? rewrites : writes)
+                .push_back({each.by, each.time, each.value});
+        }
+    }
+    if (writes.empty() && !rewrites.empty()) {
+        writes.push_back(*std::ranges::max_element(rewrites, {}, order_of_write));
+    }
+    for (register_write& each : writes) {
+        if (rules.conversion && each.value.type == rules.previous_type) {
+            convert_write(each.value, rules.type, rules.conversion->up);
+        }
+    }
+    return writes;
+}
+
+[[nodiscard]] bool have_one_lineage(std::span<const register_write> writes) {
+    return std::ranges::all_of(writes, [&](const register_write& each) {
+        return each.value.past != nullptr &&
+               each.value.past->lineage == writes.front().value.history().lineage;
+    });
+}
+
+/// Returns the history of the write with which `node` replaces these writes.
 [[nodiscard]] write_history history_after(std::span<const register_write> writes, const value_rules& rules,
                                           const resolved_value& before, node_id node) {
     write_history made;
-    for (const auto& [by, time, value] : writes) {
-        const write_history& past = value.history();
-        made.clock.join(past.clock);
-        if (value.type == rules.type) {
-            remember(made.ancestors, {value.writer, past.clock, value.bytes});
-            for (const value_version& each : past.ancestors) {
-                remember(made.ancestors, each);
-            }
+    crdt::version_vector replaced;
+    for (const register_write& each : writes) {
+        replaced.advance(each.by.replica, each.by.counter);
+        made.seen.join(each.value.history().seen);
+        made.lineage = each.value.history().lineage;
+    }
+    made.seen.join(replaced);
+    const bool continues = have_one_lineage(writes) && made.seen.size() <= write_history::replicas_max;
+    if (!continues) {
+        made.lineage = crdt::bytes_hash(replaced) | 1;
+        made.seen = made.seen.size() <= write_history::replicas_max ? made.seen : replaced;
+    }
+    if (!rules.strategy.decide || !before.bytes || !before.has_expected_type) {
+        return made;
+    }
+    for (const register_write& each : continues ? writes : writes.first(0)) {
+        remember(made.ancestors, {each.value.writer, each.clock(), each.value.bytes});
+        for (const value_version& earlier : each.value.history().ancestors) {
+            remember(made.ancestors, earlier);
         }
     }
-    if (writes.size() > 1 && before.bytes && before.has_expected_type) {
-        remember(made.ancestors, {0, made.clock, *before.bytes});
+    if ((writes.size() > 1 || !continues) && before.conflict.empty()) {
+        remember(made.ancestors, {0, made.seen, *before.bytes});
     }
     std::erase_if(made.ancestors, [&](const value_version& each) { return each.writer == node; });
     std::ranges::sort(made.ancestors,
                       [](const auto& one, const auto& other) { return is_older(other, one); });
     made.ancestors.resize(std::min(made.ancestors.size(), write_history::ancestors_max));
-    (void)made.clock.tick({node, 0});
     return made;
 }
 
+/// Returns the value that has exactly the changes which the writes share; nothing if it is unknown, or if there is none.
+[[nodiscard]] std::optional<encoded_value>
+common_ancestor(std::span<const register_write> writes,
+                const crdt::conflict::sibling_set<encoded_value>& siblings, const value_rules& rules) {
+    const std::optional<crdt::version_vector> past = crdt::conflict::common_past(siblings);
+    if (!past || !have_one_lineage(writes)) {
+        return std::nullopt;
+    }
+    for (const register_write& each : writes) {
+        const std::vector<value_version>& known = each.value.history().ancestors;
+        if (const auto found = std::ranges::find(known, *past, &value_version::clock); found != known.end()) {
+            return found->bytes;
+        }
+    }
+    return past->empty() ? std::optional(rules.initial) : std::nullopt;
+}
+
+/// Returns a context with the facts about a field that are the same on all nodes.
+template <class Value>
+[[nodiscard]] crdt::conflict::context<Value> context_of_field(std::string_view key) {
+    return {.object = std::string(key),
+            .metadata = {{"field", std::string(field_slot::field_in(key))},
+                         {"agent", std::string(field_slot::agent_in(key))}}};
+}
+
 [[nodiscard]] crdt::conflict::outcome<encoded_value>
-decide_between(std::span<const register_write> writes, const value_rules& rules, std::string_view object) {
+decide_between(std::span<const register_write> writes, const value_rules& rules, std::string_view key) {
     namespace conflict = crdt::conflict;
-    // The register has dropped every write that another one has seen, so the siblings need no clocks.
     std::vector<conflict::sibling<encoded_value>> siblings;
-    for (const auto& [by, time, value] : writes) {
-        siblings.push_back({by, time, {}, value.bytes});
+    for (const register_write& each : writes) {
+        siblings.push_back({each.by, each.time, each.clock(), each.value.bytes});
     }
-    const bool are_equal =
-        std::ranges::all_of(siblings, [&](const auto& each) { return each.value == siblings.front().value; });
-    const value_version* const ancestor = common_ancestor(writes);
-    const conflict::context<encoded_value> about{.object = std::string(object),
-                                                 .siblings = std::move(siblings),
-                                                 .ancestor =
-                                                     ancestor != nullptr ? ancestor->bytes : rules.initial};
-    if (rules.needs_ancestor()) {
-        return conflict::decide(rules.strategy, about);
+    auto about = context_of_field<encoded_value>(key);
+    about.siblings = std::move(siblings);
+    const auto are_equal = [&](auto part) {
+        return std::ranges::all_of(writes,
+                                   [&](const auto& each) { return part(each) == part(writes.front()); });
+    };
+    if (!rules.strategy.decide) {
+        const bool differ = !are_equal([](const register_write& each) -> auto& { return each.value.bytes; });
+        return rules.kind == conflict_strategy::manual && differ
+                   ? conflict::outcome<encoded_value>::unresolved("the field's strategy is manual")
+                   : conflict::decide(conflict::first_writer<encoded_value>(), about);
     }
-    if (rules.kind == conflict_strategy::manual && !are_equal) {
-        return conflict::outcome<encoded_value>::unresolved("the field's strategy is manual");
-    }
-    return conflict::decide(conflict::first_writer<encoded_value>(), about);
+    const written_value& latest = std::ranges::max_element(writes, {}, order_of_write)->value;
+    constexpr std::array operations{"set", "update", "resolve", "restore"};
+    about.data_type =
+        rules.has_semantics
+            ? conflict::data_type_of(conflict::detail::value_from<conflict::value>(latest.bytes))
+            : "register";
+    about.operation_type = are_equal([](const register_write& each) { return each.value.history().kind; })
+                               ? operations[static_cast<std::size_t>(latest.history().kind)]
+                               : "mixed";
+    about.ancestor = common_ancestor(writes, about.siblings, rules);
+    about.has_unknown_past = !about.ancestor;
+    return conflict::decide(rules.strategy, about);
+}
+
+/// Returns the strategy of a merged value. Its plan decides everything.
+[[nodiscard]] crdt::conflict::strategy<crdt::conflict::value> merging_rule(const value_rules& rules) {
+    return {.name = {}, .decide = {}, .plan = rules.strategy.plan};
 }
 
 } // namespace
@@ -147,7 +230,9 @@ void written_value::write(crdt::byte_writer& out) const {
     out.write_string(bytes);
     crdt::write_value(out, past != nullptr);
     if (past) {
-        crdt::write_value(out, past->clock);
+        crdt::write_value(out, past->kind);
+        crdt::write_value(out, past->seen);
+        out.write_varint(past->lineage);
         crdt::write_value(out, past->ancestors);
     }
 }
@@ -156,27 +241,15 @@ written_value written_value::read(crdt::byte_reader& in) {
     written_value made{in.read_fixed64(), node_id(in.read_varint()), encoded_value(in.read_string()),
                        nullptr};
     if (crdt::read_value<bool>(in)) {
-        made.past = std::make_shared<const write_history>(write_history{
-            crdt::read_value<crdt::version_vector>(in), crdt::read_value<std::vector<value_version>>(in)});
+        const auto kind = crdt::read_value<write_kind>(in);
+        if (kind > write_kind::restore) {
+            crdt::byte_reader::fail_at(in.position(), "a known kind of write");
+        }
+        made.past = std::make_shared<const write_history>(
+            write_history{kind, crdt::read_value<crdt::version_vector>(in), in.read_varint(),
+                          crdt::read_value<std::vector<value_version>>(in)});
     }
     return made;
-}
-
-std::vector<register_write> effective_writes(const value_register& stored, const value_rules& rules) {
-    std::vector<register_write> writes;
-    std::vector<register_write> rewrites;
-    for (const auto& [by, time, value] : stored.siblings()) {
-        (value.writer == written_value::converter ? rewrites : writes).push_back({by, time, value});
-    }
-    if (writes.empty() && !rewrites.empty()) {
-        writes.push_back(*std::ranges::max_element(rewrites, {}, order_of_write));
-    }
-    for (register_write& each : writes) {
-        if (rules.conversion && each.value.type == rules.previous_type) {
-            convert_write(each.value, rules.type, rules.conversion->up);
-        }
-    }
-    return writes;
 }
 
 written_value to_previous(written_value latest, const value_rules& rules) {
@@ -186,58 +259,109 @@ written_value to_previous(written_value latest, const value_rules& rules) {
     return latest;
 }
 
-resolved_value resolve(const value_register& stored, const value_rules& rules, std::string_view object) {
+std::uint64_t resolved_value::ticket() const {
+    std::vector<std::pair<crdt::dot, encoded_value>> all;
+    for (const choice& each : choices) {
+        all.emplace_back(each.by, each.bytes);
+    }
+    return crdt::bytes_hash(all);
+}
+
+resolved_value resolve(const value_register& stored, const value_rules& rules, std::string_view key) {
     const written_value* const last = stored.value();
     if (last == nullptr) {
         return {};
     }
     const bool is_last_writer = rules.kind == conflict_strategy::last_writer;
     if (rules.version == 1 && (stored.size() == 1 || is_last_writer)) {
-        return {last->bytes, {}, last->type == rules.type};
+        return {last->bytes, last->type == rules.type};
     }
     const std::vector<register_write> writes = effective_writes(stored, rules);
-    const written_value& latest = std::ranges::max_element(writes, {}, order_of_write)->value;
-    resolved_value made{latest.bytes, {}, latest.type == rules.type};
-    if (writes.size() == 1 || is_last_writer) {
+    // Only a faulty peer can send writes that have all seen each other.
+    const written_value& latest =
+        writes.empty() ? *last : std::ranges::max_element(writes, {}, order_of_write)->value;
+    resolved_value made{latest.bytes, latest.type == rules.type};
+    if (writes.size() <= 1 || is_last_writer) {
         return made;
     }
     made.has_expected_type =
         std::ranges::all_of(writes, [&](const auto& each) { return each.value.type == rules.type; });
-    if (made.has_expected_type) {
-        auto found = decide_between(writes, rules, object);
-        if (found) {
-            made.bytes = std::move(found).result();
-        } else {
-            made.conflict = found.why().empty() ? "the field's strategy gave no reason" : found.why();
+    if (!made.has_expected_type) {
+        return made;
+    }
+    if (auto found = decide_between(writes, rules, key)) {
+        made.bytes = std::move(found).result();
+    } else {
+        made.conflict = found.why().empty() ? "the field's strategy gave no reason" : found.why();
+        for (const auto& [by, time, value] : writes) {
+            made.choices.push_back({value.writer, by, time, value.bytes});
         }
     }
     return made;
 }
 
-written_value next_write(const value_register& stored, const value_rules& rules, const resolved_value& before,
-                         node_id node, std::string_view bytes) {
-    written_value made{rules.type, node, encoded_value(bytes), nullptr};
-    if (rules.needs_ancestor()) {
-        made.past = std::make_shared<const write_history>(
-            history_after(effective_writes(stored, rules), rules, before, node));
+resolved_value resolve(const merged_value& stored, const value_rules& rules, std::string_view key) {
+    namespace conflict = crdt::conflict;
+    const auto to_bytes = [&plan = *rules.strategy.plan](const conflict::value& content) {
+        return plan.to_bytes ? plan.to_bytes(content) : conflict::detail::bytes_of(content);
+    };
+    conflict::detail::merged_reading found =
+        read(stored, merging_rule(rules), context_of_field<conflict::value>(key));
+    if (!found.content) {
+        return {};
+    }
+    resolved_value made{.bytes = to_bytes(*found.content), .conflict = std::move(found.conflict)};
+    for (const auto& each : found.choices) {
+        made.choices.push_back({each.by.replica.node, each.by, each.time, to_bytes(each.value)});
     }
     return made;
 }
 
-std::uint64_t ticket_of(const value_register& stored) {
-    std::vector<crdt::dot> dots;
-    for (const auto& sibling : stored.siblings()) {
-        dots.push_back(sibling.by);
-    }
-    return crdt::bytes_hash(dots);
+resolved_value resolve(const stored_object& object, const value_rules& rules) {
+    return rules.is_merged ? resolve(state_view<cell<merged_value>>(object)->state(), rules, object.key())
+                           : resolve(state_view<cell<value_register>>(object)->state(), rules, object.key());
 }
 
-std::vector<field_conflict::write> writes_of(const value_register& stored, const value_rules& rules) {
-    std::vector<field_conflict::write> all;
-    for (const auto& [by, time, value] : effective_writes(stored, rules)) {
-        all.push_back({value.writer, time, rules.show(value.bytes)});
+std::optional<field_conflict> conflict_in(const resolved_value& found, const value_rules& rules,
+                                          std::string_view key) {
+    if (found.conflict.empty()) {
+        return std::nullopt;
     }
-    return all;
+    field_conflict made{std::string(field_slot::field_in(key)),
+                        std::string(field_slot::agent_in(key)),
+                        found.ticket(),
+                        found.conflict,
+                        {}};
+    for (const resolved_value::choice& each : found.choices) {
+        made.writes.push_back({each.writer, each.time, rules.show(each.bytes)});
+    }
+    return made;
+}
+
+written_value next_write(const value_register& stored, const value_rules& rules, const resolved_value& before,
+                         node_id node, write_kind kind, std::string_view bytes) {
+    written_value made{rules.type, node, encoded_value(bytes), nullptr};
+    if (rules.keeps_history) {
+        write_history past = history_after(effective_writes(stored, rules), rules, before, node);
+        past.kind = kind;
+        made.past = std::make_shared<const write_history>(std::move(past));
+    }
+    return made;
+}
+
+void assign(merged_value& stored, merged_value& delta, const value_rules& rules, std::string_view key,
+            std::string_view bytes, const crdt::replica_id& here, const crdt::timestamp& time) {
+    namespace conflict = crdt::conflict;
+    const conflict::strategy<conflict::value> rule = merging_rule(rules);
+    const auto about = context_of_field<conflict::value>(key);
+    const auto translated = [&] {
+        const std::optional<conflict::value> before = read(stored, rule, about).content;
+        return rule.plan->to_value(bytes, before ? &*before : nullptr);
+    };
+    conflict::detail::assign(stored, delta, rule,
+                             rule.plan->to_value ? translated()
+                                                 : conflict::detail::value_from<conflict::value>(bytes),
+                             here, time, about);
 }
 
 } // namespace phoenix::replication::agents::detail

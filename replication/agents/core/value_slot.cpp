@@ -1,7 +1,6 @@
 #include <phoenix/replication/agents/core/value_slot.hpp>
 
 #include <phoenix/crdt/conflict/semantic.hpp>
-#include <phoenix/crdt/conflict/vector_clock.hpp>
 #include <phoenix/replication/agents/core/value_register.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 
@@ -18,13 +17,11 @@ namespace {
 
 using value_cells = cell_type_of<value_register>;
 
-/// Calls `use` with the register of a source in the store or in the group.
-template <class Use>
-auto with_register(const field_source& source, Use&& use) {
-    if (source.object != nullptr) {
-        return use(value_cells::cell_in(*source.object).state());
-    }
-    return use(decode_state<value_register>(source.bytes));
+/// Precondition: the source is in the store or in the group.
+[[nodiscard]] resolved_value resolve_at(const field_source& source, const field_slot& slot) {
+    const value_rules& rules = slot.definition().values;
+    return source.object != nullptr ? resolve(*source.object, rules)
+                                    : resolve(decode_state<value_register>(source.bytes), rules, slot.key());
 }
 
 /// A cache entry is a written_value::type, followed by the value. Returns nothing for another type.
@@ -53,31 +50,6 @@ auto with_register(const field_source& source, Use&& use) {
                                   : std::move(latest);
 }
 
-[[nodiscard]] const char* data_type_for(crdt::conflict::value::kind what) noexcept {
-    using kind = crdt::conflict::value::kind;
-    switch (what) {
-    case kind::integer:
-    case kind::real:
-        return "counter";
-    case kind::set:
-        return "set";
-    case kind::list:
-        return "list";
-    case kind::map:
-        return "map";
-    default:
-        return "register";
-    }
-}
-
-/// The strategy `semantic`, with the data type that the kind of the values implies.
-[[nodiscard]] crdt::conflict::strategy<crdt::conflict::value> semantic_by_kind() {
-    return {"semantic", [](crdt::conflict::context<crdt::conflict::value> about) {
-                about.data_type = data_type_for(about.siblings.begin()->value.what());
-                return crdt::conflict::decide_semantic(about);
-            }};
-}
-
 } // namespace
 
 const encoded_value& source_of(std::string_view chosen, const crdt::conflict::context<encoded_value>& about,
@@ -92,7 +64,7 @@ const encoded_value& source_of(std::string_view chosen, const crdt::conflict::co
 void any_value_slot::define(field_definition& field) {
     namespace conflict = crdt::conflict;
     value_rules& rules = field.values;
-    field.cells = std::make_unique<value_cells>();
+
     rules.type = value_type_of(field.shape, rules.version);
     if (rules.conversion) {
         rules.previous_type = value_type_of(rules.conversion->previous_shape, rules.version - 1);
@@ -105,26 +77,35 @@ void any_value_slot::define(field_definition& field) {
             return fmt::format("({} unreadable bytes)", bytes.size());
         }
     };
-    if (rules.kind == conflict_strategy::semantic) {
-        rules.strategy = on_bytes(semantic_by_kind());
-    } else if (rules.kind == conflict_strategy::vector_clock && rules.has_semantics) {
-        rules.strategy = on_bytes(conflict::vector_clock(semantic_by_kind()));
+    if (rules.kind == conflict_strategy::semantic ||
+        (rules.kind == conflict_strategy::vector_clock && rules.has_semantics)) {
+        rules.strategy = on_bytes(conflict::semantic<conflict::value>());
     } else if (rules.kind == conflict_strategy::vector_clock) {
         // The register keeps only the causally latest writes. For this type, `semantic` picks the last of them.
         rules.kind = conflict_strategy::last_writer;
     }
+    rules.is_merged = field.has_cells() && rules.strategy.plan != nullptr;
+    rules.keeps_history =
+        field.has_cells() && !rules.is_merged && rules.kind != conflict_strategy::last_writer;
+    if (!rules.is_merged) {
+        field.cells = std::make_unique<value_cells>();
+        return;
+    }
+    if (rules.conversion) {
+        throw_error(
+            errc::invalid_options,
+            fmt::format(
+                "the field {}: expected no conversion, since the strategy {} keeps changes instead of "
+                "values: add a field with a new name, and copy the values",
+                field.name, rules.strategy.name));
+    }
+    field.cells = std::make_unique<cell_type_of<merged_value>>();
+    field.is_restore_idempotent = false;
 }
 
 // --- Updates.
 
-/// The writes that an update replaces, and their value.
-struct overwritten {
-    const value_register& stored;
-    const resolved_value& before;
-};
-
-void any_value_slot::any_operation::check(const overwritten& old) {
-    const resolved_value& before = old.before;
+void any_value_slot::any_operation::check(const resolved_value& before) {
     if (!before.conflict.empty()) {
         throw refusal(errc::conflict,
                       "the field has concurrent values: call resolve() first (" + before.conflict + ")");
@@ -134,18 +115,58 @@ void any_value_slot::any_operation::check(const overwritten& old) {
     }
 }
 
+std::string_view any_value_slot::any_operation::rewrite_validly(const std::optional<encoded_value>& before) {
+    const value_rules& rules = slot_.definition().values;
+    const std::string_view after = rewrite(before);
+    if (rules.strategy.check && is_modification) {
+        const bool is_step = kind() == write_kind::set || kind() == write_kind::update;
+        const encoded_value* const from = !is_step ? nullptr : before ? &*before : &rules.initial;
+        if (const std::optional<std::string> complaint = rules.strategy.check(from, encoded_value(after))) {
+            throw refusal(errc::invalid_request, fmt::format("the strategy {} rejects the value: {}",
+                                                             rules.strategy.name, *complaint));
+        }
+    }
+    return after;
+}
+
 template <class Register>
 written_value any_value_slot::any_operation::replace(const Register& stored) {
     const value_rules& rules = slot_.definition().values;
-    if (is_blind() && stored.size() <= 1 && !rules.needs_ancestor() && !rules.conversion) {
+    if (is_blind() && stored.size() <= 1 && rules.kind == conflict_strategy::last_writer &&
+        !rules.conversion) {
         return {rules.type, slot_.node(), encoded_value(rewrite(std::nullopt)), nullptr};
     }
-    const resolved_value before = resolve(stored, rules, slot_.key());
-    check({stored, before});
-    return in_written_version(next_write(stored, rules, before, slot_.node(), rewrite(before.bytes)), slot_);
+    resolved_value before = resolve(stored, rules, slot_.key());
+    check(before);
+    if (!before.has_expected_type) {
+        before.bytes.reset();
+    }
+    const std::string_view after = rewrite_validly(before.bytes);
+    return in_written_version(next_write(stored, rules, before, slot_.node(), kind(), after), slot_);
+}
+
+void any_value_slot::any_operation::apply_to_merged(const cell_change& context) {
+    const value_rules& rules = slot_.definition().values;
+    const bool exists = context.before != nullptr && !context.before->is_expired(context.now);
+    const resolved_value before = exists ? resolve(*context.before, rules) : resolved_value();
+    check(before);
+    const encoded_value after(rewrite_validly(before.bytes));
+    if (!is_modification) {
+        return;
+    }
+    const crdt::timestamp time = context.store.stamp();
+    context.store.edit<cell<merged_value>>(slot_.key(), [&](const cell<merged_value>::editor& target) {
+        target.change(context.now, context.deadline, context.time,
+                      [&](merged_value& state, merged_value& delta) {
+                          assign(state, delta, rules, slot_.key(), after, target.here, time);
+                      });
+    });
 }
 
 void any_value_slot::any_operation::apply_to_cell(const cell_change& context) {
+    if (slot_.definition().values.is_merged) {
+        return apply_to_merged(context);
+    }
     // The user's function runs first, so that an exception leaves the cell as it was.
     const cell<value_register>* const found =
         context.before != nullptr ? &value_cells::cell_in(*context.before) : nullptr;
@@ -199,8 +220,7 @@ std::optional<encoded_value> any_value_slot::bytes_at(const field_source& source
     if (source.at.where == tier::cache) {
         return cached_value(source.bytes, rules);
     }
-    resolved_value found =
-        with_register(source, [&](const auto& stored) { return resolve(stored, rules, key()); });
+    resolved_value found = resolve_at(source, *this);
     if (!found.has_expected_type) {
         throw_wrong_type();
     }
@@ -210,28 +230,17 @@ std::optional<encoded_value> any_value_slot::bytes_at(const field_source& source
 // --- Conflicts.
 
 std::optional<field_conflict> any_value_slot::conflict(const field_source& source) {
-    if (source.at.where == tier::local || source.at.where == tier::cache) {
-        return std::nullopt;
-    }
     const value_rules& rules = definition().values;
-    return with_register(source, [&](const value_register& stored) -> std::optional<field_conflict> {
-        resolved_value found = resolve(stored, rules, key());
-        if (found.conflict.empty()) {
-            return std::nullopt;
-        }
-        return field_conflict{definition().name, std::string(agent()), ticket_of(stored),
-                              std::move(found.conflict), writes_of(stored, rules)};
-    });
+    return rules.may_conflict() ? conflict_in(resolve_at(source, *this), rules, key()) : std::nullopt;
 }
 
 std::vector<encoded_value> any_value_slot::siblings_at(const field_source& source) const {
-    return with_register(source, [this](const value_register& stored) {
-        std::vector<encoded_value> all;
-        for (const register_write& each : effective_writes(stored, definition().values)) {
-            all.push_back(each.value.bytes);
-        }
-        return all;
-    });
+    resolved_value found = resolve_at(source, *this);
+    std::vector<encoded_value> all;
+    for (resolved_value::choice& each : found.choices) {
+        all.push_back(std::move(each.bytes));
+    }
+    return all;
 }
 
 /// Replaces the writes that a ticket names, by a new value or else by the write with an index.
@@ -248,21 +257,21 @@ private:
         throw refusal(errc::invalid_request, no_conflict);
     }
 
-    void check(const overwritten& old) override {
-        const auto& [stored, before] = old;
+    [[nodiscard]] write_kind kind() const noexcept override { return write_kind::resolve; }
+
+    void check(const resolved_value& before) override {
         if (before.conflict.empty()) {
             throw refusal(errc::invalid_request, no_conflict);
         }
-        if (ticket_of(stored) != ticket_) {
+        if (before.ticket() != ticket_) {
             throw refusal(errc::conflict,
                           "the conflict has changed since the ticket was issued: list it again");
         }
-        const std::vector<register_write> writes = effective_writes(stored, slot_.definition().values);
-        if (write_ >= writes.size()) {
+        if (!chosen_ && write_ >= before.choices.size()) {
             throw refusal(errc::invalid_request,
-                          fmt::format("expected one of the conflict's {} writes", writes.size()));
+                          fmt::format("expected one of the conflict's {} writes", before.choices.size()));
         }
-        kept_ = chosen_ ? *chosen_ : writes[write_].value.bytes;
+        kept_ = chosen_ ? *chosen_ : before.choices[write_].bytes;
     }
 
     [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
@@ -301,7 +310,9 @@ private:
     /// Local fields are not restored.
     void apply_locally(const crdt::replica_id& /*writer*/) override {}
 
-    void check(const overwritten& /*old*/) override {}
+    [[nodiscard]] write_kind kind() const noexcept override { return write_kind::restore; }
+
+    void check(const resolved_value& /*before*/) override {}
 
     [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
         return saved_;
@@ -311,7 +322,9 @@ private:
 };
 
 std::unique_ptr<field_operation> any_value_slot::write_again(encoded_view saved) {
-    resolved_value found = resolve(decode_state<value_register>(saved), definition().values, key());
+    const value_rules& rules = definition().values;
+    resolved_value found = rules.is_merged ? resolve(decode_state<merged_value>(saved), rules, key())
+                                           : resolve(decode_state<value_register>(saved), rules, key());
     if (!found.bytes || !found.has_expected_type) {
         throw refusal(errc::unknown_type, "the saved value has another type");
     }

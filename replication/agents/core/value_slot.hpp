@@ -13,7 +13,7 @@
 
 namespace phoenix::replication::agents::detail {
 
-struct overwritten;
+struct resolved_value;
 struct written_value;
 
 /// Writes a value into a buffer that is reused. The result is valid until the buffer changes.
@@ -53,32 +53,54 @@ template <crdt::byte_value T>
                                              const crdt::conflict::context<encoded_value>& about,
                                              encoded_value (*known_part)(std::string_view));
 
+template <crdt::byte_value T>
+[[nodiscard]] crdt::conflict::outcome<encoded_value>
+decide_on_bytes(const crdt::conflict::strategy<T>& typed,
+                const crdt::conflict::context<encoded_value>& about) {
+    namespace conflict = crdt::conflict;
+    std::vector<conflict::sibling<T>> siblings;
+    for (const auto& each : about.siblings) {
+        siblings.push_back({each.by, each.time, each.clock, from_bytes<T>(each.value)});
+    }
+    conflict::context<T> decoded{.object = about.object,
+                                 .data_type = about.data_type,
+                                 .operation_type = about.operation_type,
+                                 .siblings = std::move(siblings),
+                                 .metadata = about.metadata,
+                                 .has_unknown_past = about.has_unknown_past};
+    if (about.ancestor) {
+        decoded.ancestor = decoded.current = from_bytes<T>(*about.ancestor);
+    }
+    const conflict::outcome<T> found = conflict::decide(typed, decoded);
+    using result = conflict::outcome<encoded_value>;
+    if (!found) {
+        return result::unresolved(found.why());
+    }
+    encoded_value chosen = to_bytes(found.result());
+    if constexpr (!crdt::canonical_value<T>) {
+        const auto known_part = [](std::string_view bytes) {
+            return to_bytes(from_bytes<T>(bytes));
+        };
+        chosen = with_unknown_members(found.result(), source_of(chosen, about, known_part));
+    }
+    return result::resolved(std::move(chosen), found.why());
+}
+
 /// Adapts a strategy for values to their bytes.
 template <crdt::byte_value T>
 [[nodiscard]] crdt::conflict::strategy<encoded_value> on_bytes(crdt::conflict::strategy<T> typed) {
-    namespace conflict = crdt::conflict;
-    std::string name = typed.name;
-    return {std::move(name), [typed = std::move(typed)](const conflict::context<encoded_value>& about) {
-                std::vector<conflict::sibling<T>> siblings;
-                for (const auto& each : about.siblings) {
-                    siblings.push_back({each.by, each.time, each.clock, from_bytes<T>(each.value)});
-                }
-                conflict::context<T> decoded{.object = about.object, .siblings = std::move(siblings)};
-                decoded.ancestor = decoded.current = from_bytes<T>(about.ancestor.value());
-                const conflict::outcome<T> found = conflict::decide(typed, decoded);
-                using result = conflict::outcome<encoded_value>;
-                if (!found) {
-                    return result::unresolved(found.why());
-                }
-                encoded_value chosen = to_bytes(found.result());
-                if constexpr (!crdt::canonical_value<T>) {
-                    const auto known_part = [](std::string_view bytes) {
-                        return to_bytes(from_bytes<T>(bytes));
-                    };
-                    chosen = with_unknown_members(found.result(), source_of(chosen, about, known_part));
-                }
-                return result::resolved(std::move(chosen), found.why());
-            }};
+    crdt::conflict::strategy<encoded_value> made{.name = typed.name, .decide = {}, .plan = typed.plan};
+    if (typed.check) {
+        made.check = [check = typed.check](const encoded_value* before, const encoded_value& after) {
+            const std::optional<T> old =
+                before != nullptr ? std::optional<T>(from_bytes<T>(*before)) : std::nullopt;
+            return check(old ? &*old : nullptr, from_bytes<T>(after));
+        };
+    }
+    made.decide = [typed = std::move(typed)](const crdt::conflict::context<encoded_value>& about) {
+        return decide_on_bytes(typed, about);
+    };
+    return made;
 }
 
 /// The part that works on encoded values.
@@ -111,8 +133,34 @@ protected:
         /// operation is blind.
         [[nodiscard]] virtual std::string_view rewrite(std::optional<std::string_view> before) = 0;
 
-        /// Throws `refusal` if the operation may not replace these writes.
-        virtual void check(const overwritten& old);
+        /// Throws `refusal` if the operation may not replace this value.
+        virtual void check(const resolved_value& before);
+
+        [[nodiscard]] virtual write_kind kind() const noexcept {
+            return is_blind() ? write_kind::set : write_kind::update;
+        }
+
+        /// Like rewrite(), but throws `refusal` if the field's strategy rejects the new value.
+        [[nodiscard]] std::string_view rewrite_validly(const std::optional<encoded_value>& before);
+
+        /// Returns false unless the field's strategy judges writes. Otherwise, changes `local` by rewrite_validly().
+        template <class T>
+        [[nodiscard]] bool try_validly(std::optional<T>& local) {
+            if (!slot_.definition().values.strategy.check) {
+                return false;
+            }
+            try {
+                const std::string_view after =
+                    rewrite_validly(local ? std::optional(to_bytes(*local)) : std::nullopt);
+                if (is_modification) {
+                    local = from_bytes<T>(after);
+                }
+            } catch (...) {
+                is_modification = false;
+                throw;
+            }
+            return true;
+        }
 
         any_value_slot& slot_;
 
@@ -120,6 +168,7 @@ protected:
         /// `Register` is value_register, which stays out of this header.
         template <class Register>
         [[nodiscard]] written_value replace(const Register& stored);
+        void apply_to_merged(const cell_change& context);
     };
 
     /// Returns the value of a source of any tier but `local`; nothing if the field is empty.
@@ -150,6 +199,9 @@ public:
     private:
         void apply_locally(const crdt::replica_id& /*writer*/) override {
             std::optional<T>& local = static_cast<value_slot&>(slot_).local_;
+            if (try_validly(local)) {
+                return;
+            }
             if (local && !slot_.definition().declared.ttl()) {
                 // Nothing depends on whether this changes the value.
                 function_(*local);
@@ -189,7 +241,9 @@ public:
 
     private:
         void apply_locally(const crdt::replica_id& /*writer*/) override {
-            static_cast<value_slot&>(slot_).local_ = std::move(value_);
+            if (std::optional<T>& local = static_cast<value_slot&>(slot_).local_; !try_validly(local)) {
+                local = std::move(value_);
+            }
         }
 
         [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {

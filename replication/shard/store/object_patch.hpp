@@ -5,7 +5,7 @@
 //                                   [&](const shared_patch& patch) { apply_patch(copy, *patch); });
 //
 // A copy also repeats the garbage collection of its original, so the two stay equal. A copy of something other than an
-// object overloads apply_patch(), apply_and_diff(), value_in() and end_of().
+// object overloads apply_patch(), apply_and_diff(), value_in(), end_of() and has_conflict().
 #pragma once
 
 #include <phoenix/crdt/byte_rope.hpp>
@@ -142,6 +142,11 @@ template <class T>
     }
 }
 
+template <class T>
+[[nodiscard]] constexpr bool has_conflict(const T& /*state*/) noexcept {
+    return false;
+}
+
 template <class Value>
 [[nodiscard]] const Value& empty_value() {
     static const Value empty{};
@@ -192,7 +197,7 @@ public:
             exists_ = kind == change_kind::added || kind == change_kind::changed;
             try {
                 notify(exists_ ? value_in(state_) : empty_value<value_type>(),
-                       {std::move(difference), kind, patch.key});
+                       {std::move(difference), kind, patch.key, exists_ && has_conflict(state_)});
             } catch (...) {
                 failure = failure != nullptr ? failure : std::current_exception();
             }

@@ -10,6 +10,7 @@
 #include <phoenix/replication/agents/cache/cache_status.hpp>
 #include <phoenix/replication/agents/exchange/schema_exchange.hpp>
 
+#include "../telemetry/scrape.hpp"
 #include "state_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -67,8 +68,12 @@ struct worker {
     return workers <= 64 ? std::nullopt : std::optional<std::string>("expected at most 64 workers");
 }
 
+/// The last argument of the strategy highest().
+conflict::context<int> last_bids;
+
 [[nodiscard]] conflict::strategy<int> highest() {
     return {"highest", [](const conflict::context<int>& about) {
+                last_bids = about;
                 const int found = std::ranges::max(about.siblings, {}, &conflict::sibling<int>::value).value;
                 return found < 1000 ? conflict::outcome<int>::resolved(found, "the highest")
                                     : conflict::outcome<int>::unresolved("a bid of 1000 needs approval");
@@ -88,6 +93,11 @@ struct contested {
     field<std::string> owner{resolved_by(conflict_strategy::manual)};
     field<int> bid{policy::crdt, highest()};
     field<int> workers{policy::crdt, conflict::configuration<int>(check_workers)};
+    field<int> own_workers{policy::local, conflict::configuration<int>(check_workers)};
+    field<int> agreed_workers{policy::consensus, conflict::configuration<int>(check_workers)};
+    field<std::string> order{
+        policy::crdt, conflict::legal_transition<std::string>(
+                          {.transitions = {{"new", "paid"}, {"paid", "packed"}, {"packed", "shipped"}}})};
     field<conflict::metric> requests{policy::crdt, conflict::metrics()};
     field<std::string> door{policy::crdt, door_rules()};
     field<conflict::claims> cores{policy::crdt, conflict::resource_allocation({.available = 6})};
@@ -444,9 +454,99 @@ BOOST_AUTO_TEST_CASE(custom) {
     BOOST_TEST(value_of(2, on(2).bid.conflict()).value().reason == "a bid of 1000 needs approval");
 }
 
+BOOST_AUTO_TEST_CASE(a_custom_strategy_gets_the_context_of_the_specification) {
+    apply(3, on(3).bid.set(1));
+    race(&contested::bid, 9, 3);
+    BOOST_TEST(last_bids.object == "worker.bid/7");
+    BOOST_TEST(last_bids.data_type + " " + last_bids.operation_type == "register set");
+    BOOST_TEST(last_bids.metadata["field"] + " " + last_bids.metadata["agent"] == "worker.bid 7");
+    BOOST_TEST((last_bids.ancestor == 1 && last_bids.current == 1 && !last_bids.has_unknown_past));
+    BOOST_TEST_REQUIRE(last_bids.siblings.size() == 2U);
+    const conflict::sibling<int>& first = last_bids.siblings.begin()[0];
+    const conflict::sibling<int>& second = last_bids.siblings.begin()[1];
+    BOOST_TEST((first.time < second.time && first.clock.size() == 2 && first.clock.concurrent(second.clock)));
+}
+
+BOOST_AUTO_TEST_CASE(the_clock_of_a_write_does_not_grow_with_restarts) {
+    for (int run = 0; run < 40; ++run) {
+        apply(1, on(1).bid.set(run, consistency_level::all, 60s));
+        restart(1);
+    }
+    race(&contested::bid, 41, 42);
+    BOOST_TEST(last_bids.siblings.begin()->clock.size() < 16U);
+    BOOST_TEST((last_bids.ancestor == 39));
+}
+
+BOOST_AUTO_TEST_CASE(an_open_conflict_raises_an_event_and_a_metric_at_all_replicas) {
+    std::array<texts, 3> seen;
+    std::vector<subscription> watching;
+    const auto watch_all = [&](node_id id) {
+        return node(id).agents().on_conflict([&, id](const field_conflict& found) {
+            seen[id - 1].push_back(found.field + "/" + found.agent + " " +
+                                   std::to_string(found.writes.size()));
+        });
+    };
+    const auto expect_open = [&](double count) {
+        settle();
+        for (const node_id id : {1, 2, 3}) {
+            BOOST_TEST(testing::scrape(node(id)).value("phoenix_field_conflicts") == count);
+        }
+    };
+    texts at_latest_writer;
+    watching.push_back(on(2).owner.on_change([&](const std::string& owner, const auto& event) {
+        at_latest_writer.push_back(owner + (event.has_conflict ? "?" : ""));
+    }));
+    for (const node_id id : {1, 2, 3}) {
+        watching.push_back(watch_all(id));
+    }
+    race(&contested::bid, 9, 3);
+    race(&contested::owner, "ann", "bob");
+    expect_open(1);
+    const texts once{"worker.owner/7 2"};
+    BOOST_TEST((seen == std::array{once, once, once}));
+
+    // A node finds the conflict on its disk, and a late subscriber learns of it, although no agent is open.
+    seen = {};
+    restart(3);
+    watching.push_back(watch_all(3));
+    watching.push_back(watch_all(1));
+    expect_open(1);
+    BOOST_TEST((seen == std::array{once, texts(), once}));
+
+    apply(1, node(1).agents().resolve(finish(1, node(1).agents().conflicts()).at(0), 1));
+    expect_open(0);
+    BOOST_TEST(at_latest_writer == (texts{"bob", "bob?", "bob"}), boost::test_tools::per_element());
+
+    race(&contested::owner, "cem", "dan");
+    BOOST_TEST(value_of(1, on(1).owner.expire_after(10s)));
+    expect_open(1);
+    world.run_for(10s);
+    expect_open(0);
+}
+
+BOOST_AUTO_TEST_CASE(a_merged_count_that_overflows_is_a_conflict) {
+    const std::int64_t large = std::int64_t(3) << 61;
+    race(&contested::merged, large, large);
+    BOOST_TEST(says(text_of(3, on(3).merged.set(1)), {"rejected", "within 64 bits"}));
+    BOOST_TEST(finish(3, node(3).agents().conflicts()).size() == 1U);
+    apply(3, on(3).merged.resolve(value_of(3, on(3).merged.conflict()).value(), 1));
+    BOOST_TEST((race(&contested::merged, 2, 3) == conflict::value(4)));
+}
+
 BOOST_AUTO_TEST_CASE(configuration_conflict) {
-    BOOST_TEST(race(&contested::workers, 8, 99) == 8);
-    BOOST_TEST(race(&contested::workers, 98, 99) == 8);
+    BOOST_TEST(race(&contested::workers, 8, 9) == 9);
+    BOOST_TEST(says(text_of(1, on(1).workers.set(99)), {"rejected", "at most 64 workers"}));
+    BOOST_TEST(value_of(1, on(1).workers.read()) == 9);
+}
+
+BOOST_AUTO_TEST_CASE(validators_judge_the_writes_in_all_tiers) {
+    bootstrap();
+    for (const auto member : {&contested::workers, &contested::own_workers, &contested::agreed_workers}) {
+        apply(1, (on(1).*member).set(64));
+        BOOST_TEST(says(text_of(1, (on(1).*member).update(add_one)), {"rejected", "at most 64 workers"}));
+        BOOST_TEST(says(text_of(1, (on(1).*member).set(65)), {"rejected", "at most 64 workers"}));
+        BOOST_TEST(value_of(1, (on(1).*member).read()) == 64);
+    }
 }
 
 BOOST_AUTO_TEST_CASE(metrics_conflict) {
@@ -457,12 +557,36 @@ BOOST_AUTO_TEST_CASE(metrics_conflict) {
 
 BOOST_AUTO_TEST_CASE(state_machine_conflict) {
     apply(1, on(1).door.set("closed"));
-    BOOST_TEST(race(&contested::door, "open", "melted") == "open");
+    BOOST_TEST(says(text_of(2, on(2).door.set("melted")), {"rejected", "a state of the machine"}));
+    BOOST_TEST(race(&contested::door, "open", "open") == "open");
+}
+
+BOOST_AUTO_TEST_CASE(an_order_never_goes_back) {
+    apply(2, on(2).order.set("new"));
+    BOOST_TEST(says(text_of(2, on(2).order.set("packed")), {"rejected", "found none to \"packed\""}));
+    settle();
+    world.isolate(machine(1));
+    for (const char* const step : {"paid", "packed", "shipped"}) {
+        apply(1, on(1).order.set(step));
+    }
+    apply(2, on(2).order.set("paid"));
+    world.rejoin(machine(1));
+    world.run_for(10s);
+    BOOST_TEST(value_of(3, on(3).order.read()) == "shipped");
 }
 
 BOOST_AUTO_TEST_CASE(resource_conflict) {
     const conflict::claims granted = race(&contested::cores, {{{"web", 6}}}, {{{"batch", 3}}});
     BOOST_TEST((granted == conflict::claims{{{"web", 4}, {"batch", 2}}}));
+    const conflict::claims greedy{{{"web", 104}}};
+    BOOST_TEST(says(text_of(1, on(1).cores.set(greedy)), {"rejected", "at most 6 units"}));
+}
+
+BOOST_AUTO_TEST_CASE(a_standing_claim_is_not_doubled) {
+    const conflict::claims standing{{{"db", 2}}};
+    apply(3, on(3).cores.set(standing));
+    BOOST_TEST(to_string(race(&contested::cores, {{{"db", 2}, {"web", 1}}}, {{{"db", 2}, {"batch", 1}}})) ==
+               "batch 1, db 2, web 1");
 }
 
 BOOST_AUTO_TEST_SUITE_END()
