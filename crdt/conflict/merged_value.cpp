@@ -82,6 +82,10 @@ struct part_tree {
     for (const auto& [path, stored] : state.at(&merged_parts::parts)) {
         std::vector<part_tree::write>& writes = descend(steps_of(path)).writes;
         for (const auto& [by, time, part] : stored.siblings()) {
+            // A replica's write replaces its earlier ones, even if the deltas that say so are late.
+            if (!writes.empty() && writes.back().by.replica == by.replica) {
+                writes.pop_back();
+            }
             writes.push_back({by, time, &part});
         }
         std::ranges::sort(writes, {}, [](const auto& each) { return std::tie(each.time, each.by); });
@@ -385,8 +389,15 @@ private:
             return value(value::map());
         }
         const auto* const whole = next.as<std::int64_t>();
-        write_number(part, path, whole != nullptr ? exact_sum(*whole) : exact_sum(*next.as<double>()));
-        return whole != nullptr ? value(0) : value(0.0);
+        if (whole != nullptr) {
+            write_number(part, path, exact_sum(*whole));
+            return 0;
+        }
+        // A real that stays as it was read must not change by the error of its rounding.
+        if (part.digits.to_real() != *next.as<double>()) {
+            write_number(part, path, exact_sum(*next.as<double>()));
+        }
+        return 0.0;
     }
 
     /// Adds the difference of the numbers, and not those of their digits. Concurrent writers would otherwise all move
@@ -508,6 +519,20 @@ merged_part merged_part::read(byte_reader& in) {
         byte_reader::fail_at(at, "a position with digits of at most 62 bits");
     }
     return made;
+}
+
+std::uint64_t fingerprint_of(const merge_plan* plan) {
+    if (plan == nullptr) {
+        return 0;
+    }
+    std::vector<std::pair<std::string, std::uint64_t>> keys;
+    for (const auto& [key, rule] : plan->by_key) {
+        keys.emplace_back(key, fingerprint_of(rule.plan.get()));
+    }
+    const auto otherwise =
+        plan->otherwise ? std::optional(fingerprint_of(plan->otherwise->plan.get())) : std::nullopt;
+    return bytes_hash(std::tuple(std::vector(plan->kinds.begin(), plan->kinds.end()), plan->counts_under_keys,
+                                 keys, otherwise));
 }
 
 merged_reading read(const merged_value& state, const strategy<value>& rule, const context<value>& about) {

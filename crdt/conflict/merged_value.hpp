@@ -71,6 +71,10 @@ struct merged_reading {
     std::vector<sibling<value>> choices;
 };
 
+/// Returns a number that identifies the parts which a plan splits. A value must always follow one plan: a whole number
+/// would otherwise become a change, once for each writer that splits it.
+[[nodiscard]] std::uint64_t fingerprint_of(const merge_plan* plan);
+
 /// The strategies for parts that are not split get the name and the metadata of `about`. Throws decode_error if a path
 /// is malformed.
 [[nodiscard]] merged_reading read(const merged_value& state, const strategy<value>& rule,

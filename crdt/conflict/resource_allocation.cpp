@@ -8,7 +8,9 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <charconv>
+#include <cmath>
 #include <functional>
 #include <memory>
 #include <utility>
@@ -110,6 +112,16 @@ std::optional<std::string> check_claims(const resource_options& options, const c
 // --- Claims as a merged_value. Each name has a counter "claimed", and a register "cut" for the part of it that was not
 // granted. Each writer that sees scaled claims makes the same cut, so subtracting it from the counter would repeat it.
 
+/// A new claim has no cut, and must not get one that was meant for an earlier claim with its name.
+outcome<value> smallest_cut(const context<value>& about) {
+    const auto size = [](const sibling<value>& each) {
+        return each.value.as<std::int64_t>() != nullptr
+                   ? std::abs(static_cast<double>(*each.value.as<std::int64_t>()))
+                   : 0;
+    };
+    return outcome<value>::resolved(std::ranges::min(about.siblings, {}, size).value, "the smallest cut");
+}
+
 claims claims_from_value(const resource_options& options, const value& stored) {
     claims asked;
     for (const auto& [name, entry] : detail::entries_of(&stored)) {
@@ -131,11 +143,7 @@ value claims_to_value(const resource_options& options, const claims& after, cons
         std::int64_t claimed = detail::integer_at(detail::find_key(stored, name), "claimed");
         const std::int64_t cut = claimed - amount_of(before, name);
         add(claimed, amount - amount_of(before, name));
-        value::map entry{{"claimed", claimed}};
-        if (cut != 0) {
-            entry.emplace("cut", cut);
-        }
-        entries.emplace(name, value(std::move(entry)));
+        entries.emplace(name, value(value::map{{"claimed", claimed}, {"cut", cut}}));
     }
     return value(std::move(entries));
 }
@@ -200,8 +208,9 @@ claims share(const claims& asked, std::int64_t available) {
 
 strategy<claims> resource_allocation(const resource_options& options) {
     options.validate();
-    detail::merge_plan plan{.kinds = {value::kind::map},
-                            .otherwise = map_merge({.by_key = {{"claimed", counter_merge()}}})};
+    detail::merge_plan plan{
+        .kinds = {value::kind::map},
+        .otherwise = map_merge({.by_key = {{"claimed", counter_merge()}, {"cut", {"cut", smallest_cut}}}})};
     plan.translate<claims>(std::bind_front(claims_to_value, options),
                            std::bind_front(claims_from_value, options));
     return {"resource_allocation", std::bind_front(merge_claims, options),

@@ -61,7 +61,8 @@ template <byte_value Value>
 
 struct list_options {
     /// Maximum number of removals and insertions by which a sibling may differ from the ancestor; 1 to 10'000.
-    /// Comparing two lists takes O(length * edits_max) time and O(edits_max^2) memory: up to 16 MB for 2'000.
+    /// Comparing two lists takes O(length * edits_max) time and O(edits_max^2) memory: up to 16 MB for 2'000. A field of
+    /// an agent has no such limit.
     std::size_t edits_max = 2'000;
 
     /// Throws errc::invalid_operation and names the invalid field.

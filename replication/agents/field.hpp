@@ -80,7 +80,7 @@ public:
     /// exceptions propagate. A local field or a CRDT keeps the changes that were made before the exception.
     ///
     /// If `change` leaves a plain value as it was, or makes no delta, nothing is written: the TTL is not renewed, and
-    /// an empty field stays empty.
+    /// an empty field stays empty. With a level, a plain value is then read at that level, and `change` is called again.
     template <class Change>
     net::task<result<>> update(Change&& change, const consistency_level& wanted = consistency_level::local,
                                net::nanoseconds timeout = default_timeout) {

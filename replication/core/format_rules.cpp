@@ -45,9 +45,9 @@ struct held_versions {
                                expected.holder, each.shape, found.holder, other->shape);
         }
         if (each.name.starts_with(placement_format_prefix)) {
-            return fmt::format("{} has {}, but {} has {}. A field's tier and placement cannot change, nor "
-                               "whether its strategy merges changes: restore the "
-                               "setting, or add a field with a new name and copy the values",
+            return fmt::format("{} has {}, but {} has {}. A field cannot change its tier, its placement, or "
+                               "the parts that its strategy merges: restore the setting, or add a field with "
+                               "a new name and copy the values",
                                expected.holder, each.shape, found.holder, other->shape);
         }
         const detail::shape_comparison shapes = detail::compare_shapes(each.shape, other->shape);

@@ -400,7 +400,7 @@ public:
 
     [[nodiscard]] static cell read(crdt::byte_reader& in) {
         cell made;
-        made.generation_ = in.read_varint();
+        made.generation_ = in.read_varint(write_times::time_max, "a generation");
         made.times_ = write_times::read(in);
         made.body_ = crdt::read_value<body>(in);
         return made;

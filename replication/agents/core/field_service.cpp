@@ -50,9 +50,11 @@ constexpr std::size_t agent_id_bytes_max = 256;
 
 /// Returns the shape of the field's placement format. `space` is null unless the field has a keyspace.
 [[nodiscard]] std::string placement_of(const field_definition& field, const placement::keyspace* space) {
-    // A merged value has cells of another type than a register, so neither could read the other's.
-    const std::string where = fmt::format("tier={}{}", to_string(field.declared.consistency()),
-                                          field.values.is_merged ? ";merging_strategy" : "");
+
+    std::string where = fmt::format("tier={}", to_string(field.declared.consistency()));
+    if (field.values.is_merged) {
+        where += fmt::format(";merges={:x}", fingerprint_of(field.values.strategy.plan.get()));
+    }
     if (space != nullptr) {
         return fmt::format("{};factor={};field_shards={}", where, space->options().factor,
                            space->options().shards);

@@ -32,19 +32,22 @@ bool store_backend::apply(field_operation& change, consistency_level promised, b
 tier_backend::pending_update store_backend::update(field_operation& change, consistency_level wanted,
                                                    net::monotonic_time deadline) {
     if (!cell_.can_change_now()) {
-        return apply_when_possible(&change, wanted, deadline);
+        return apply_when_possible(&change, wanted, deadline, false);
     }
     cell_.refresh();
     const consistency_level promised = promised_level();
     const bool is_awaited = !promised.is_local() || !wanted.is_local();
     const bool has_own_delta = apply(change, promised, is_awaited);
+    if (!change.is_modification && !wanted.is_local()) {
+        return apply_again(&change, wanted, deadline);
+    }
     return is_awaited
                ? pending_update(confirm(cell_.home().receipt(), has_own_delta, promised, wanted, deadline))
                : std::nullopt;
 }
 
 net::task<result<>> store_backend::apply_when_possible(field_operation* change, consistency_level wanted,
-                                                       net::monotonic_time deadline) {
+                                                       net::monotonic_time deadline, bool is_fresh) {
     const consistency_level promised = promised_level();
     bool has_own_delta = false;
     const std::function<void()> step = [&] {
@@ -54,7 +57,16 @@ net::task<result<>> store_backend::apply_when_possible(field_operation* change, 
     if (!applied) {
         co_return applied;
     }
+    if (!change->is_modification && !wanted.is_local() && !is_fresh) {
+        co_return co_await apply_again(change, wanted, deadline);
+    }
     co_return co_await confirm(applied.value, has_own_delta, promised, wanted, deadline);
+}
+
+net::task<result<>> store_backend::apply_again(field_operation* change, consistency_level wanted,
+                                               net::monotonic_time deadline) {
+    co_await cell_.until_loaded(deadline, wanted);
+    co_return co_await apply_when_possible(change, wanted, deadline, true);
 }
 
 net::task<result<>> store_backend::confirm(write_receipt written, bool has_own_delta,

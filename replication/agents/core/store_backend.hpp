@@ -32,8 +32,13 @@ private:
     [[nodiscard]] consistency_level promised_level() const noexcept;
     /// Changes a cell that is here. Returns the result of field_cell::apply().
     [[nodiscard]] bool apply(field_operation& change, consistency_level promised, bool is_awaited);
+    /// `is_fresh` is true if the cell has been read at the level `wanted`.
     [[nodiscard]] net::task<result<>> apply_when_possible(field_operation* change, consistency_level wanted,
-                                                          net::monotonic_time deadline);
+                                                          net::monotonic_time deadline, bool is_fresh);
+    /// Repeats an update that has changed nothing, on a value that meets its level. On a stale one, the update may
+    /// wrongly have found its work done.
+    [[nodiscard]] net::task<result<>> apply_again(field_operation* change, consistency_level wanted,
+                                                  net::monotonic_time deadline);
     [[nodiscard]] net::task<result<>> confirm(write_receipt written, bool has_own_delta,
                                               consistency_level promised, consistency_level wanted,
                                               net::monotonic_time deadline);

@@ -33,7 +33,7 @@ struct register_write {
     written_value value;
 
     /// Returns the dots of this write and of those that led to it; an empty clock if it has no history.
-    [[nodiscard]] crdt::version_vector clock() const {
+    [[nodiscard]] crdt::version_vector full_clock() const {
         crdt::version_vector all = value.history().seen;
         all.advance(by.replica, value.past != nullptr ? by.counter : 0);
         return all;
@@ -124,7 +124,7 @@ void remember(std::vector<value_version>& versions, const value_version& seen) {
         return made;
     }
     for (const register_write& each : continues ? writes : writes.first(0)) {
-        remember(made.ancestors, {each.value.writer, each.clock(), each.value.bytes});
+        remember(made.ancestors, {each.value.writer, each.full_clock(), each.value.bytes});
         for (const value_version& earlier : each.value.history().ancestors) {
             remember(made.ancestors, earlier);
         }
@@ -169,7 +169,7 @@ decide_between(std::span<const register_write> writes, const value_rules& rules,
     namespace conflict = crdt::conflict;
     std::vector<conflict::sibling<encoded_value>> siblings;
     for (const register_write& each : writes) {
-        siblings.push_back({each.by, each.time, each.clock(), each.value.bytes});
+        siblings.push_back({each.by, each.time, each.full_clock(), each.value.bytes});
     }
     auto about = context_of_field<encoded_value>(key);
     about.siblings = std::move(siblings);

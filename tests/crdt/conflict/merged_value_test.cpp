@@ -304,6 +304,34 @@ BOOST_AUTO_TEST_CASE(claims_are_scaled_once_however_many_writers_see_that) {
     BOOST_TEST(to_string(all.race({{{"a", 2}}}, {{{"a", 3}}}, {{{"a", 4}}})) == "a 5");
 }
 
+BOOST_AUTO_TEST_CASE(the_scaling_of_a_released_claim_does_not_cut_a_new_one) {
+    merging_trio<claims> all(resource_allocation({.available = 12}));
+    all.race({}, {{{"db", 8}}}, {{{"web", 8}}});
+    all.write(0, {{{"web", 6}}});
+    all.write(0, {{{"db", 2}, {"web", 6}}});
+    all.write(1, {{{"db", 6}, {"web", 5}}});
+    BOOST_TEST(to_string(all.exchange()) == "db 2, web 5");
+}
+
+BOOST_AUTO_TEST_CASE(a_rounded_sum_that_stays_as_it_is_does_not_undo_a_removal) {
+    merging_trio all(map_merge({.by_key = {{"sum", counter_merge()}}}));
+    const value merged =
+        all.race(value(value::map()), value(value::map{{"sum", 0.1}}), value(value::map{{"sum", 0.2}}));
+    value::map titled = *merged.as<value::map>();
+    titled["title"] = "tea";
+    all.write(0, value(value::map()));
+    all.write(1, value(titled));
+    BOOST_TEST(to_string(all.exchange()) == "{\"title\": \"tea\"}");
+}
+
+BOOST_AUTO_TEST_CASE(the_writes_of_one_replica_are_never_in_conflict) {
+    merging_trio all(map_merge({.otherwise = first_writer<value>()}));
+    all.join(1, all.write(0, value(value::map{{"owner", 1}})));
+    all.write(0, value(value::map{{"owner", 2}}));
+    all.join(1, all.write(0, value(value::map{{"owner", 3}})));
+    BOOST_TEST(to_string(all.at(1)) == "{\"owner\": 3}");
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::crdt::conflict

@@ -380,6 +380,20 @@ BOOST_AUTO_TEST_CASE(last_writer_wins) {
     BOOST_TEST(race(&contested::last, "early", "late") == "late");
 }
 
+BOOST_AUTO_TEST_CASE(an_update_with_a_level_is_not_skipped_for_a_stale_value) {
+    const auto switch_on = [](std::string& state) {
+        state = "on";
+    };
+    apply(1, on(1).last.set("on", consistency_level::all));
+    for (const node_id id : {1, 2}) {
+        world.clog(machine(id), machine(3));
+        world.after(200ms, [this, id] { world.unclog(machine(id), machine(3)); });
+    }
+    apply(1, on(1).last.set("off", consistency_level::majority));
+    apply(3, on(3).last.update(switch_on, consistency_level::all));
+    BOOST_TEST(value_of(1, on(1).last.read()) == "on");
+}
+
 BOOST_AUTO_TEST_CASE(first_writer_wins) {
     BOOST_TEST(race(&contested::first, "early", "late") == "early");
     BOOST_TEST(race(&contested::first, "a later race", "later still") == "a later race");

@@ -1,5 +1,5 @@
 // Later releases of a program: appended members, conversions, refusals, rollbacks and finalizing.
-#include <phoenix/crdt/conflict/writer_order.hpp>
+#include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/memberwise.hpp>
@@ -347,6 +347,31 @@ BOOST_AUTO_TEST_CASE(a_release_with_another_tier_is_refused_at_the_start_and_los
         const bool is_kept = before != policy::local && before != policy::cache;
         BOOST_TEST(lab.value_of(1, lab.open<one_number>(1).number.read()) == (is_kept ? 5 : 0));
     }
+}
+
+/// The strategy of the next schema.
+crdt::conflict::strategy<crdt::conflict::value> page_strategy;
+
+struct one_page {
+    field<crdt::conflict::value> page{policy::crdt, page_strategy};
+};
+
+BOOST_AUTO_TEST_CASE(a_release_that_would_merge_other_parts_of_a_value_is_refused) {
+    namespace conflict = crdt::conflict;
+    const auto with_strategy = [](const conflict::strategy<conflict::value>& chosen) {
+        return [chosen](schema& kinds) {
+            page_strategy = chosen;
+            kinds.add<one_page>("worker");
+        };
+    };
+    release_lab lab(with_strategy(conflict::map_merge()), true, 1);
+    lab.apply(1, lab.open<one_page>(1).page.set(100, 20s));
+    for (const auto& other : {conflict::last_writer<conflict::value>(),
+                              conflict::map_merge({.by_key = {{"visits", conflict::counter_merge()}}})}) {
+        BOOST_TEST(says(lab.refusal_of(1, with_strategy(other)), {"worker.page", "new name"}));
+    }
+    lab.deploy({1}, with_strategy(conflict::map_merge()));
+    BOOST_TEST((lab.value_of(1, lab.open<one_page>(1).page.read()) == conflict::value(100)));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_without_a_disk_does_not_read_a_field_of_another_tier_as_empty) {
