@@ -2,6 +2,7 @@
 // promises of docs/guides/agents.md.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/result.hpp>
 
