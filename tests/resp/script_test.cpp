@@ -3,6 +3,7 @@
 #include <boost/test/unit_test.hpp>
 
 #include <array>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -46,6 +47,18 @@ constexpr std::string_view start_at_zero = "redis.call('set', KEYS[1], 0, 'EX', 
 constexpr std::string_view start_at_one =
     "if redis.call('pttl', KEYS[1]) > 0 then return redis.call('incr', KEYS[1]) end "
     "redis.call('set', KEYS[1], 1, 'PX', 60000) return 1";
+
+std::string bulk_of(const std::string& text) {
+    return "$" + std::to_string(text.size()) + "\r\n" + text + "\r\n";
+}
+
+void join_all(std::span<scripted> peers) {
+    for (scripted& each : peers) {
+        for (const scripted& other : peers) {
+            each.join(other);
+        }
+    }
+}
 
 } // namespace
 
@@ -251,10 +264,10 @@ BOOST_AUTO_TEST_CASE(django_incr_loses_counts) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(counts_are_exact_if_peers_start_a_window_concurrently) {
+BOOST_AUTO_TEST_CASE(if_peers_start_a_window_concurrently_the_initial_value_counts_once) {
     executor_options options = with_limits();
     options.strict_nx = true;
-    for (const std::string_view hit : {start_at_zero, start_at_one}) {
+    for (const auto& [hit, total] : text_pairs{{start_at_zero, "6"}, {start_at_one, "4"}}) {
         std::array peers{scripted(options, 1), scripted(options, 2), scripted(options, 3)};
         for (int window = 0; window < 3; ++window) {
             for (scripted& each : peers) {
@@ -262,14 +275,65 @@ BOOST_AUTO_TEST_CASE(counts_are_exact_if_peers_start_a_window_concurrently) {
                 BOOST_TEST(each.eval(hit) == ":1\r\n");
                 BOOST_TEST(each.eval(hit) == ":2\r\n");
             }
+            join_all(peers);
             for (scripted& each : peers) {
-                for (const scripted& other : peers) {
-                    each.join(other);
-                }
-                BOOST_TEST(each({"GET", "k"}) == "$1\r\n6\r\n");
+                BOOST_TEST(each({"GET", "k"}) == bulk_of(std::string(total)));
                 BOOST_TEST(each({"TTL", "k"}) == ":60\r\n");
             }
         }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_set_on_a_missing_key_stores_its_integer_and_all_increments_count) {
+    std::array peers{scripted(with_limits(), 1), scripted(with_limits(), 2), scripted(with_limits(), 3)};
+    // Each round finds the key that the previous one has left to expire.
+    for (const std::string write :
+         {"'set', 'k', n", "'set', 'k', n, 'EX', 9", "'set', 'k', n, 'NX', 'PX', 9000",
+          "'set', 'k', n, 'GET'", "'set', 'k', n, 'KEEPTTL'", "'setnx', 'k', n", "'setex', 'k', 9, n",
+          "'psetex', 'k', 9000, n"}) {
+        const std::string source = "local n = ARGV[1] redis.call(" + write + ") return 1";
+        for (const std::int64_t number :
+             {0LL, 1LL, 42LL, -7LL, 1'800'000'000LL, -9'000'000'000'000'000'000LL}) {
+            BOOST_TEST_INFO_SCOPE(write << " with " << number);
+            for (scripted& each : peers) {
+                each.clock.time += 9000;
+                BOOST_TEST(each({"EVAL", source, "1", "k", std::to_string(number)}) == ":1\r\n");
+                BOOST_TEST(each({"INCRBY", "k", "10"}) == ":" + std::to_string(number + 10) + "\r\n");
+            }
+            join_all(peers);
+            peers[1]({"DECR", "k"});
+            peers[2]({"EXPIRE", "k", "9"});
+            join_all(peers);
+            for (scripted& each : peers) {
+                BOOST_TEST(each({"GET", "k"}) == bulk_of(std::to_string(number + 29)));
+            }
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(of_different_initial_values_one_counts) {
+    std::array peers{scripted(with_limits(), 1), scripted(with_limits(), 2)};
+    peers[0].eval("redis.call('set', 'k', 100) redis.call('incr', 'k')");
+    peers[1].eval("redis.call('set', 'k', 200) redis.call('incr', 'k')");
+    join_all(peers);
+    const std::string value = peers[0]({"GET", "k"});
+    BOOST_TEST((value == bulk_of("102") || value == bulk_of("202")), value);
+    BOOST_TEST(peers[1]({"GET", "k"}) == value);
+}
+
+BOOST_AUTO_TEST_CASE(an_initial_value_may_exceed_64_bits) {
+    scripted peer;
+    peer.eval("redis.call('set', 'k', '-99999999999999999999')");
+    BOOST_TEST(peer({"GET", "k"}) == bulk_of("-99999999999999999999"));
+}
+
+BOOST_AUTO_TEST_CASE(a_script_does_not_overwrite_an_integer_that_has_no_deadline) {
+    for (const std::string_view create : {"SET", "INCRBY"}) {
+        scripted peer;
+        peer({create, "k", "5"});
+        peer.expect_error(start_at_one, "--script-overwrite-prefix");
+        BOOST_TEST(peer.eval("return redis.call('setnx', 'k', 7)") == ":0\r\n");
+        BOOST_TEST(peer({"GET", "k"}) == bulk_of("5"));
     }
 }
 
@@ -280,15 +344,33 @@ BOOST_AUTO_TEST_CASE(a_refund_after_the_window_does_not_block_a_limiter) {
     BOOST_TEST(peer.eval(start_at_one) == ":2\r\n");
 }
 
+BOOST_AUTO_TEST_CASE(a_script_that_has_had_an_effect_does_not_invite_a_retry) {
+    scripted peer;
+    peer.objects.set_wall_clock([&] { return peer.clock.time * 1000; });
+    peer({"SET", "k", "5", "EX", "10"});
+    peer.objects.deadlines().set_trust(replication::time_trust::provisional);
+    peer.clock.time += 20'000;
+    peer.expect_error("redis.call('get', 'total') redis.call('incr', 'k')", "-TRYAGAIN ");
+    peer.expect_error("redis.call('incr', 'total') redis.call('incr', 'k')", "-UNKNOWN ");
+    BOOST_TEST(peer({"GET", "total"}) == bulk_of("1"));
+}
+
+BOOST_AUTO_TEST_CASE(strict_nx_refuses_a_lock_whose_token_is_an_integer) {
+    executor_options options = with_limits();
+    options.strict_nx = true;
+    scripted(options).expect_error("redis.call('set', 'k', 7, 'NX', 'PX', 100)", "--consensus-prefix");
+}
+
 BOOST_AUTO_TEST_CASE(locks_and_overwrites_need_one_of_two_flags) {
     executor_options options = with_limits();
     options.script_overwrite_prefixes = key_prefixes(std::vector<std::string>{"k"});
     scripted careful;
     scripted lenient(options);
     careful({"SET", "known", "1", "EX", "9"});
-    for (const std::string write : {"'set', 'k', 'me', 'NX', 'PX', 100", "'set', 'k', 1, 'NX', 'PX', 100",
-                                    "'setnx', 'k', 7", "'set', 'k', 1700000000", "'setex', 'known', 9, 2",
-                                    "'mset', 'k', 1", "'del', 'k'", "'hset', 'k', 'f', 1"}) {
+    for (const std::string write :
+         {"'set', 'k', 'me', 'NX', 'PX', 100", "'setnx', 'k', 'me'", "'set', 'k', 1.5", "'set', 'k', '-'",
+          "'set', 'k', '07'", "'set', 'k', 1, 'XX'", "'setex', 'known', 9, 2", "'mset', 'k', 1", "'del', 'k'",
+          "'hset', 'k', 'f', 1"}) {
         const std::string source = "redis.call(" + write + ") return 1";
         careful.expect_error(source, "--consensus-prefix");
         careful.expect_error(source, "--script-overwrite-prefix");

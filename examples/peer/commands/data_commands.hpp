@@ -182,7 +182,7 @@ void run_set(Call& c) {
     const string_options options(c.arguments, string_options::command_kind::set);
     const std::uint64_t deadline = options.unit ? deadline_argument(c, options.time, *options.unit) : never;
     if constexpr (Call::is_ordinary) {
-        // A script that sets 0 starts a counter.
+        // Limiters start their windows with a script that sets 0, and must work under --strict-nx.
         if (options.only_new && options.unit && !(c.client.runs_script && c[2] == "0")) {
             c.owner.check_lock_attempt(c[1]);
         }

@@ -7,7 +7,7 @@
 
 #include <algorithm>
 #include <array>
-#include <vector>
+#include <string>
 
 namespace resp {
 
@@ -18,8 +18,12 @@ constexpr auto merging_writes =
     std::to_array<std::string_view>({"incr", "incrby", "decr", "decrby", "hincrby", "sadd", "expire",
                                      "pexpire", "expireat", "pexpireat", "persist", "getex"});
 
-/// A larger integer is more likely a timestamp or the token of a lock than a count, and must not be added to others.
-constexpr std::int64_t initial_count_max = 1'000'000;
+/// True for an integer of any size, in the form that INCR accepts.
+[[nodiscard]] bool is_integer_text(std::string_view text) noexcept {
+    const std::string_view digits = text.substr(text.starts_with('-') ? 1 : 0);
+    return text == "0" || (!digits.empty() && digits.front() != '0' &&
+                           digits.find_first_not_of("0123456789") == std::string_view::npos);
+}
 
 class ordinary_host final : public script_host {
 public:
@@ -31,16 +35,27 @@ public:
             refuse("ERR a script can use consensus keys only if it declares at least one in KEYS, and no "
                    "ordinary key");
         }
-        if (!what.has(command_flag::write) ||
-            std::ranges::find(merging_writes, what.name) != merging_writes.end() ||
-            what.handler == refuse_ordinary || may_overwrite(what, request)) {
-            run_.run_scripted(client_, what, request, reply);
-        } else if (!try_to_start_counter(what, request, reply)) {
+        const bool writes = what.has(command_flag::write);
+        if (writes && std::ranges::find(merging_writes, what.name) == merging_writes.end() &&
+            what.handler != refuse_ordinary && !may_overwrite(what, request) &&
+            !creates_integer(what, request)) {
             refuse(fmt::format(
                 "ERR a script cannot use '{}' like this on ordinary keys, since another peer may write "
                 "them at the same time. For a lock, add the key's prefix to --consensus-prefix. If the "
                 "last write may win, add it to --script-overwrite-prefix. The key is {}",
                 what.name, quote_key(request[1].substr(0, 128))));
+        }
+        run_.run_scripted(client_, what, request, reply);
+        std::string_view answer = reply.bytes();
+        if (!answer.starts_with('-')) {
+            has_effect_ = has_effect_ || writes || what.name.ends_with("publish");
+        } else if (has_effect_ && (answer.starts_with("-TRYAGAIN ") || answer.starts_with("-LOADING "))) {
+            // Clients repeat a request after these errors, which would also repeat the script's earlier effects.
+            answer.remove_suffix(2);
+            const std::string error = fmt::format("UNKNOWN the script may have been applied in part:{}",
+                                                  answer.substr(answer.find(' ')));
+            reply.clear();
+            reply.error(error);
         }
     }
 
@@ -59,61 +74,36 @@ private:
         return true;
     }
 
-    /// Runs the request if it initializes a counter. Otherwise returns false.
-    [[nodiscard]] bool try_to_start_counter(const command& what, std::span<const std::string_view> request,
-                                            reply_writer& reply) {
-        const bool is_setex = what.name == "setex" || what.name == "psetex";
-        const std::size_t position = is_setex || what.name == "hsetnx" ? 3 : 2;
-        bool only_new = what.name == "setnx" || what.name == "hsetnx";
-        bool expires = is_setex;
-        if (what.name == "set") {
-            const string_options options(request, string_options::command_kind::set);
-            if (options.only_known || options.gets) {
-                return false;
-            }
-            only_new = options.only_new;
-            expires = options.unit.has_value();
-        } else if (!is_setex && !only_new) {
+    /// True if the request stores an integer where there is no value yet. Such writes merge without a special rule: of
+    /// concurrent ones, one counts, and so do the increments that follow any of them (redis_value.hpp).
+    [[nodiscard]] bool creates_integer(const command& what, std::span<const std::string_view> request) const {
+        if (what.name == "setnx" || what.name == "hsetnx") {
+            return is_integer_text(request.back());
+        }
+        if (what.name == "setex" || what.name == "psetex") {
+            return is_integer_text(request[3]) && is_unstarted(request[1], true);
+        }
+        if (what.name != "set") {
             return false;
         }
-        const std::optional<std::int64_t> count = parse_integer(request[position]);
-        // NX with another value than 0 is the usual way to take a lock.
-        const std::int64_t count_max = only_new ? 0 : initial_count_max;
-        if (!count || *count > count_max || *count < -count_max ||
-            !(only_new || is_unstarted(request[1], expires))) {
-            return false;
-        }
-        *count == 0 ? run_.run_scripted(client_, what, request, reply)
-                    : set_as_increment(what, request, position, reply);
-        return true;
+        const string_options options(request, string_options::command_kind::set);
+        return is_integer_text(request[2]) && !options.only_known &&
+               (options.only_new || is_unstarted(request[1], options.unit.has_value()));
     }
 
-    /// True if the key is missing, or is a counter that now gets its first deadline. A limiter leaves such a counter
-    /// behind if it takes back a hit after its window has ended.
+    /// True if the key is missing, or was decremented and now gets its first deadline. A limiter leaves such a key
+    /// behind if it takes back a hit after its window has ended. A refusal would then block that key for ever.
     [[nodiscard]] bool is_unstarted(std::string_view key, bool expires) const {
         const redis_value* const found = run_.keys().find(key);
         return type_of(found) == redis_value::type::none ||
                (expires && found->deadline() == never && found->visible() == redis_value::type::string &&
-                found->string().number());
-    }
-
-    /// Sets the key to 0, and adds the argument at `position`. Of concurrent SETs only one counts, but all increments do.
-    void set_as_increment(const command& what, std::span<const std::string_view> request,
-                          std::size_t position, reply_writer& reply) {
-        std::vector<std::string_view> set_zero(request.begin(), request.end());
-        set_zero[position] = "0";
-        run_.run_scripted(client_, what, set_zero, reply);
-        // The key is missing if its deadline has passed.
-        if (reply.bytes().starts_with('-') ||
-            type_of(run_.keys().find(request[1])) == redis_value::type::none) {
-            return;
-        }
-        const std::int64_t count = integer_argument(request[position]);
-        call{{request, reply}, run_, client_}.add({.amount = count, .sum = count, .is_new = false});
+                found->string().is_decremented());
     }
 
     executor& run_;
     client_state& client_;
+    /// True once the script has written or published.
+    bool has_effect_ = false;
 };
 
 } // namespace

@@ -72,6 +72,11 @@ public:
 
     [[nodiscard]] bool exists() const noexcept { return written_ != nullptr || counted_ != nullptr; }
 
+    /// True if the value includes decrements.
+    [[nodiscard]] bool is_decremented() const noexcept {
+        return counted_ != nullptr && counted_->has_decrements();
+    }
+
     /// Returns the sum of the register and the counter, clamped to the range of std::int64_t. A missing register
     /// counts as 0. Returns nothing if the register is not an integer.
     [[nodiscard]] std::optional<std::int64_t> number() const noexcept;
