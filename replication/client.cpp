@@ -53,6 +53,10 @@ change_feed& client::changes() noexcept {
     return impl_->changes();
 }
 
+void client::expect_followed(const object_type& type, const std::string& key) const {
+    impl_->expect_followed(type, key);
+}
+
 std::uint64_t client::cluster_time() const noexcept {
     return impl_->cluster_time();
 }

@@ -165,6 +165,8 @@ private:
 
     [[nodiscard]] net::task<result<>> write(codec::client_write message, const client_write_options& options);
     [[nodiscard]] change_feed& changes() noexcept;
+    /// Throws if the copy would lack this object even if it existed.
+    void expect_followed(const object_type& type, const std::string& key) const;
 
     std::unique_ptr<detail::client_impl> impl_;
 };
@@ -182,10 +184,14 @@ public:
     [[nodiscard]] const std::string& key() const noexcept { return key_; }
 
     /// Returns the state in the copy; bottom if the object is missing or has expired. Valid until the caller is
-    /// suspended.
+    /// suspended. Throws errc::invalid_request for a key outside the selection of client_options, and
+    /// errc::unsupported_type if the member that has sent the copy does not know the type.
     [[nodiscard]] const value_type& read() const {
         static const value_type bottom;
         const stored_object* const found = owner_->objects().find_object(*type_, key_);
+        if (found == nullptr) {
+            owner_->expect_followed(*type_, key_);
+        }
         const std::uint64_t now = owner_->cluster_time();
         if (found == nullptr || found->is_expired(now)) {
             return bottom;

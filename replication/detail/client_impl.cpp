@@ -8,6 +8,7 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
 #include <phoenix/replication/detail/upgrade_coordinator.hpp>
@@ -58,21 +59,6 @@ void set_client_level(codec::client_write& message, consistency_level wanted, ne
         break;
     }
     return {};
-}
-
-/// The objects of such a type would otherwise look empty without any explanation.
-void warn_of_unknown_types(net::loop& loop, const type_registry& types, const session_peer& member) {
-    const std::vector<std::uint64_t>& known = member.capabilities.types;
-    for (const auto& type : types.all()) {
-        if (!std::ranges::binary_search(known, type->id()) &&
-            !std::ranges::binary_search(known, type->previous_id())) {
-            loop.log(net::log_level::warning, client_component, "type_unknown_to_member",
-                     fmt::format("node {} does not know the type \"{}\", so its objects read as empty: "
-                                 "compare the names and versions of the types",
-                                 member.replica.node, type->name()),
-                     {{"peer", member.replica.node}, {"type", type->name()}});
-        }
-    }
 }
 
 } // namespace
@@ -180,7 +166,6 @@ net::task<> client_impl::run_link(net::endpoint address) {
     }
     session link(loop_, session_id{}, std::move(stream), *met.welcomed, handshake::side::dialer,
                  address.to_string(), options_.session);
-    warn_of_unknown_types(loop_, types_, link.peer());
     copy_.begin();
     link_ = &link;
     const scope_exit at_end([this] { end_link(); });
@@ -286,8 +271,47 @@ void client_impl::receive_objects(codec::client_objects message) {
     link_->send(codec::encode(codec::client_ack{++received_frames_}));
     if (!was_complete && copy_.is_complete()) {
         ++status_.copies;
+        record_unknown_types();
         send_queued();
         progress_.notify();
+    }
+}
+
+void client_impl::record_unknown_types() {
+    unknown_types_.clear();
+    const session_peer& member = link_->peer();
+    const std::vector<std::uint64_t>& known = member.capabilities.types;
+    for (const auto& type : types_.all()) {
+        if (!std::ranges::binary_search(known, type->id()) &&
+            !std::ranges::binary_search(known, type->previous_id())) {
+            unknown_types_.push_back(type.get());
+            loop_.log(net::log_level::warning, client_component, "type_unknown_to_member",
+                      fmt::format("node {} does not know the type \"{}\", so its objects cannot be read: "
+                                  "compare the names and versions of the types",
+                                  member.replica.node, type->name()),
+                      {{"peer", member.replica.node}, {"type", type->name()}});
+        }
+    }
+}
+
+void client_impl::expect_followed(const object_type& type, const std::string& key) const {
+    if (std::ranges::count(unknown_types_, &type) > 0) {
+        throw_error(
+            errc::unsupported_type,
+            fmt::format("reading {}: expected a type that the member knows, found \"{}\": compare the names "
+                        "and versions of the types",
+                        quote_key(key), type.name()));
+    }
+    const auto is_prefix = [&](const std::string& each) {
+        return key.starts_with(each);
+    };
+    if (!options_.space.empty() && std::ranges::find(options_.keys, key) == options_.keys.end() &&
+        std::ranges::none_of(options_.prefixes, is_prefix)) {
+        throw_error(
+            errc::invalid_request,
+            fmt::format("reading an object: expected a key that the client follows, found {}: add it to "
+                        "client_options::keys or prefixes",
+                        quote_key(key)));
     }
 }
 

@@ -21,6 +21,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 namespace phoenix::replication::detail {
 
@@ -46,6 +47,7 @@ public:
     void replace_credentials(const net::tls_credentials& credentials);
     [[nodiscard]] std::uint64_t cluster_time() const noexcept;
     [[nodiscard]] client_status status() const;
+    void expect_followed(const object_type& type, const std::string& key) const;
 
 private:
     enum class phase : std::uint8_t { created, running, ended };
@@ -74,6 +76,8 @@ private:
     [[nodiscard]] net::task<> compare();
     [[nodiscard]] net::task<> tidy_copy();
     void end_link() noexcept;
+    /// Sets `unknown_types_` for the present link, and logs them.
+    void record_unknown_types();
     /// Rethrows a cancellation.
     void record_failure(const std::string& address, const std::exception_ptr& failure);
     void receive_objects(codec::client_objects message);
@@ -104,6 +108,8 @@ private:
     mesh_counters counters_;
     handshaker handshaker_;
     client_copy copy_;
+    /// The types that the sender of the last complete copy does not know.
+    std::vector<const object_type*> unknown_types_;
     notifier subscribers_;
     phase phase_ = phase::created;
     /// Has only the counters and the last failure.

@@ -22,6 +22,7 @@
 #include <random>
 #include <set>
 #include <string>
+#include <tuple>
 
 namespace phoenix::replication::testing {
 
@@ -577,7 +578,7 @@ BOOST_AUTO_TEST_CASE(a_client_stays_outside_a_raft_managed_list_and_leaves_a_for
     BOOST_TEST(!guest->status().is_current);
 }
 
-BOOST_AUTO_TEST_CASE(a_client_warns_of_a_type_that_its_member_does_not_know) {
+BOOST_AUTO_TEST_CASE(a_type_that_the_member_does_not_know_is_not_read_as_empty) {
     client_lab lab;
     type_registry types;
     types.add<words>("sett");
@@ -586,6 +587,12 @@ BOOST_AUTO_TEST_CASE(a_client_warns_of_a_type_that_its_member_does_not_know) {
     guest.catch_up();
     BOOST_TEST(guest.said.find("does not know the type \"sett\"") != std::string::npos);
     BOOST_TEST(guest.said.find("visits") == std::string::npos);
+    const auto is_unsupported = [](const std::system_error& e) {
+        return e.code() == errc::unsupported_type;
+    };
+    BOOST_CHECK_EXCEPTION(std::ignore = guest->open<words>("shelf").read(), std::system_error,
+                          is_unsupported);
+    BOOST_TEST(guest->open<visits>("missing")->value() == 0);
 }
 
 BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behind) {
