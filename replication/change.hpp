@@ -11,6 +11,7 @@
 
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/replication/core/subscription.hpp>
+#include <phoenix/replication/shard/store/type_registry.hpp>
 #include <phoenix/replication/shard/store/typed_object.hpp>
 
 #include <cstdint>
@@ -56,11 +57,14 @@ struct change {
     /// Returns the object's state; null if the state is not a `T`. Ignores the deadline.
     template <class T>
     [[nodiscard]] const T* state() const noexcept {
-        const auto* const typed = dynamic_cast<const typed_object<stored_type<T>>*>(&object);
+        if (object.is_packed() || !object.type().is<stored_type<T>>()) {
+            return nullptr;
+        }
+        const stored_type<T>& stored = typed_object<stored_type<T>>::from(object).state();
         if constexpr (std::is_same_v<stored_type<T>, T>) {
-            return typed != nullptr ? &typed->state() : nullptr;
+            return &stored;
         } else {
-            return typed != nullptr ? &typed->state().value() : nullptr;
+            return &stored.value();
         }
     }
 };

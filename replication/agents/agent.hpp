@@ -1,7 +1,7 @@
 // The state of one agent: a struct of fields, connected to a node.
 //
 //   agent<worker_state> state = node.open_agent<worker_state>("worker-7");
-//   const result<> done = co_await state.region.set("north");
+//   co_await or_throw(state.region.set("north"));
 //   const result<snapshot<worker_state>> seen = co_await state.snapshot();
 //   if (seen) { std::cout << seen.value[&worker_state::region]; }
 //
@@ -89,9 +89,11 @@ class agent : public State {
 public:
     /// Use node::open_agent().
     agent(agent_service& owner, std::string_view id)
-        : agent(std::static_pointer_cast<const State>(owner.layout_of(typeid(State)))) {
+        : agent(std::static_pointer_cast<const State>(
+              owner.layout_of(replication::detail::cpp_type_of<State>()))) {
         for_each_field([&](field_base& member, std::size_t index) {
-            detail::field_access::slot(member) = owner.open_slot(typeid(State), index, id);
+            detail::field_access::slot(member) =
+                owner.open_slot(replication::detail::cpp_type_of<State>(), index, id);
         });
     }
 

@@ -1,8 +1,10 @@
 // The administration of all agents of a node.
 //
 //   const result<agent_page> page = co_await node.agents().list<worker_state>("eu-");
+//   page.throw_if_failed();
 //   const std::vector<field_conflict> open = co_await node.agents().conflicts();
 //   const auto resolved = co_await node.agents().resolve(open.front(), 0);
+//   resolved.throw_if_failed();
 //
 // The service belongs to its node. Use it only on the loop's thread.
 #pragma once
@@ -11,6 +13,7 @@
 #include <phoenix/replication/admin/field_conflict.hpp>
 #include <phoenix/replication/agents/cache/cache_status.hpp>
 #include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/core/reflection.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/result.hpp>
 
@@ -18,7 +21,6 @@
 #include <memory>
 #include <string>
 #include <string_view>
-#include <typeindex>
 #include <vector>
 
 namespace phoenix::replication::agents {
@@ -54,7 +56,8 @@ public:
     list(std::string_view prefix = {}, std::string_view cursor = {}, std::size_t limit = 10'000,
          const consistency_level& wanted = consistency_level::local,
          net::nanoseconds timeout = raft::default_timeout) {
-        return list_ids(typeid(State), std::string(prefix), std::string(cursor), limit, wanted, timeout);
+        return list_ids(replication::detail::cpp_type_of<State>(), std::string(prefix), std::string(cursor),
+                        limit, wanted, timeout);
     }
 
     /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. Throws like
@@ -76,15 +79,16 @@ private:
     template <class State>
     friend class agent;
 
-    [[nodiscard]] virtual net::task<result<agent_page>> list_ids(std::type_index state, std::string prefix,
-                                                                 std::string cursor, std::size_t limit,
-                                                                 consistency_level wanted,
+    [[nodiscard]] virtual net::task<result<agent_page>> list_ids(replication::detail::cpp_type state,
+                                                                 std::string prefix, std::string cursor,
+                                                                 std::size_t limit, consistency_level wanted,
                                                                  net::nanoseconds timeout) = 0;
 
     /// Both throw like node::open_agent(). `index` is the position of a field in the struct.
-    [[nodiscard]] virtual std::shared_ptr<const void> layout_of(std::type_index state) const = 0;
+    [[nodiscard]] virtual std::shared_ptr<const void>
+    layout_of(replication::detail::cpp_type state) const = 0;
     [[nodiscard]] virtual std::shared_ptr<detail::field_slot>
-    open_slot(std::type_index state, std::size_t index, std::string_view id) = 0;
+    open_slot(replication::detail::cpp_type state, std::size_t index, std::string_view id) = 0;
 };
 
 } // namespace phoenix::replication::agents

@@ -20,7 +20,7 @@ constexpr std::size_t kind_bytes_max = 64;
 
 } // namespace
 
-void schema::check_kind(const std::string& name, std::type_index type) const {
+void schema::check_kind(const std::string& name, replication::detail::cpp_type type) const {
     constexpr std::string_view allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
     if (name.empty() || name.size() > kind_bytes_max ||
         name.find_first_not_of(allowed) != std::string::npos) {
@@ -39,7 +39,7 @@ void schema::check_kind(const std::string& name, std::type_index type) const {
     }
 }
 
-const schema::kind& schema::kind_of(std::type_index type) const {
+const schema::kind& schema::kind_of(replication::detail::cpp_type type) const {
     const auto found = std::ranges::find(kinds_, type, &kind::type);
     if (found == kinds_.end()) {
         throw_error(errc::unknown_type,

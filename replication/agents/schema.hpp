@@ -33,7 +33,6 @@
 #include <span>
 #include <string>
 #include <type_traits>
-#include <typeindex>
 #include <utility>
 #include <vector>
 
@@ -60,7 +59,7 @@ class schema {
 public:
     struct kind {
         std::string name;
-        std::type_index type;
+        replication::detail::cpp_type type;
         /// The position of the kind's first field in fields().
         std::size_t first_field = 0;
         /// An instance of the struct, whose fields belong to no agent.
@@ -77,19 +76,19 @@ public:
     schema& add(const std::string& name, std::initializer_list<field_version<State>> versions = {}) {
         static_assert(std::is_aggregate_v<State>,
                       "a state must be a plain struct of fields, without constructors or private members");
-        check_kind(name, typeid(State));
+        check_kind(name, replication::detail::cpp_type_of<State>());
         // With `new State{}`, g++ 14 and newer would report an impossible policy without its advice.
         const std::shared_ptr<State> layout(new State(State{}));
         const std::size_t first = fields_.size();
         [&]<std::size_t... Index>(std::index_sequence<Index...>) {
             (add_field<State, Index>(name, boost::pfr::get<Index>(*layout), *layout, versions), ...);
         }(std::make_index_sequence<detail::member_count<State>()>());
-        kinds_.push_back({name, typeid(State), first, layout});
+        kinds_.push_back({name, replication::detail::cpp_type_of<State>(), first, layout});
         return *this;
     }
 
     /// Throws errc::unknown_type if the struct was not added.
-    [[nodiscard]] const kind& kind_of(std::type_index type) const;
+    [[nodiscard]] const kind& kind_of(replication::detail::cpp_type type) const;
 
     /// Returns null if there is no field with this name, such as "worker.settings".
     [[nodiscard]] const detail::field_definition* find_field(std::string_view name) const noexcept;
@@ -118,7 +117,7 @@ private:
         }
     }
 
-    void check_kind(const std::string& name, std::type_index type) const;
+    void check_kind(const std::string& name, replication::detail::cpp_type type) const;
     void insert(std::string name, const field_base& member, detail::field_traits traits,
                 void (*define)(detail::field_definition&), const detail::any_field_version* version);
 

@@ -2,7 +2,45 @@
 
 #include <fmt/format.h>
 
+#include <cstdlib>
+#include <memory>
+#include <tuple>
+
+#include <cxxabi.h>
+
 namespace phoenix::replication::detail {
+
+namespace {
+
+/// True if another source file may have a different type of this name. Such a name involves an anonymous namespace, a
+/// function's scope, an unnamed type ("$_0" for clang, "._anon_0" for g++), or the address of something that may be static.
+[[nodiscard]] bool may_be_local(const std::type_info& type) {
+    const auto release = [](char* text) {
+        std::free(text); // NOLINT(cppcoreguidelines-no-malloc): the demangler allocates with malloc()
+    };
+    const std::unique_ptr<char, decltype(release)> text(
+        abi::__cxa_demangle(type.name(), nullptr, nullptr, nullptr));
+    if (text == nullptr) {
+        return true;
+    }
+    const std::string_view name = text.get();
+    return name.find(")::") != std::string_view::npos || name.find_first_of("$.{&") != std::string_view::npos;
+}
+
+} // namespace
+
+cpp_type identify(const std::type_info& type, std::size_t bytes, const std::string& shape) {
+    // The lowest bit keeps addresses and hashes apart.
+    if (may_be_local(type)) {
+        return cpp_type{reinterpret_cast<std::uintptr_t>(&type)};
+    }
+    // A second copy of Phoenix has its own error categories and thread-local state, so it must not use the nodes of
+    // this one. Its types get other identities, which turns that mistake into an error.
+    static constinit char this_copy = 0;
+    const std::uint64_t copy = reinterpret_cast<std::uintptr_t>(&this_copy);
+    return cpp_type{
+        crdt::bytes_hash(std::tuple(copy, std::string(type.name()), std::uint64_t{bytes}, shape)) | 1U};
+}
 
 std::string last_identifier(std::string_view signature) {
     constexpr std::string_view start = "Named = ";

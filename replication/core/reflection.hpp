@@ -13,13 +13,30 @@
 
 #include <concepts>
 #include <cstddef>
+#include <cstdint>
 #include <initializer_list>
 #include <string>
 #include <string_view>
 #include <type_traits>
+#include <typeinfo>
 #include <utility>
 
 namespace phoenix::replication::detail {
+
+/// The identity of a C++ type in this process, which is the same in all shared libraries that use one copy of Phoenix.
+///
+/// The address of a variable would not do, since a library with hidden symbols has its own variables. Neither would
+/// std::type_index: libc++ compares addresses, and libstdc++ confuses the types that clang finds in anonymous namespaces.
+enum class cpp_type : std::uint64_t {};
+
+/// Libraries with hidden symbols may use one name for different types, so the size and the shape must agree as well.
+[[nodiscard]] cpp_type identify(const std::type_info& type, std::size_t bytes, const std::string& shape = {});
+
+template <class T>
+[[nodiscard]] cpp_type cpp_type_of() {
+    static const cpp_type identity = identify(typeid(T), sizeof(T));
+    return identity;
+}
 
 /// Returns the last identifier of the first template argument in a __PRETTY_FUNCTION__, ignoring nested arguments.
 [[nodiscard]] std::string last_identifier(std::string_view signature);

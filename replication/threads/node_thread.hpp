@@ -5,14 +5,17 @@
 //   const auto flags = node.view_of<map<std::string, bool>>("flags");
 //   // on any thread:
 //   const bool is_known = flags->contains("dark");                                       // see view.hpp
-//   const result<> counted = node.increment("hits");                                     // does not wait
-//   const result<> queued = node.update<map<std::string, bool>>("flags", [](auto map) { map.put("dark", true); });
-//   const result<> flushed = node.flush();                                               // `flags` shows it now
+//   node.increment("hits").throw_if_failed();                                            // does not wait
+//   node.update<map<std::string, bool>>("flags", [](auto map) { map.put("dark", true); }).throw_if_failed();
+//   node.flush().throw_if_failed();                                                      // `flags` shows it now
 //   const node_status status = node.call([](replication::node& n) { return n.status(); }).get();
 //
 // All member functions but the destructor are thread-safe. Those that block throw errc::invalid_request on the node's
 // own thread. The calls and writes of one thread begin in order, but an increment may be overtaken by later ones of
 // them, unless flush() comes between. docs/guides/threads.md is the guide. Link phoenix::threads.
+//
+// A forked child lacks the node's thread. There, writes, flush(), calls, views and all functions that block fail with
+// net::errc::loop_after_fork. The child may destroy the object, which does not affect the parent.
 #pragma once
 
 #include <phoenix/net/loop_options.hpp>

@@ -1,6 +1,9 @@
 #include <phoenix/replication/threads/view.hpp>
 
+#include <phoenix/net/error.hpp>
+
 #include <chrono>
+#include <system_error>
 
 namespace phoenix::replication::detail {
 
@@ -40,6 +43,18 @@ void hazard_table::collect(std::vector<const view_copy*>& announced) const {
             }
         }
     }
+}
+
+result<> forked_refusal() {
+    return result<>::rejected(
+        net::errc::loop_after_fork,
+        "this node_thread belongs to the parent process, and a forked child lacks its thread: "
+        "create the node_thread and its views after fork");
+}
+
+void throw_forked() {
+    const result<> refusal = forked_refusal();
+    throw std::system_error(refusal.error, refusal.reason);
 }
 
 std::uint64_t view_state::now() const noexcept {

@@ -9,7 +9,7 @@
 //
 // A view shows a state that its node has had, usually less than a millisecond ago, and never returns to an earlier one.
 // Expired objects read as empty from their deadline on. Copies of a view are cheap, and share its data. A view may
-// outlive its node, and then keeps the last state.
+// outlive its node, and then keeps the last state. In a forked child, a read throws net::errc::loop_after_fork.
 //
 // A view has two copies of its objects. Readers use one, while a background thread updates the other. A reader that
 // keeps its pin for long makes that thread build a further copy, but holds up neither the node nor other readers.
@@ -17,6 +17,8 @@
 #pragma once
 
 #include <phoenix/crdt/core/key_hash.hpp>
+#include <phoenix/net/core/fork_mark.hpp>
+#include <phoenix/replication/result.hpp>
 #include <phoenix/replication/shard/store/object_patch.hpp>
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -107,11 +109,24 @@ struct view_domain {
     hazard_table hazards;
     /// The cluster time minus the machine's steady time, in microseconds and modulo 2^64.
     alignas(false_sharing_bytes) std::atomic<std::uint64_t> clock_offset{0};
+    net::detail::fork_mark mark;
 };
+
+/// Returns the answer to every use of a node_thread or a view in a forked child.
+result<> forked_refusal();
+[[noreturn]] void throw_forked();
 
 struct view_state {
     /// Returns the cluster time.
     [[nodiscard]] std::uint64_t now() const noexcept;
+
+    /// Returns the table for readers. Throws in a forked child, where nothing updates the view any more.
+    [[nodiscard]] hazard_table& hazards() const {
+        if (!domain->mark.is_set()) [[unlikely]] {
+            throw_forked();
+        }
+        return domain->hazards;
+    }
 
     std::shared_ptr<view_domain> domain;
     /// Never null once readers have the view.
@@ -124,7 +139,7 @@ public:
     // Each side stores and then loads, in sequentially consistent order. So either the publisher sees the slot, or this
     // thread sees that the copy is no longer current.
     explicit pin(const view_state& state)
-        : copy_(state.current.load(std::memory_order_relaxed)), slot_(&state.domain->hazards.claim(copy_)) {
+        : copy_(state.current.load(std::memory_order_relaxed)), slot_(&state.hazards().claim(copy_)) {
         for (const view_copy* latest = state.current.load(); latest != copy_; latest = state.current.load()) {
             copy_ = latest;
             slot_->store(copy_);

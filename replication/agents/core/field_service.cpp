@@ -146,7 +146,7 @@ net::task<> field_service::serve(net::scope& children, field_service* self) {
 
 // --- Slots.
 
-std::shared_ptr<field_slot> field_service::open_slot(std::type_index state, std::size_t index,
+std::shared_ptr<field_slot> field_service::open_slot(replication::detail::cpp_type state, std::size_t index,
                                                      std::string_view id) {
     const schema::kind& kind = schema_.kind_of(state);
     if (id.empty() || id.size() > agent_id_bytes_max) {
@@ -194,7 +194,7 @@ std::vector<const field_definition*> field_service::fields_of(std::string_view k
     return found;
 }
 
-net::task<result<agent_page>> field_service::list_ids(std::type_index state, std::string prefix,
+net::task<result<agent_page>> field_service::list_ids(replication::detail::cpp_type state, std::string prefix,
                                                       std::string cursor, std::size_t limit,
                                                       consistency_level wanted, net::nanoseconds timeout) {
     if (limit == 0 || limit > agent_page::ids_max) {

@@ -68,15 +68,15 @@ private:
 
     raft::group group() noexcept override { return group_; }
 
-    std::shared_ptr<const void> layout_of(std::type_index state) const override {
+    std::shared_ptr<const void> layout_of(replication::detail::cpp_type state) const override {
         return schema_.kind_of(state).layout;
     }
 
-    std::shared_ptr<field_slot> open_slot(std::type_index state, std::size_t index,
+    std::shared_ptr<field_slot> open_slot(replication::detail::cpp_type state, std::size_t index,
                                           std::string_view id) override;
 
-    net::task<result<agent_page>> list_ids(std::type_index state, std::string prefix, std::string cursor,
-                                           std::size_t limit, consistency_level wanted,
+    net::task<result<agent_page>> list_ids(replication::detail::cpp_type state, std::string prefix,
+                                           std::string cursor, std::size_t limit, consistency_level wanted,
                                            net::nanoseconds timeout) override;
 
     [[nodiscard]] std::vector<const field_definition*> fields_of(std::string_view kind) const;

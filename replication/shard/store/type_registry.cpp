@@ -35,7 +35,7 @@ object_type::object_type(std::string name, std::uint32_t version, durability kep
     }
 }
 
-type_registry::opened_type::opened_type(const void* type_tag, std::string type_name,
+type_registry::opened_type::opened_type(detail::cpp_type type_tag, std::string type_name,
                                         void (type_registry::*add_type)(durability))
     : tag(type_tag), name(std::move(type_name)), add(add_type) {
     list().insert(std::ranges::upper_bound(list(), name, {}, &opened_type::name), this);
@@ -55,7 +55,10 @@ type_registry type_registry::with_opened_types() const {
     std::erase_if(missing, [this](const opened_type* each) { return find_tag(each->tag) != nullptr; });
     type_registry result = *this;
     for (const opened_type* const each : missing) {
-        const bool is_unique = std::ranges::count(missing, each->name, &opened_type::name) == 1 &&
+        const auto is_namesake = [each](const opened_type* other) {
+            return other->name == each->name && other->tag != each->tag;
+        };
+        const bool is_unique = std::ranges::none_of(missing, is_namesake) &&
                                std::ranges::count(types_, each->name, &object_type::name) == 0;
         if (is_unique && result.find_tag(each->tag) == nullptr) {
             (result.*each->add)(durability::interval);
@@ -107,7 +110,8 @@ void type_registry::throw_unregistered() {
     throw_error(
         errc::unknown_type,
         "opening an object: its C++ type is not registered: call type_registry::add first, or "
-        "use with_opened_types(). If two types have the same default name, add one under another name");
+        "use with_opened_types(). If two types have the same default name, add one under another name. "
+        "A shared library must use the same copy of Phoenix as the program: link the program with -rdynamic");
 }
 
 std::string describe_invalid(const type_registry& types, std::uint64_t type, std::string_view key,

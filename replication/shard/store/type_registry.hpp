@@ -48,8 +48,7 @@ class object_type {
 public:
     /// The properties of the C++ type.
     struct traits {
-        /// An address that identifies the type.
-        const void* tag;
+        detail::cpp_type tag;
         std::size_t object_bytes;
         bool has_fields;
         bool is_foldable;
@@ -66,6 +65,12 @@ public:
     object_type(const object_type&) = delete;
     object_type& operator=(const object_type&) = delete;
     virtual ~object_type() = default;
+
+    /// True if the objects have the stored_type T.
+    template <class T>
+    [[nodiscard]] bool is() const {
+        return traits_.tag == tag_of<T>();
+    }
 
     [[nodiscard]] const std::string& name() const noexcept { return name_; }
 
@@ -114,6 +119,12 @@ public:
 
 private:
     friend class type_registry;
+
+    template <class T>
+    [[nodiscard]] static detail::cpp_type tag_of() {
+        static const detail::cpp_type tag = detail::identify(typeid(T), sizeof(T), detail::shape_of<T>());
+        return tag;
+    }
 
     std::string name_;
     std::uint32_t version_;
@@ -199,7 +210,7 @@ public:
     /// Returns null if T, which is a stored_type, is not registered.
     template <class T>
     [[nodiscard]] const object_type* find() const noexcept {
-        return find_tag(&tag<T>);
+        return find_tag(object_type::tag_of<T>());
     }
 
     /// Throws errc::unknown_type if T is not registered.
@@ -223,27 +234,26 @@ public:
     }
 
 private:
-    /// A variable whose address identifies T.
-    template <class T>
-    static constexpr char tag = 0;
-
     /// An entry of the program's list of opened types. The list changes only while code is loaded or unloaded.
     struct opened_type {
-        opened_type(const void* type_tag, std::string type_name, void (type_registry::*add_type)(durability));
+        opened_type(detail::cpp_type type_tag, std::string type_name,
+                    void (type_registry::*add_type)(durability));
         opened_type(const opened_type&) = delete;
         opened_type& operator=(const opened_type&) = delete;
         ~opened_type();
 
-        /// Returns the entries, sorted by name, so that the order of linking has no effect.
+        /// Returns the entries, sorted by name, so that the order of linking has no effect. A type has an entry for
+        /// each shared library that hides its symbols; the first is of the library that was loaded first.
         [[nodiscard]] static std::vector<const opened_type*>& list();
 
-        const void* tag;
+        detail::cpp_type tag;
         std::string name;
         void (type_registry::*add)(durability);
     };
 
     template <class T>
-    static inline const opened_type opened{&tag<stored_type<T>>, default_name<T>(), &type_registry::add<T>};
+    static inline const opened_type opened{object_type::tag_of<stored_type<T>>(), default_name<T>(),
+                                           &type_registry::add<T>};
 
     template <class T>
     class type_of final : public object_type {
@@ -280,7 +290,7 @@ private:
         using state = stored_type<T>;
         using content = typename described<T>::type;
         using part = typename detail::restored_part<state>::type;
-        const object_type::traits traits{&tag<state>,
+        const object_type::traits traits{object_type::tag_of<state>(),
                                          sizeof(typed_object<state>),
                                          crdt::has_extensible_fields<content>,
                                          crdt::foldable<state>,
@@ -296,7 +306,7 @@ private:
     void insert(std::unique_ptr<const object_type> added);
     [[noreturn]] static void throw_unregistered();
 
-    [[nodiscard]] const object_type* find_tag(const void* tag) const noexcept {
+    [[nodiscard]] const object_type* find_tag(detail::cpp_type tag) const noexcept {
         for (const auto& each : types_) {
             if (each->traits_.tag == tag) {
                 return each.get();

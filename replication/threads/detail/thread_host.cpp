@@ -38,11 +38,12 @@ void log_callback_failure(net::loop& loop) noexcept {
 
 } // namespace
 
-/// Permission to hand over work, which is granted until a stop begins.
+/// Permission to hand over work, which is granted until a stop begins, and never in a forked child.
 class thread_host::entry {
 public:
     // The first check keeps refused threads from holding up the stop.
-    explicit entry(thread_host& host) noexcept : host_(host), is_counted_(!host.is_closed_) {
+    explicit entry(thread_host& host) noexcept
+        : host_(host), is_counted_(!host.is_closed_ && !host.is_forked()) {
         if (is_counted_) {
             ++host_.entered_;
             is_granted_ = !host_.is_closed_;
@@ -204,6 +205,10 @@ void thread_host::stop() {
 }
 
 void thread_host::join() noexcept {
+    if (is_forked()) {
+        leaked_ = shared_from_this();
+        return;
+    }
     PHOENIX_ASSERT(thread_number() != own_thread_,
                    "a node_thread is destroyed by another thread than its own");
     request_stop();
@@ -219,12 +224,18 @@ void thread_host::signal() noexcept {
 }
 
 result<> thread_host::refusal() const {
+    if (is_forked()) {
+        return forked_refusal();
+    }
     return result<>::rejected(errc::stopping, has_failed_
                                                   ? "the node has failed: " + net::message_of(failure_)
                                                   : "the node_thread is stopping or has stopped");
 }
 
 void thread_host::expect_other_thread(std::string_view action) const {
+    if (is_forked()) {
+        throw_forked();
+    }
     if (thread_number() == own_thread_) {
         throw_error(
             errc::invalid_request,
@@ -267,7 +278,7 @@ result<> thread_host::submit(std::unique_ptr<write_job> write) {
 
 result<> thread_host::submit(std::string_view key, const increment& added) {
     using status = increment_buffer::status;
-    const status buffered = increments_.add(key, added);
+    const status buffered = is_forked() ? status::closed : increments_.add(key, added);
     if (buffered == status::closed) {
         return refusal();
     }
@@ -324,6 +335,9 @@ bool thread_host::wait_for_views(net::nanoseconds timeout) {
 }
 
 result<> thread_host::flush(net::nanoseconds timeout) {
+    if (is_forked()) {
+        return refusal();
+    }
     expect_other_thread("flushing writes");
     if (!wait_for_views(timeout)) {
         return result<>::unknown(net::errc::timed_out,
@@ -388,7 +402,7 @@ subscription thread_host::subscribe(const std::function<subscription(node&)>& st
         subscriptions_.emplace(number, start(*node_));
     });
     return subscription(std::shared_ptr<void>(&subscriptions_, [weak = weak_from_this(), number](void*) {
-        if (const std::shared_ptr<thread_host> host = weak.lock()) {
+        if (const std::shared_ptr<thread_host> host = weak.lock(); host != nullptr && !host->is_forked()) {
             host->unsubscribe(number);
         }
     }));

@@ -34,7 +34,7 @@ public:
 
     /// If this throws, the thread has ended.
     void start(const node_factory& make_node);
-    /// Stops and joins the thread. Call this once, before the destructor.
+    /// Stops and joins the thread. Call this once, before the destructor. In a forked child, leaks the host instead.
     void join() noexcept;
 
     void wait_until_caught_up();
@@ -70,7 +70,12 @@ private:
     void signal() noexcept;
     /// Returns false after the timeout.
     [[nodiscard]] bool wait_for_views(net::nanoseconds timeout);
+    /// Throws on the node's thread and in a forked child, where a wait for the node would never end.
     void expect_other_thread(std::string_view action) const;
+
+    /// True in a forked child. It must not touch the rest of the host: the parent's threads may have held its locks.
+    [[nodiscard]] bool is_forked() const noexcept { return !domain_->mark.is_set(); }
+
     result<> refusal() const;
 
     // --- On the node's thread.
@@ -141,6 +146,8 @@ private:
 
     std::shared_future<void> ended_;
     std::thread thread_;
+    /// Set by join() in a forked child, so that the host is never destroyed.
+    std::shared_ptr<thread_host> leaked_;
 };
 
 } // namespace phoenix::replication::detail
