@@ -4,6 +4,7 @@
 //   options.bootstrap_expect = 3;                           // or call node.bootstrap() on the first node
 //   replication::node node(loop, types, options);
 //   const auto left = co_await node.members()->leave();
+//   left.throw_if_failed();
 //
 // A running node that is not in the list joins by itself, and is loading until it has joined.
 // docs/operating/membership.md describes the rules. Use the service only on the loop's thread, and only while its node

@@ -9,6 +9,7 @@
 //   names.remove();
 //   const auto add_bob = [](auto set) { set.add("bob"); };
 //   const result<acknowledgements> written = co_await names.update(add_bob, consistency_level::majority, 50ms);
+//   written.throw_if_failed();
 //   auto visits = node.open<counter>("visits");
 //   visits.update([](auto counter) { counter.increment(); });
 //   visits.expire_after(std::chrono::minutes(1));

@@ -4,7 +4,7 @@
 //   co_await client.connect(address);                        // where the node listens for its peers
 //   const conflict_list found = co_await client.list();
 //   const agents::field_conflict& first = found.conflicts.at(0);
-//   const result<> done = co_await client.resolve(first.field, first.agent, first.ticket, 1);
+//   co_await or_throw(client.resolve(first.field, first.agent, first.ticket, 1));
 //
 // The node needs a agents::conflict_server. Make one call at a time, and only on the loop's thread.
 #pragma once

@@ -1,7 +1,7 @@
 // A conflict that the strategy of a field could not resolve, so that a person or a program must decide.
 //
 //   for (const field_conflict& each : co_await tiers.conflicts()) {
-//       const result<> done = co_await tiers.resolve(each, 0);      // keeps each.writes[0]
+//       co_await or_throw(tiers.resolve(each, 0));      // keeps each.writes[0]
 //   }
 #pragma once
 

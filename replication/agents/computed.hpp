@@ -3,6 +3,7 @@
 //   auto size = state.tags.computed([](const or_set<std::string>& tags) { return tags.size(); });
 //   auto digest = state.tags.computed([](const auto& tags) { return crdt::bytes_hash(tags); });
 //   const result<std::size_t> found = co_await size.read();
+//   found.throw_if_failed();
 //
 // Each read asks the field's tier, like field::read(). The function runs only if the field has been updated on any
 // node, has expired or has moved since the previous read. The agent must outlive this object, and this object must

@@ -5,9 +5,10 @@
 //       field<std::string> region{policy::configuration};
 //   };
 //   const auto increment = [](auto counter) { counter.increment(); };
-//   const result<> counted = co_await state.request_count.update(increment);
-//   const result<> agreed = co_await state.region.set("north");
+//   co_await or_throw(state.request_count.update(increment));
+//   co_await or_throw(state.region.set("north"));
 //   const result<std::string> region = co_await state.region.read();
+//   region.throw_if_failed();
 //
 // T is a CRDT (crdt/lattice.hpp), or a plain value that can be serialized (crdt/bytes.hpp, crdt/memberwise.hpp). A
 // field is empty, and reads as T(), until its first update, after remove(), and after its TTL.

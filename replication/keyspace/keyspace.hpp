@@ -4,6 +4,7 @@
 //   placement::keyspace& carts = node.open_keyspace({.name = "carts", .shards = 64, .factor = 3});
 //   const auto add = carts.define<cart, std::string>("add", [](auto set, const auto& item) { set.add(item); });
 //   const auto written = co_await carts.update(add, "cart:17", "tea", consistency_level::majority, 1s);
+//   written.throw_if_failed();
 //   const result<cart> found = co_await carts.read<cart>("cart:17", consistency_level::majority, 1s);
 //   if (found) { std::cout << found.value.contains("tea"); }
 //

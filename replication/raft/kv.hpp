@@ -2,9 +2,11 @@
 //
 //   raft::kv settings = node.open_kv("settings");
 //   const auto written = co_await settings.put("color", "red");
+//   written.throw_if_failed();
 //   const auto read = co_await settings.get("color");
 //   if (read && read.value) { ... read.value->value, read.value->revision ... }
 //   const auto locked = co_await settings.compare_and_set("lock", raft::kv::absent, "alice", 3s);
+//   if (locked) { ... }
 //
 // The revision of a key is the log index of its last write, plus an offset if a backup from a longer log was restored.
 // Revisions only grow, even across deletions, so they can serve as fencing numbers.

@@ -334,6 +334,7 @@ net::task<> use_upgrade(node& node) {
     [[maybe_unused]] const raft::group sales = node.open_group("sales", machine);
     co_await net::sleep_for(8s); // until the bootstrap
     const result<> finalized = co_await node.finalize_upgrade();
+    finalized.throw_if_failed();
     BOOST_TEST(to_string(finalized) == "ok");
     BOOST_TEST(machine->snapshot_version() == 2U);
 }
@@ -349,19 +350,25 @@ net::task<> use_keyspace(node& node) {
 
     const consistency_level majority = consistency_level::majority;
     const auto added = co_await carts.update(add, "cart:17", "tea", majority, 1s);
+    added.throw_if_failed();
     const result<basket> found = co_await carts.read<basket>("cart:17", majority, 1s);
+    found.throw_if_failed();
     BOOST_TEST(to_string(added) == "ok");
     BOOST_TEST(found.value_or_throw().contains("tea"));
 
     const result<bool> exists = co_await carts.expire_after<basket>("cart:17", 30min, majority, 1s);
+    exists.throw_if_failed();
     const placement::request_options for_an_hour{.lifetime = 1h};
     const auto renewed = co_await carts.update(add, "cart:17", "rum", majority, 1s, for_an_hour);
+    renewed.throw_if_failed();
     BOOST_TEST((exists.value && renewed.is_ok()));
 
     causal_token token; // or causal_token::parse(cookie)
     const placement::request_options session{.token = &token};
     const auto quick = co_await carts.update(add, "cart:17", "gin", consistency_level::local, 1s, session);
+    quick.throw_if_failed();
     const auto mine = co_await carts.read<basket>("cart:17", consistency_level::local, 1s, session);
+    mine.throw_if_failed();
     BOOST_TEST((quick.is_ok() && mine.value.contains("gin")));
 
     std::size_t total = 0;
@@ -373,6 +380,7 @@ net::task<> use_keyspace(node& node) {
     BOOST_TEST(total == 3U);
 
     const result<key_page> page = co_await carts.list<basket>("cart:", 0, 1000, majority, 1s);
+    page.throw_if_failed();
     BOOST_TEST(page.value.keys == std::vector<std::string>{"cart:17"});
 }
 

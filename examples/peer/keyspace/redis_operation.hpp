@@ -1,7 +1,7 @@
 // The operations with which a replication::client changes a redis_value. Each has the effect of a command.
 //
 //   const redis_operations::increment three{3};
-//   const auto written = co_await hits.apply(three);     // like INCRBY hits 3
+//   co_await or_throw(hits.update(three));               // like INCRBY hits 3
 #pragma once
 
 #include <phoenix/crdt/core/counter_operations.hpp>

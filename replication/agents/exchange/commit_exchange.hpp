@@ -3,6 +3,7 @@
 //   commit_exchange commits(loop, group);
 //   self.add(commits);                              // on every member, before run()
 //   const result<raft::receipt> done = co_await group.propose(command);
+//   done.throw_if_failed();
 //   const auto applied = co_await commits.until_applied(done.value.index, consistency_level::all.durable(), 1s);
 //
 // Raft itself only promises that a majority of the voters has stored an entry. Here, the writer asks its linked peers,

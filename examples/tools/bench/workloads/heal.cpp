@@ -73,8 +73,9 @@ net::task<> serve_requests(net::scope& children, server_run* run, replication::n
             change_objects(*run, *node, round++);
         } else {
             const replication::write_mark all = node->mark();
-            [[maybe_unused]] const auto sent =
+            const auto sent =
                 co_await node->until_acknowledged(all, replication::consistency_level::others(1), 1h);
+            sent.throw_if_failed();
         }
         co_await client->write(bytes);
     }
