@@ -11,7 +11,7 @@
 // - The values of a max_register or min_register keep their order.
 // - No replica uses one timestamp for two values in an lww_map or lww_register.
 //
-// The fields of records and composites are matched by name. A field that was only renamed is matched by its position.
+// The fields of records and composites are matched by the names in fields(), so a renamed member keeps its name there.
 // New fields start empty, and fields that the result lacks are dropped.
 #pragma once
 
@@ -69,12 +69,8 @@ inline constexpr auto field_names =
 /// Returns the position in From of field `index` of To. The position of a new field is beyond the last.
 template <class To, class From>
 [[nodiscard]] constexpr std::size_t source_field(std::size_t index) {
-    const auto& to = field_names<To>;
     const auto& from = field_names<From>;
-    const auto found = std::ranges::find(from, to[index]);
-    const bool is_renamed =
-        found == from.end() && index < from.size() && std::ranges::count(to, from[index]) == 0;
-    return is_renamed ? index : static_cast<std::size_t>(found - from.begin());
+    return static_cast<std::size_t>(std::ranges::find(from, field_names<To>[index]) - from.begin());
 }
 
 /// A friend of the CRDTs. Each overload of fill() converts one of them into an empty `to`.

@@ -122,9 +122,7 @@ template <class Tag>
 struct tagged {
     boxed_store<or_set_store<Tag>> tags;
 
-    static constexpr auto fields() {
-        return std::tuple(field(std::same_as<Tag, int> ? "ids" : "tags", &tagged::tags));
-    }
+    static constexpr auto fields() { return std::tuple(field("tags", &tagged::tags)); }
 };
 
 static_assert(std::same_as<value_slot<std::map<int, std::string>>, std::map<int, std::string>>);
@@ -434,6 +432,12 @@ BOOST_AUTO_TEST_CASE(a_conversion_matches_fields_by_name) {
     BOOST_TEST((moved->views.value() == 1 && moved->shares.value() == 0));
     BOOST_TEST(is_refused(errc::invalid_operation,
                           [&] { return convert<record<post_2>>(received<record<post_1>>(post)); }));
+}
+
+BOOST_AUTO_TEST_CASE(a_new_field_does_not_inherit_from_the_field_that_had_its_position) {
+    record<post_3> post;
+    const auto viewed = post.update(&post_3::views, [](auto& views) { return views.increment(alice, 1); });
+    BOOST_TEST(convert<record<post_1>>(viewed)->likes.value() == 0);
 }
 
 BOOST_AUTO_TEST_CASE(a_conversion_refuses_to_merge_keys_or_to_lose_unknown_members) {
