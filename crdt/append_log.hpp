@@ -198,17 +198,18 @@ public:
 
         void append(Entry entry) { this->delta().join(this->state().append(this->here(), std::move(entry))); }
 
+        /// Appends the entries of another log, with their unknown members.
+        void append_all(const append_log& other) {
+            for (const auto& each : other.entries_) {
+                this->delta().join(this->state().append_slot(this->here(), each.second));
+            }
+        }
+
         void trim(std::size_t kept) { this->delta().join(this->state().trim(kept)); }
     };
 
     /// Throws errc::limit_exceeded if the Lamport time has reached 2^64 - 1.
-    append_log append(const replica_id& here, Entry entry) {
-        const position next{next_time(), here};
-        append_log delta;
-        delta.entries_.assign(next, entry);
-        entries_.assign(next, std::move(entry));
-        return delta;
-    }
+    append_log append(const replica_id& here, Entry entry) { return append_slot(here, std::move(entry)); }
 
     /// A compile error with advice, for a function that takes the state where it should take an editor.
     void append(Entry entry) __attribute__((
@@ -440,6 +441,14 @@ private:
 
     [[nodiscard]] bool is_trimmed(const position& where) const noexcept {
         return where.first <= trimmed_.at(where.second);
+    }
+
+    append_log append_slot(const replica_id& here, value_slot<Entry> entry) {
+        const position next{next_time(), here};
+        append_log delta;
+        delta.entries_.assign(next, entry);
+        entries_.assign(next, std::move(entry));
+        return delta;
     }
 
     /// Two different entries have the same position only if a replica id was reused. The greater encoding wins then.

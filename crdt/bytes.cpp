@@ -143,6 +143,7 @@ byte_writer& byte_writer::operator=(byte_writer&& other) noexcept {
     inserted_bytes_ = std::exchange(other.inserted_bytes_, 0);
     insertions_ = std::exchange(other.insertions_, {});
     large_strings_ = other.large_strings_;
+    marks_defaults_ = other.marks_defaults_;
     return *this;
 }
 
@@ -217,13 +218,14 @@ std::uint64_t byte_reader::read_long_varint() {
     fail_at(data_.size(), "one more byte, found the end");
 }
 
-void byte_reader::finish_struct(std::size_t known, std::uint64_t found) const {
+void byte_reader::finish_struct(std::size_t known, std::uint64_t found, std::uint64_t defaults) const {
     if (found <= known) {
         expect_end();
-    } else if (unknown_ == unknown_members::refuse) {
-        fail(fmt::format("a struct of at most {} members, found {}: only a value in a built-in CRDT or in "
-                         "crdt::kept can keep unknown members",
-                         known, found));
+    } else if (unknown_ == unknown_members::refuse && found - defaults > known) {
+        throw decode_error(errc::unknown_members, position_,
+                           fmt::format("a struct of at most {} members, found {}. Leave new members at their "
+                                       "defaults until all nodes are upgraded",
+                                       known, found));
     }
 }
 

@@ -469,14 +469,42 @@ class converter;
 template <class T>
 concept canonical_value = detail::is_canonical<T>();
 
+/// Like write_value(), for bytes that an earlier release may read: see byte_writer::marking_defaults.
+template <byte_value T>
+void write_marked(byte_writer& out, const T& value) {
+    if constexpr (canonical_value<T>) {
+        write_value(out, value);
+    } else {
+        const byte_writer::marking_defaults scope(out);
+        write_value(out, value);
+    }
+}
+
+namespace detail {
+
+template <class T>
+[[nodiscard]] std::vector<std::byte> own_bytes(const T& value) {
+    byte_writer out;
+    write_marked(out, value);
+    return out.take();
+}
+
+} // namespace detail
+
 /// Version of the encoding. encode() writes it as the first byte.
 inline constexpr std::uint8_t bytes_version = 1;
 
-/// Appends the version and the canonical bytes of `value` to `out`.
+/// Appends the version and the canonical bytes of `value` to `out`. An earlier release can decode a struct, or a
+/// container of structs, as long as the members that it does not know have their defaults.
 template <byte_value T>
 void encode(byte_writer& out, const T& value) {
     out.write_byte(bytes_version);
-    write_value(out, value);
+    if constexpr (has_byte_members<T>) {
+        // The state of a CRDT is hashed. It marks only its kept values.
+        write_value(out, value);
+    } else {
+        write_marked(out, value);
+    }
 }
 
 template <byte_value T>

@@ -7,6 +7,9 @@
 // The value is the writer's bytes: they are stored, sent, hashed and compared. So the encoder need not be deterministic,
 // and unknown fields survive. Messages are verified when they are read. Copies share one immutable message.
 //
+// Phoenix checks no schema. In Protocol Buffers, never add a field to a `oneof`: old code keeps it as an unknown field
+// when it sets another one. Old and new code then read different alternatives from the same bytes.
+//
 // Classes in the style of Protocol Buffers work as they are. For FlatBuffers, include replication/flatbuffer.hpp. For
 // other libraries, specialize message_format.
 #pragma once

@@ -25,6 +25,7 @@ constexpr crdt_error_row crdt_errors[] = {
     {errc::clock_too_far_ahead, "timestamp too far in the future: check the sender's clock",
      std::errc::result_out_of_range},
     {errc::invalid_operation, "invalid operation", std::errc::invalid_argument},
+    {errc::unknown_members, "unknown members"},
 };
 
 class crdt_category final : public std::error_category {

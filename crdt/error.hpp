@@ -19,6 +19,7 @@ enum class errc : int {
     insufficient_rights, ///< a replica of a bounded counter has too few rights
     clock_too_far_ahead, ///< a timestamp is further in the future than the clock allows
     invalid_operation,   ///< the arguments or the state do not allow this operation
+    unknown_members,     ///< members of a struct that only a later release knows would be lost or misplaced
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

@@ -43,13 +43,20 @@ public:
 
     [[nodiscard]] const Value* operator->() const noexcept { return &value_; }
 
-    /// Calls edit(Value&) on a copy, and stores the result with the unknown members of the old value. These follow
-    /// nested structs, optionals, variants, tuples, arrays and the keys of maps. In a vector, they follow unchanged
-    /// elements wherever they move. Changed elements keep theirs if the same number of elements remains between their
-    /// unchanged neighbours; otherwise, they count as new.
+    /// Calls edit(Value&) on a copy, and stores the result with the unknown members of the old value. These stay in
+    /// their places. A member, an optional, an alternative, a key, or a position in a tuple or array names its element,
+    /// so an assignment to it changes only known members. An element whose known members are unchanged counts as
+    /// untouched.
     ///
-    /// Throws errc::invalid_operation if `edit` changes a class whose own write() does not reproduce the bytes that its
-    /// read() got. After any exception, the value is unchanged.
+    /// Unknown members that have their defaults restrict nothing. Otherwise, this throws errc::unknown_members if the
+    /// result could also have come about in a way that needs other unknown members in some place:
+    /// - An element has changed or is new, and another one of its type has changed or vanished. It may have moved.
+    /// - An element now equals an old one. It may be a copy.
+    /// - An index of a vector has new content. An index names nothing, so that may be a new element.
+    /// - A class has changed whose own write() does not reproduce the bytes that its read() got.
+    ///
+    /// Elements that are themselves `kept`, as in std::vector<kept<T>>, carry their unknown members through any edit.
+    /// After any exception, the value is unchanged.
     template <std::invocable<Value&> Edit>
     void update(Edit&& edit) {
         kept next = *this;

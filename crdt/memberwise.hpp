@@ -9,15 +9,22 @@
 // The struct must be an aggregate without base classes or arrays, and all its members must be serializable.
 //
 // A later release may append members. Members that the bytes lack get their defaults. Members that the reader does not
-// know are preserved within a kept value (kept.hpp); elsewhere, they cause a decode_error.
+// know are preserved within a kept value (kept.hpp). Elsewhere, they cause a decode_error, unless they have their
+// defaults. A member that is renamed declares the name that it had first:
+//
+//       static constexpr auto renamed() { return std::tuple(crdt::field("threads", &settings::workers)); }
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/chrono.hpp>
+#include <phoenix/crdt/core/field.hpp>
 
 #include <boost/pfr/core.hpp>
 
+#include <algorithm>
+#include <cstddef>
 #include <type_traits>
+#include <vector>
 
 namespace phoenix::crdt {
 
@@ -28,13 +35,24 @@ template <detail::memberwise_struct T>
 struct value_bytes<T> {
     static void write(byte_writer& out, const T& value) {
         out.write_varint(member_count());
-        out.write_frame(
-            [&] { for_each_member(value, [&](const auto& member) { write_value(out, member); }); });
+        std::size_t index = 0;
+        std::size_t defaults = 0;
+        out.write_frame([&] {
+            for_each_member(value, [&](const auto& member) {
+                const std::size_t start = out.size();
+                write_value(out, member);
+                const bool is_default =
+                    out.marks_defaults() && std::ranges::equal(out.since(start), default_bytes()[index++]);
+                defaults = is_default ? defaults + 1 : 0;
+            });
+        });
+        out.write_varint(defaults);
     }
 
     static T read(byte_reader& in) {
         const std::uint64_t found = in.read_varint();
         byte_reader members = in.read_frame();
+        const std::uint64_t defaults = in.read_varint(found, "a number of default members");
         T made{};
         std::uint64_t index = 0;
         for_each_member(made, [&]<class Member>(Member& member) {
@@ -42,7 +60,7 @@ struct value_bytes<T> {
                 member = read_value<Member>(members);
             }
         });
-        members.finish_struct(member_count(), found);
+        members.finish_struct(member_count(), found, defaults);
         return made;
     }
 
@@ -59,6 +77,18 @@ struct value_bytes<T> {
     }
 
 private:
+    /// The encodings of the members of T{}. They are never destroyed, since a node may outlive main().
+    [[nodiscard]] static const std::vector<std::vector<std::byte>>& default_bytes() {
+        static const auto* const all = [] {
+            std::vector<std::vector<std::byte>> members;
+            const T initial{};
+            for_each_member(initial,
+                            [&](const auto& member) { members.push_back(detail::own_bytes(member)); });
+            return new auto(std::move(members));
+        }();
+        return *all;
+    }
+
     template <class Member>
     static void refuse_member() {
         static_assert(byte_value<Member>,

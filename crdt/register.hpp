@@ -123,6 +123,11 @@ public:
             return found == nullptr ? nullptr : &slot_value<Value>(found->value.value);
         }
 
+        /// The visible value with its unknown members. Precondition: the register is not empty.
+        [[nodiscard]] const value_slot<Value>& slot() const {
+            return store_->visible(*context_)->value.value;
+        }
+
         [[nodiscard]] std::optional<timestamp> written_at() const {
             const entry* const found = store_->visible(*context_);
             return found == nullptr ? std::nullopt : std::optional(found->value.time);

@@ -27,13 +27,32 @@ enum class large_strings : std::uint8_t {
 
 /// Selects what a byte_reader does with members of a struct that only a later release knows (memberwise.hpp).
 enum class unknown_members : std::uint8_t {
+    /// Throws errc::unknown_members, unless their writer has marked them all as defaults.
     refuse,
-    /// Only for data that is neither stored nor passed on, such as the arguments of a call.
+    /// Only for data that is neither stored nor obeyed, such as the reply to a call.
     skip,
 };
 
 class byte_writer {
 public:
+    /// While this object exists, each struct marks the members at its end that have their defaults, so that an earlier
+    /// release can do without them. Otherwise, a struct marks none: all releases must hash a key alike, even if one
+    /// of them has changed a default.
+    class [[nodiscard]] marking_defaults {
+    public:
+        explicit marking_defaults(byte_writer& out) noexcept
+            : out_(out), before_(std::exchange(out.marks_defaults_, true)) {}
+
+        marking_defaults(const marking_defaults&) = delete;
+        marking_defaults& operator=(const marking_defaults&) = delete;
+
+        ~marking_defaults() { out_.marks_defaults_ = before_; }
+
+    private:
+        byte_writer& out_;
+        bool before_;
+    };
+
     byte_writer() = default;
 
     explicit byte_writer(large_strings options) noexcept : large_strings_(options) {}
@@ -109,6 +128,13 @@ public:
 
     [[nodiscard]] std::size_t size() const noexcept { return size_ + inserted_bytes_; }
 
+    [[nodiscard]] bool marks_defaults() const noexcept { return marks_defaults_; }
+
+    /// Returns the bytes that were written since size() was `start`. Precondition: they were all written flat.
+    [[nodiscard]] std::span<const std::byte> since(std::size_t start) const noexcept {
+        return std::span(buffer_.data(), size_).last(size() - start);
+    }
+
     /// False if the writer refers to large strings.
     [[nodiscard]] bool is_flat() const noexcept { return inserted_bytes_ == 0; }
 
@@ -165,6 +191,7 @@ private:
     std::size_t inserted_bytes_ = 0;
     std::vector<byte_rope::insertion> insertions_;
     large_strings large_strings_ = large_strings::copied;
+    bool marks_defaults_ = false;
 };
 
 /// A view of an encoding: either plain bytes, or a rope whose large strings a reader may share.
@@ -262,8 +289,9 @@ public:
         return frame;
     }
 
-    /// Checks the end of a struct's frame, after the known members have been read.
-    void finish_struct(std::size_t known, std::uint64_t found) const;
+    /// Checks the end of a struct's frame, after the known members have been read. Of the `found` members, the
+    /// last `defaults` have their defaults.
+    void finish_struct(std::size_t known, std::uint64_t found, std::uint64_t defaults = 0) const;
 
     [[nodiscard]] std::size_t position() const noexcept { return position_; }
 

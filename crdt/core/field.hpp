@@ -1,4 +1,5 @@
-// A named pointer to a member of a user's struct. `composite` and `record` take a list of these fields.
+// A named pointer to a member of a user's struct. `composite` and `record` take a list of these fields, and a struct
+// lists its renamed members in this way (memberwise.hpp).
 #pragma once
 
 namespace phoenix::crdt {

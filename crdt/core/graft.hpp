@@ -3,29 +3,17 @@
 
 #include <phoenix/crdt/bytes.hpp>
 
-#include <algorithm>
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <span>
 #include <tuple>
+#include <typeindex>
 #include <utility>
 #include <variant>
 #include <vector>
 
 namespace phoenix::crdt::detail {
-
-/// Returns, for each element of a list after an edit, its index before the edit; nothing if it is new.
-[[nodiscard]] std::vector<std::optional<std::size_t>>
-match_elements(std::span<const std::vector<std::byte>> before, std::span<const std::vector<std::byte>> after);
-
-[[noreturn]] void refuse_graft();
-
-template <class T>
-[[nodiscard]] std::vector<std::byte> own_bytes(const T& value) {
-    byte_writer out;
-    write_value(out, value);
-    return out.take();
-}
 
 template <class T>
 struct encoded_part {
@@ -40,128 +28,121 @@ template <class T>
     return {read_value<T>(ahead), in.read_raw(ahead.position() - in.position())};
 }
 
-/// Precondition: `old` is a valid encoding of a T.
+/// The structure of an encoding, into which it points. Parts of canonical types are left out.
+struct outline {
+    enum class kind : std::uint8_t { structure, list, container, opaque };
+
+    /// Identifies this part within its parent: a position or a key.
+    std::vector<std::byte> place = {};
+    std::type_index type = typeid(void);
+    kind form = kind::container;
+    std::span<const std::byte> bytes = {};
+    /// This release's own encoding of the part.
+    std::vector<std::byte> known = {};
+    std::vector<outline> parts = {};
+
+    /// For a struct: the numbers of all members and of the defaults at their end (memberwise.hpp).
+    std::uint64_t members = 0;
+    std::uint64_t defaults = 0;
+    /// For a struct: the bytes of the known members, and those of the others unless they all have their defaults.
+    std::span<const std::byte> head = {};
+    std::span<const std::byte> tail = {};
+};
+
+/// Writes `after` with the unknown members of `before`. Throws errc::unknown_members.
+void graft(byte_writer& out, const outline& before, const outline& after);
+
+/// Reads a T, and adds it to the parts of `parent`.
 template <class T>
-void graft(byte_writer& out, std::span<const std::byte> old, const T& edited);
+void add_outline(outline& parent, byte_reader& in, const auto& place);
 
 template <class T>
-void graft_next(byte_writer& out, byte_reader& old, const T& edited) {
-    detail::graft(out, read_part<T>(old).bytes, edited);
-}
-
-template <class T>
-void graft_struct(byte_writer& out, byte_reader& old, const T& edited) {
-    std::uint64_t left = old.read_varint();
-    byte_reader members = old.read_frame();
-    out.write_varint(std::max<std::uint64_t>(left, value_bytes<T>::member_count()));
-    out.write_frame([&] {
-        value_bytes<T>::for_each_member(edited, [&](const auto& member) {
-            if (left > 0) {
-                --left;
-                detail::graft_next(out, members, member);
-            } else {
-                write_value(out, member);
+void outline_parts(outline& whole, byte_reader& in, const T& value) {
+    [[maybe_unused]] std::uint64_t index = 0;
+    if constexpr (memberwise_struct<T>) {
+        whole.form = outline::kind::structure;
+        whole.members = in.read_varint();
+        byte_reader members = in.read_frame();
+        whole.defaults = in.read_varint();
+        byte_reader start = members;
+        value_bytes<T>::for_each_member(value, [&]<class Member>(const Member& /*member*/) {
+            if (index < whole.members) {
+                detail::add_outline<Member>(whole, members, index++);
             }
         });
-        out.write_raw(members.read_raw(members.remaining()));
-    });
-}
-
-template <class Map>
-void graft_map(byte_writer& out, byte_reader& old, const Map& edited) {
-    std::vector<std::pair<encoded_part<typename Map::key_type>, std::span<const std::byte>>> entries;
-    for (std::uint64_t left = old.read_varint(); left > 0; --left) {
-        auto key = read_part<typename Map::key_type>(old);
-        entries.emplace_back(std::move(key), read_part<typename Map::mapped_type>(old).bytes);
-    }
-    out.write_varint(edited.size());
-    auto next = entries.begin();
-    for_each_ascending(edited, [&](const auto& entry) {
-        while (next != entries.end() && next->first.value < entry.first) {
-            ++next;
+        whole.head = start.read_raw(members.position() - start.position());
+        if (whole.members - whole.defaults > index) {
+            whole.tail = members.read_raw(members.remaining());
         }
-        if (next != entries.end() && next->first.value == entry.first) {
-            out.write_raw(next->first.bytes);
-            detail::graft(out, next->second, entry.second);
-        } else {
-            write_value(out, entry.first);
-            write_value(out, entry.second);
+    } else if constexpr (keyed_container<T>) {
+        for (std::uint64_t left = in.read_varint(); left > 0; --left) {
+            byte_reader ahead = in;
+            const auto key = own_bytes(read_value<typename T::key_type>(ahead));
+            detail::add_outline<typename T::key_type>(whole, in, std::pair(false, key));
+            if constexpr (requires { typename T::mapped_type; }) {
+                detail::add_outline<typename T::mapped_type>(whole, in, std::pair(true, key));
+            }
         }
-    });
-}
-
-template <class T>
-void graft_parts(byte_writer& out, byte_reader& old, const T& edited) {
-    if constexpr (memberwise_struct<T>) {
-        detail::graft_struct(out, old, edited);
-    } else if constexpr (keyed_container<T> && requires { typename T::mapped_type; }) {
-        detail::graft_map(out, old, edited);
     } else if constexpr (!has_byte_members<T> && requires {
                              std::tuple_size<T>::value;
-                             std::get<0>(edited);
+                             std::get<0>(value);
                          }) {
-        std::apply([&](const auto&... each) { (detail::graft_next(out, old, each), ...); }, edited);
+        std::apply([&]<class... Part>(
+                       const Part&... /*parts*/) { (detail::add_outline<Part>(whole, in, index++), ...); },
+                   value);
     } else {
-        refuse_graft();
+        whole.form = outline::kind::opaque;
     }
 }
 
 template <class T>
-void graft_parts(byte_writer& out, byte_reader& old, const std::optional<T>& edited) {
-    if (!read_value<bool>(old) || !edited) {
-        return write_value(out, edited);
+void outline_parts(outline& whole, byte_reader& in, const std::optional<T>& /*value*/) {
+    if (read_value<bool>(in)) {
+        detail::add_outline<T>(whole, in, true);
     }
-    write_value(out, true);
-    detail::graft_next(out, old, *edited);
 }
 
 template <class... T>
-void graft_parts(byte_writer& out, byte_reader& old, const std::variant<T...>& edited) {
-    if (old.read_varint() != edited.index()) {
-        return write_value(out, edited);
-    }
-    out.write_varint(edited.index());
-    std::visit([&](const auto& held) { detail::graft_next(out, old, held); }, edited);
+void outline_parts(outline& whole, byte_reader& in, const std::variant<T...>& value) {
+    const std::uint64_t index = in.read_varint();
+    std::visit([&]<class Held>(const Held& /*held*/) { detail::add_outline<Held>(whole, in, index); }, value);
 }
 
 template <class T>
-void graft_parts(byte_writer& out, byte_reader& old, const std::vector<T>& edited) {
-    std::vector<std::span<const std::byte>> written;
-    std::vector<std::vector<std::byte>> before;
-    for (std::uint64_t left = old.read_varint(); left > 0; --left) {
-        const encoded_part<T> element = read_part<T>(old);
-        written.push_back(element.bytes);
-        before.push_back(own_bytes(element.value));
-    }
-    std::vector<std::vector<std::byte>> after(edited.size());
-    std::ranges::transform(edited, after.begin(), own_bytes<T>);
-    const auto origins = match_elements(before, after);
-    out.write_varint(edited.size());
-    for (std::size_t index = 0; index < edited.size(); ++index) {
-        if (const auto origin = origins[index]) {
-            detail::graft(out, written[*origin], edited[index]);
-        } else {
-            out.write_raw(after[index]);
-        }
+void outline_parts(outline& whole, byte_reader& in, const std::vector<T>& /*value*/) {
+    whole.form = outline::kind::list;
+    const std::uint64_t size = in.read_varint();
+    for (std::uint64_t index = 0; index < size; ++index) {
+        detail::add_outline<T>(whole, in, index);
     }
 }
 
+/// The result points into the bytes of `in`, which must skip unknown members.
+template <class T>
+[[nodiscard]] outline read_outline(byte_reader& in) {
+    byte_reader inside = in;
+    const encoded_part<T> found = read_part<T>(in);
+    outline made{.type = typeid(T), .bytes = found.bytes, .known = own_bytes(found.value)};
+    detail::outline_parts(made, inside, found.value);
+    return made;
+}
+
+template <class T>
+void add_outline([[maybe_unused]] outline& parent, byte_reader& in, [[maybe_unused]] const auto& place) {
+    if constexpr (canonical_value<T>) {
+        static_cast<void>(read_value<T>(in));
+    } else {
+        parent.parts.emplace_back(read_outline<T>(in)).place = own_bytes(place);
+    }
+}
+
+/// Precondition: `old` is a valid encoding of a T. Throws errc::unknown_members.
 template <class T>
 void graft(byte_writer& out, std::span<const std::byte> old, const T& edited) {
-    if constexpr (canonical_value<T>) {
-        write_value(out, edited);
-    } else {
-        byte_reader whole(old, unknown_members::skip);
-        const std::vector<std::byte> before = own_bytes(read_value<T>(whole));
-        if (std::ranges::equal(before, old)) {
-            write_value(out, edited);
-        } else if (before == own_bytes(edited)) {
-            out.write_raw(old);
-        } else {
-            byte_reader parts(old);
-            detail::graft_parts(out, parts, edited);
-        }
-    }
+    const std::vector<std::byte> bytes = own_bytes(edited);
+    byte_reader before(old, unknown_members::skip);
+    byte_reader after(bytes, unknown_members::skip);
+    detail::graft(out, read_outline<T>(before), read_outline<T>(after));
 }
 
 } // namespace phoenix::crdt::detail

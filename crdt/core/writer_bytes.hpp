@@ -46,7 +46,7 @@ public:
         if (bytes_) {
             out.write_raw(bytes_.bytes());
         } else {
-            out.write_flat([&] { write_value(out, value); });
+            out.write_flat([&] { write_marked(out, value); });
         }
     }
 

@@ -55,7 +55,15 @@ struct rule_2 {
     int limit = 0;
     int burst = 100;
 
-    bool operator==(const rule_2&) const = default;
+    auto operator<=>(const rule_2&) const = default;
+};
+
+struct other_rule_2 {
+    static constexpr bool is_memberwise = true;
+    int limit = 0;
+    int burst = 200;
+
+    auto operator<=>(const other_rule_2&) const = default;
 };
 
 template <class Rule>
@@ -152,6 +160,93 @@ void raise_limit(rule_1& rule) {
     ++rule.limit;
 }
 
+/// Lets the release with the type `Old` edit a value. Returns nothing if it refuses, and checks that this changes nothing.
+template <class Old, class New>
+std::optional<New> edited_by_old(const New& stored, const auto& edit) {
+    auto old = received<kept<Old>>(stored);
+    if (is_refused(errc::unknown_members, [&] { old.update(edit); })) {
+        BOOST_TEST_REQUIRE(
+            (encode(old) == encode(stored) && encode(*old) == encode(*received<kept<Old>>(stored))));
+        return std::nullopt;
+    }
+    return received<New>(old);
+}
+
+/// Has elements in each kind of place.
+template <class Rule>
+struct shelf {
+    static constexpr bool is_memberwise = true;
+    static constexpr int new_limit_min = 1024;
+    static constexpr int list_place_min = 100;
+
+    Rule first = {};
+    std::array<Rule, 2> both = {};
+    std::variant<int, Rule> choice = Rule();
+    std::optional<Rule> spare = Rule();
+    std::map<int, Rule> keyed = {{10, {}}, {11, {}}};
+    std::vector<Rule> list = {};
+
+    std::map<int, Rule*> places() {
+        std::map<int, Rule*> all{{0, &first},
+                                 {1, &both[0]},
+                                 {2, &both[1]},
+                                 {3, std::get_if<1>(&choice)},
+                                 {4, spare ? &*spare : nullptr}};
+        std::erase_if(all, [](const auto& each) { return each.second == nullptr; });
+        for (auto& [key, each] : keyed) {
+            all[key] = &each;
+        }
+        for (std::size_t index = 0; index < list.size(); ++index) {
+            all[list_place_min + static_cast<int>(index)] = &list[index];
+        }
+        return all;
+    }
+
+    /// Changes, moves, adds and removes up to four elements.
+    void edit_at_random(std::minstd_rand random) {
+        const auto any_rule = [&]() -> Rule& {
+            const auto all = places();
+            return *std::next(all.begin(), random() % all.size())->second;
+        };
+        for (int left = 1 + static_cast<int>(random() % 4); left > 0; --left) {
+            const auto position = list.begin() + random() % (list.size() + 1);
+            Rule& one = any_rule();
+            const auto step = random() % 10;
+            if (step < 2) {
+                one.limit ^= 1 + static_cast<int>(random() % 7);
+            } else if (step == 2) {
+                std::swap(one, any_rule());
+            } else if (step == 3) {
+                list.insert(position, Rule{new_limit_min * left});
+            } else if (step == 4 && position != list.end()) {
+                list.erase(position);
+            } else if (step == 5 && spare) {
+                list.insert(position, *std::exchange(spare, std::nullopt));
+            } else if (step == 6 && keyed.contains(10)) {
+                keyed[12] = keyed.extract(10).mapped();
+            } else if (step == 7) {
+                keyed.erase(11);
+            } else if (step == 8) {
+                keyed.try_emplace(13, Rule{new_limit_min * left});
+            } else {
+                choice = 0;
+            }
+        }
+    }
+};
+
+/// True if an edit looks exactly like an assignment to a member or key, or like no change of a place.
+bool is_disguised(shelf<rule_2> before, shelf<rule_2> after) {
+    const auto old = before.places();
+    return std::ranges::any_of(after.places(), [&](const auto& each) {
+        const auto [place, now] = each;
+        return old.contains(place) &&
+               (old.at(place)->limit == now->limit
+                    ? old.at(place)->burst != now->burst
+                    : place < before.list_place_min && now->limit >= before.new_limit_min);
+    });
+}
+
 std::string spelled(int number) {
     return std::to_string(number);
 }
@@ -195,13 +290,28 @@ void converts_like_a_rewrite(auto change) {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(missing_members_get_defaults_and_unknown_ones_are_never_dropped_silently) {
-    BOOST_TEST((encode(rule_2{1, 2}) == testing::bytes_of({1, 2, 2, 2, 4})));
+    BOOST_TEST((encode(rule_2{1, 2}) == testing::bytes_of({1, 2, 2, 2, 4, 0})));
     BOOST_TEST((received<rule_2>(rule_1{7}) == rule_2{7, 100}));
     BOOST_TEST((encode(received<kept<rule_2>>(rule_1{7})) == encode(rule_1{7})));
-    BOOST_TEST(says(refusal_of<rule_1>({1, 2, 2, 2, 4}), "at most 1 members, found 2"));
+    BOOST_TEST(says(refusal_of<rule_1>({1, 2, 2, 2, 4, 0}), "at most 1 members, found 2"));
     BOOST_TEST(decode<rule_1>(encode(rule_2{1, 2}), unknown_members::skip).limit == 1);
-    BOOST_TEST(says(refusal_of<kept<rule_1>>({1, 1, 2, 2, 4}), "the end"));
-    BOOST_TEST(says(refusal_of<rule_2>({1, 2, 1, 2, 4}), "one more byte"));
+    BOOST_TEST(says(refusal_of<kept<rule_1>>({1, 1, 2, 2, 4, 0}), "the end"));
+    BOOST_TEST(says(refusal_of<rule_2>({1, 2, 1, 2, 0}), "one more byte"));
+}
+
+BOOST_AUTO_TEST_CASE(an_unknown_member_at_its_default_is_no_obstacle) {
+    BOOST_TEST((encode(rule_2{1}) == testing::bytes_of({1, 2, 3, 2, 200, 1, 1})));
+    BOOST_TEST(
+        (received<std::vector<rule_1>>(std::vector<rule_2>{{1}, {0}}) == std::vector<rule_1>{{1}, {0}}));
+    BOOST_TEST(is_refused(errc::unknown_members,
+                          [] { return received<std::vector<rule_1>>(std::vector<rule_2>{{1}, {0, 0}}); }));
+    BOOST_TEST(says(refusal_of<rule_1>({1, 2, 2, 2, 4, 3}), "at most 2"));
+}
+
+BOOST_AUTO_TEST_CASE(a_changed_default_changes_neither_a_value_nor_the_bytes_of_a_key) {
+    BOOST_TEST(received<other_rule_2>(rule_2{1}).burst == 100);
+    BOOST_TEST((encode(max_register<rule_2>().set(alice, {1, 100})) ==
+                encode(max_register<other_rule_2>().set(alice, {1, 100}))));
 }
 
 BOOST_AUTO_TEST_CASE(structs_of_any_size_are_framed) {
@@ -216,47 +326,117 @@ BOOST_AUTO_TEST_CASE(structs_of_any_size_are_framed) {
 }
 
 BOOST_AUTO_TEST_CASE(an_edit_keeps_unknown_members_at_any_depth) {
-    plan<rule_2> wanted{rule_2{1, 2}, rule_2{3, 4}, {{"a", {5, 6}}, {"c", {7, 8}}}, {{}, {9, 10}}};
+    plan<rule_2> wanted{rule_2{1, 2}, rule_2{30, 4}, {{"a", {50, 6}}, {"c", {70, 8}}}, {{}, {90, 10}}};
     wanted.children = {wanted};
     auto old = received<kept<plan<rule_1>>>(wanted);
-    const auto change = [](auto& it) {
-        ++it.fallback->limit;
-        ++std::get<1>(it.choice).limit;
-        it.routes.erase("a");
-        ++it.routes["b"].limit;
-        ++it.routes["c"].limit;
-        ++it.named.second.limit;
-        it.children[0].fallback.reset();
-        it.children[0].choice = 5;
+    const auto change = [&](auto step) {
+        old.update(step);
+        step(wanted);
+        BOOST_TEST((encode(received<plan<rule_2>>(old)) == encode(wanted)));
     };
-    old.update(change);
-    change(wanted);
-    BOOST_TEST((encode(received<plan<rule_2>>(old)) == encode(wanted)));
+    change([](auto& it) { ++it.fallback->limit; });
+    change([](auto& it) { ++std::get<1>(it.choice).limit; });
+    change([](auto& it) { it.routes.erase("a"); });
+    change([](auto& it) { it.routes["b"].limit = 60; });
+    change([](auto& it) { ++it.routes["c"].limit; });
+    change([](auto& it) { ++it.named.second.limit; });
+    change([](auto& it) {
+        it.fallback.reset();
+        it.choice = 5;
+    });
 }
 
-BOOST_AUTO_TEST_CASE(unknown_members_follow_the_elements_of_a_vector) {
-    const auto bursts_after = [](const std::vector<rule_1>& edited) {
-        auto old = received<kept<std::vector<rule_1>>>(std::vector<rule_2>{{1, 1}, {1, 2}, {3, 3}, {4, 4}});
-        old.update([&](auto& rules) { rules = edited; });
-        std::string bursts;
-        for (const rule_2& each : received<std::vector<rule_2>>(old)) {
+BOOST_AUTO_TEST_CASE(a_vector_is_edited_only_if_each_element_is_certain) {
+    const auto bursts_after = [](const std::vector<rule_2>& stored, const std::vector<rule_1>& edited) {
+        const auto after = edited_by_old<std::vector<rule_1>>(stored, [&](auto& rules) { rules = edited; });
+        std::string bursts = after ? "" : "refused";
+        for (const rule_2& each : after.value_or(std::vector<rule_2>())) {
             bursts += each.burst == 100 ? "-" : spelled(each.burst);
         }
         return bursts;
     };
-    BOOST_TEST(bursts_after({{9}, {1}, {3}, {9}}) == "1234");
-    BOOST_TEST(bursts_after({{4}, {3}, {1}, {1}}) == "4312");
-    BOOST_TEST(bursts_after({{9}, {1}, {1}, {8}, {4}}) == "-1234");
-    BOOST_TEST(bursts_after({{3}, {9}}) == "34");
-    BOOST_TEST(bursts_after({{1}, {1}, {9}}) == "12-");
-    BOOST_TEST(bursts_after({}) == "");
+    const std::vector<rule_2> tiers{{10, 1}, {20, 2}, {40, 3}};
+    BOOST_TEST(bursts_after(tiers, {{10}, {20}, {40}, {80}}) == "123-");
+    BOOST_TEST(bursts_after(tiers, {{10}, {20}}) == "12");
+    BOOST_TEST(bursts_after(tiers, {}) == "");
+    // Each of these may have changed elements in place, or have moved or replaced them.
+    BOOST_TEST(bursts_after(tiers, {{20}, {40}, {80}}) == "refused");
+    BOOST_TEST(bursts_after(tiers, {{20}, {40}}) == "refused");
+    BOOST_TEST(bursts_after(tiers, {{40}, {20}, {10}}) == "refused");
+    BOOST_TEST(bursts_after(tiers, {{10}, {20}, {50}}) == "refused");
+    BOOST_TEST(bursts_after(tiers, {{10}, {25}, {40}, {80}}) == "refused");
+    BOOST_TEST(bursts_after(tiers, {{10}, {20}, {40}, {10}}) == "refused");
+    BOOST_TEST(bursts_after({{10, 1}, {10, 2}}, {{10}}) == "refused");
+    BOOST_TEST(bursts_after({{10, 1}, {10}}, {{10}, {20}}) == "refused");
+    // Equal members may change places, but a new element must not get them.
+    BOOST_TEST(bursts_after({{10, 1}, {20, 1}, {40, 1}}, {{40}, {20}}) == "11");
+    BOOST_TEST(bursts_after({{10, 1}, {20, 1}}, {{20}, {40}}) == "refused");
+    // Members at their defaults restrict nothing.
+    BOOST_TEST(bursts_after({{10}, {20}, {40}}, {{20}, {40}, {80}, {10}}) == "----");
+    BOOST_TEST(bursts_after({{10, 1}, {20}, {40}}, {{10}, {50}, {20}, {30}}) == "1---");
+}
+
+BOOST_AUTO_TEST_CASE(unknown_members_move_with_an_enclosing_element) {
+    const std::vector<std::pair<int, rule_2>> stored{{1, {5, 1}}, {2, {5, 2}}};
+    BOOST_TEST(!(edited_by_old<std::vector<std::pair<int, rule_1>>>(
+        stored, [](auto& rules) { std::swap(rules[0], rules[1]); })));
+}
+
+BOOST_AUTO_TEST_CASE(a_copy_does_not_lose_its_unknown_members) {
+    const std::map<int, rule_2> stored{{1, {5, 1}}, {2, {6, 2}}};
+    for (const int key : {2, 3}) {
+        BOOST_TEST(
+            !(edited_by_old<std::map<int, rule_1>>(stored, [&](auto& rules) { rules[key] = rules.at(1); })));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(kept_elements_carry_their_unknown_members_through_any_edit) {
+    const auto after = edited_by_old<std::vector<kept<rule_1>>>(std::vector<rule_2>{{1, 1}, {2, 2}, {3, 3}},
+                                                                [](auto& rules) {
+                                                                    for (kept<rule_1>& each : rules) {
+                                                                        each.update(raise_limit);
+                                                                    }
+                                                                    rules.erase(rules.begin());
+                                                                    rules.push_back(rule_1{9});
+                                                                    std::ranges::reverse(rules);
+                                                                });
+    BOOST_TEST((after == std::vector<rule_2>{{9}, {4, 3}, {3, 2}}));
+}
+
+// The model is the same edit in the release that knows all members.
+BOOST_AUTO_TEST_CASE(an_accepted_edit_keeps_each_unknown_member_with_its_element) {
+    const std::uint64_t seed = testing::random_seed();
+    BOOST_TEST_INFO_SCOPE("PHOENIX_TEST_SEED=" << seed);
+    std::mt19937_64 random(seed);
+    int accepted = 0;
+    for (int round = 0; round < 3000; ++round) {
+        shelf<rule_2> stored;
+        stored.list.resize(random() % 5);
+        const bool has_only_defaults = round % 10 == 0;
+        for (const auto& [place, each] : stored.places()) {
+            *each = {static_cast<int>(random() % 8),
+                     has_only_defaults || random() % 2 == 0 ? 100 : static_cast<int>(random() % 3)};
+        }
+        const auto edit = [steps = random()](auto& it) {
+            it.edit_at_random(std::minstd_rand(steps));
+        };
+        shelf<rule_2> wanted = stored;
+        edit(wanted);
+        const auto after = edited_by_old<shelf<rule_1>>(stored, edit);
+        BOOST_TEST_REQUIRE((after || !has_only_defaults));
+        if (after && !is_disguised(stored, wanted)) {
+            BOOST_TEST_REQUIRE((encode(*after) == encode(wanted)), "round " << round);
+            ++accepted;
+        }
+    }
+    BOOST_TEST(accepted > 900);
 }
 
 BOOST_AUTO_TEST_CASE(a_class_that_skips_data_keeps_its_bytes_but_cannot_be_edited) {
     auto old = received<kept<std::pair<int, tolerant>>>(std::pair(1, std::vector{100, 20}));
     old.update([](auto& both) { both.first = 2; });
     BOOST_TEST(
-        is_refused(errc::invalid_operation, [&] { old.update([](auto& both) { both.second.limit = 5; }); }));
+        is_refused(errc::unknown_members, [&] { old.update([](auto& both) { both.second.limit = 5; }); }));
     BOOST_TEST(old->second.limit == 100);
     BOOST_TEST((encode(old) == encode(std::pair(2, std::vector{100, 20}))));
 }
