@@ -55,7 +55,7 @@ struct client_access {
     static void offer(node& member, const std::string& name, client_field field);
     [[nodiscard]] static service_host& services(node& member) noexcept;
     [[nodiscard]] static change_feed& changes(node& member) noexcept;
-    [[nodiscard]] static const format_catalog& formats(node& member) noexcept;
+    [[nodiscard]] static format_catalog& formats(node& member) noexcept;
 };
 
 /// Replaces the timestamps of an operation, also within variants and the updates of maps.
@@ -189,6 +189,14 @@ template <class T>
         return is_removal<T>(change.operation) ? target.shrink(change, wanted, timeout)
                                                : target.update(change, wanted, timeout);
     } else {
+        // The field takes a plain T, so members that it would lose must cause an error.
+        std::visit(
+            [](const auto& each) {
+                if constexpr (requires { each.value; }) {
+                    static_cast<void>(crdt::decode<T>(crdt::encode(each.value)));
+                }
+            },
+            change.operation);
         opened next;
         static_cast<void>(next.apply({node_id(1), 1}, change.operation));
         const T* const content = next.get();

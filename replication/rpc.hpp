@@ -38,7 +38,7 @@ struct rpc_limits {
     std::size_t bytes_max = 64UL * 1024;
 };
 
-/// A method. Nodes compare only the name, so choose a new name when the encoding of a type changes.
+/// A method. Nodes compare only the name, so choose a new name when a type changes, unless a struct only gains members.
 template <crdt::byte_value Request, crdt::byte_value Reply>
 struct rpc_method {
     /// 1 to 128 bytes, which must outlive the calls. Names that begin with "phoenix." are reserved.
@@ -74,7 +74,8 @@ public:
     /// Calls a method of `peer`, which may be this node. The timeout includes the wait for node::run() and for a link.
     /// The value is set if the outcome is `ok` or `unconfirmed`. Besides the handler's own results, there are these:
     /// - `rejected`, so the handler has not run: errc::unavailable (no link), stopping, unknown_method, overloaded,
-    ///   limit_exceeded (too large), or invalid_request (another type).
+    ///   limit_exceeded (too large), invalid_request (another type), or crdt::errc::unknown_members (the request sets a
+    ///   member that the peer's release lacks).
     /// - `unknown`: net::errc::timed_out, errc::closed, stopping, handler_failed (an exception), limit_exceeded or
     ///   protocol_violation (a reply that is too large, or of another type).
     ///
@@ -99,9 +100,11 @@ private:
     static bytes_task handle(Handler handler, node_id caller, bytes encoded) {
         Request request{};
         try {
-            request = crdt::decode<Request>(encoded, crdt::unknown_members::skip);
+            request = crdt::decode<Request>(encoded);
         } catch (const crdt::decode_error& e) {
-            co_return result<>::rejected(errc::invalid_request, e.what());
+            co_return result<>::rejected(
+                e.code() == crdt::errc::unknown_members ? e.code() : make_error_code(errc::invalid_request),
+                e.what());
         }
         auto returned = handler(caller, request);
         if constexpr (net::detail::is_task<decltype(returned)>) {

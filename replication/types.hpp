@@ -126,6 +126,8 @@ public:
         void clear() { editor_.clear(); }
 
     private:
+        friend restore_traits<value>;
+
         typename content::editor editor_;
         crdt::timestamp time_;
     };
@@ -183,6 +185,8 @@ public:
         void clear() { editor_.clear(); }
 
     private:
+        friend restore_traits<map>;
+
         typename content::editor editor_;
         crdt::timestamp time_;
     };
@@ -211,6 +215,8 @@ public:
     }
 
 private:
+    friend restore_traits<map>;
+
     [[nodiscard]] typename content::view view() const noexcept { return {this->store(), this->context()}; }
 };
 
@@ -245,8 +251,9 @@ struct restore_traits<value<Value>> {
     static constexpr bool is_idempotent = true;
 
     static void write(auto editor, const value<Value>& saved) {
-        if (const Value* const content = saved.get()) {
-            editor.set(*content);
+        using store = detail::register_store<Value>;
+        if (const typename store::view content(saved.store(), saved.context()); !content.empty()) {
+            editor.editor_.apply(typename store::operations::set{content.slot(), editor.time_});
         }
     }
 };
@@ -256,8 +263,10 @@ struct restore_traits<map<Key, Value>> {
     static constexpr bool is_idempotent = true;
 
     static void write(auto editor, const map<Key, Value>& saved) {
-        for (const auto& each : saved) {
-            editor.put(each.first, each.second);
+        using assignment = typename detail::register_store<Value>::operations::set;
+        for (const auto& each : saved.view()) {
+            editor.editor_.update(
+                each.key, [&](auto entry) { entry.apply(assignment{each.value.slot(), editor.time_}); });
         }
     }
 };

@@ -30,7 +30,7 @@ change_feed& detail::client_access::changes(node& member) noexcept {
     return member.changes_;
 }
 
-const format_catalog& detail::client_access::formats(node& member) noexcept {
+format_catalog& detail::client_access::formats(node& member) noexcept {
     return member.impl_->formats();
 }
 
@@ -167,7 +167,7 @@ using format_obstacles = std::map<std::string, std::string>;
 [[nodiscard]] format_obstacles find_format_obstacles(node& target, const detail::backup_reader& in) {
     format_obstacles found;
     for (const codec::data_format& each : in.formats()) {
-        if (std::string why = detail::client_access::formats(target).why_unreadable(each, "the backup");
+        if (std::string why = detail::client_access::formats(target).admit(each, "the backup");
             !why.empty()) {
             found.emplace(each.name, std::move(why));
         }

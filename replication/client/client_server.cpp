@@ -2,6 +2,7 @@
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/replication/cluster/format_catalog.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
@@ -106,7 +107,7 @@ std::span<const codec::frame_kind> client_server::kinds() const noexcept {
 
 void client_server::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     if (peer.is_client()) {
-        links_.emplace(link, client_link{peer.capabilities});
+        links_.emplace(link, client_link{peer.capabilities, peer.formats});
     }
 }
 
@@ -187,18 +188,26 @@ void client_server::receive_write(net::monotonic_time now, link_id id, client_li
     }
 }
 
-codec::client_result client_server::admit_write(const client_link& link,
-                                                const codec::client_write& write) const {
+codec::client_result client_server::admit_write(client_link& link, const codec::client_write& write) {
     using enum codec::client_outcome;
     if (!host_.can_serve_clients()) {
         return {write.number, unavailable,
                 "this member is loading, or is no longer a member: try again, or use another one"};
     }
-    if (objects_.types().find(write.type) == nullptr) {
+    const object_type* const type = objects_.types().find(write.type);
+    if (type == nullptr) {
         return {write.number, invalid,
                 "expected a type and version that this member knows, found " + type_to_string(write.type) +
                     ": use the members' name for the type, and upgrade members before their clients"};
     }
+    const auto written = std::ranges::equal_range(link.formats, format_catalog::name_of_type(type->name()),
+                                                  {}, &codec::data_format::name);
+    for (const codec::data_format& each : written) {
+        if (std::string why = host_.admit_format(each); !why.empty()) {
+            return {write.number, invalid, std::move(why)};
+        }
+    }
+    link.formats.erase(written.begin(), written.end());
     if (uses_space(link.subscribed)) {
         if (!link.stream || objects_.is_frozen()) {
             return {write.number, unavailable, "this member is loading the client's objects, or is stopping"};

@@ -50,6 +50,9 @@ public:
     /// Returns a number that changes whenever the result of a level_check may have changed.
     [[nodiscard]] virtual std::uint64_t level_progress() const noexcept = 0;
 
+    /// See format_catalog::admit().
+    [[nodiscard]] virtual std::string admit_format(const codec::data_format& written) = 0;
+
     /// Starts a task that ends before the node does. Precondition: the node is running.
     virtual void spawn(net::task<> work) = 0;
 };
@@ -122,6 +125,8 @@ private:
 
     struct client_link {
         codec::member capabilities;
+        /// The formats of the types that the client has not written yet.
+        std::vector<codec::data_format> formats;
         std::optional<codec::client_subscribe> subscribed = {};
         /// Null unless the client has subscribed to a space, and the node can serve it.
         std::unique_ptr<space_selection> selection = {};
@@ -140,8 +145,7 @@ private:
     void receive_write(net::monotonic_time now, link_id id, client_link& link,
                        const codec::client_write& write);
     /// Returns the outcome `applied` unless the write must be rejected, whatever its object.
-    [[nodiscard]] codec::client_result admit_write(const client_link& link,
-                                                   const codec::client_write& write) const;
+    [[nodiscard]] codec::client_result admit_write(client_link& link, const codec::client_write& write);
     [[nodiscard]] codec::client_result apply(const codec::client_write& write);
     [[nodiscard]] net::task<> forward(std::unique_ptr<forwarded_write> write);
     void finish(const forwarded_write& write, const result<>& status);

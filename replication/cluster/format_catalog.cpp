@@ -27,7 +27,8 @@ constexpr std::size_t undeclared_formats_max = 4096;
     }
     // Shapes that differ only in names must not replace each other for ever.
     detail::shape_comparison shapes = detail::compare_shapes(known, added);
-    return shapes.found_has_more ? std::move(shapes.widest) : known;
+    const bool replaces_opaque = known.starts_with('?') && !added.starts_with('?');
+    return shapes.found_has_more || replaces_opaque ? std::move(shapes.widest) : known;
 }
 
 /// Returns the formats of a release that knows nothing of its cluster.
@@ -173,6 +174,24 @@ void format_catalog::merge(std::span<const codec::data_format> rows, const std::
     if (changes_ != before) {
         notify();
     }
+}
+
+std::string format_catalog::admit(codec::data_format row, const std::string& holder) {
+    const auto known = rows_.find(row.name);
+    if (known == rows_.end() || known->second.version != row.version || !declared_.contains(row.name)) {
+        return why_unreadable(row, holder);
+    }
+    // Only the shape is new. A backup must not finalize an upgrade.
+    row.stage = known->second.stage;
+    try {
+        merge({&row, 1}, holder);
+    } catch (const std::system_error& e) {
+        if (e.code() != errc::schema_mismatch) {
+            throw;
+        }
+        return e.what();
+    }
+    return {};
 }
 
 std::string format_catalog::why_unreadable(const codec::data_format& row, const std::string& holder) const {

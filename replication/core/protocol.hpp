@@ -55,6 +55,8 @@ struct link_peer {
     /// Returns the size of the bulk frames of one kind that a control frame would overtake now. Takes linear time. The
     /// rules for `backlog` apply.
     std::function<std::size_t(codec::frame_kind)> bulk_backlog = {};
+    /// The formats of a client. Empty for other peers, which send theirs in `members` frames.
+    std::vector<codec::data_format> formats = {};
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 

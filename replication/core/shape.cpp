@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <map>
 #include <optional>
 #include <vector>
 
@@ -116,17 +115,11 @@ private:
 /// Compares the names and the number of the members. Returns the difference, if it is incompatible.
 [[nodiscard]] std::string compare_member_lists(const shape_tree& expected, const shape_tree& found) {
     const std::size_t common = std::min(expected.parts.size(), found.parts.size());
-    std::map<std::string_view, int> uses;
-    for (const shape_tree* const tree : {&expected, &found}) {
-        for (const shape_tree& part : tree->parts) {
-            ++uses[part.member];
-        }
-    }
     for (std::size_t index = 0; index < common; ++index) {
-        const std::string_view one = expected.parts[index].member;
-        const std::string_view other = found.parts[index].member;
-        if (one != other && uses[one] + uses[other] > 2) {
-            return member_difference(expected, found, index);
+        if (expected.parts[index].member != found.parts[index].member) {
+            return member_difference(expected, found, index) +
+                   "; a position keeps its first name, even after a rollback: declare a renaming in "
+                   "renamed(), or keep the old member and append the new one";
         }
     }
     const shape_tree& shorter = expected.parts.size() == common ? expected : found;
@@ -134,6 +127,17 @@ private:
         return member_difference(expected, found, common) + "; only values and records can gain members";
     }
     return {};
+}
+
+/// Alternatives can differ only in the names of their structs, as in `variant<deposit, withdrawal>`.
+[[nodiscard]] bool has_moved_alternative(const shape_tree& expected, const shape_tree& found) {
+    const auto has = [](const shape_tree& variant, const shape_tree& alternative) {
+        return std::ranges::count(variant.parts, alternative.name, &shape_tree::name) > 0;
+    };
+    const auto stays = [&](const shape_tree& one, const shape_tree& other) {
+        return one.name == other.name || (!has(found, one) && !has(expected, other));
+    };
+    return expected.name == "variant" && !std::ranges::equal(expected.parts, found.parts, stays);
 }
 
 /// Appends to `result.widest`. On failure, the innermost struct that differs sets `result.difference`.
@@ -150,7 +154,7 @@ private:
             return false;
         }
     } else if (expected.bracket != '<' || found.bracket != '<' || expected.name != found.name ||
-               expected.parts.size() != found.parts.size()) {
+               expected.parts.size() != found.parts.size() || has_moved_alternative(expected, found)) {
         return false;
     }
     const std::size_t common = std::min(expected.parts.size(), found.parts.size());

@@ -9,6 +9,9 @@
 //   name[x:a,y:b]   the fields of a record, which may gain more
 //   ?name           a class with an encoding of its own, which is compatible with everything
 //   ^1              the innermost enclosing struct; ^2 is the next one
+//
+// A renamed member appears under its first name, so that all releases, directories and backups agree on it. An enum
+// appears as its integer type: C++20 cannot list all enumerators.
 #pragma once
 
 #include <phoenix/crdt/kept.hpp>
@@ -39,7 +42,7 @@ struct shape_comparison {
 };
 
 /// Shapes are compatible if they differ only in appended members and fields, where those are allowed, and in the names
-/// of structs and members. A name must not move to another position. Malformed text is reported as a difference.
+/// of structs. An alternative of a variant must not move to another position. Malformed text is reported as a difference.
 [[nodiscard]] shape_comparison compare_shapes(std::string_view expected, std::string_view found);
 
 /// Returns "name{x:a,y:b}" for the brackets "{}" and pairs of a member's name and shape.
@@ -77,6 +80,19 @@ struct enclosing_struct {
 template <class T>
 [[nodiscard]] std::string shape_of(bool is_kept = false, const enclosing_struct* enclosing = nullptr);
 
+/// Returns the name that T::renamed() declares for a member, or else its present name.
+template <class T, std::size_t Index>
+[[nodiscard]] std::string first_name() {
+    std::string name = member_name<T, Index>();
+    if constexpr (requires { T::renamed(); }) {
+        const T& any = layout<T>.state;
+        const void* const member = &boost::pfr::get<Index>(any);
+        std::apply([&](auto... each) { ((name = &(any.*each.member) == member ? each.name : name), ...); },
+                   T::renamed());
+    }
+    return name;
+}
+
 template <class T, std::size_t... Index>
 [[nodiscard]] std::string struct_shape(bool is_kept, const enclosing_struct* enclosing,
                                        std::index_sequence<Index...> /*members*/) {
@@ -88,7 +104,7 @@ template <class T, std::size_t... Index>
     }
     return with_members(
         name_of<T>(), is_kept ? "{}" : "()",
-        {{member_name<T, Index>(), shape_of<boost::pfr::tuple_element_t<Index, T>>(is_kept, &inner)}...});
+        {{first_name<T, Index>(), shape_of<boost::pfr::tuple_element_t<Index, T>>(is_kept, &inner)}...});
 }
 
 /// Describes the template arguments of a library class.

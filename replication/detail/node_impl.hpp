@@ -237,6 +237,10 @@ private:
         return shard_.writes().progress();
     }
 
+    [[nodiscard]] std::string admit_format(const codec::data_format& written) override {
+        return formats().admit(written, "the client");
+    }
+
     void spawn(net::task<> work) override { tasks_->spawn(std::move(work)); }
 
     // --- shard_host

@@ -28,12 +28,14 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <exception>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -116,6 +118,11 @@ class space_machine;
 class watch_client;
 struct service_state;
 
+/// An error of an operation that has begun to edit its object, but has changed nothing.
+struct refused_edit : std::system_error {
+    explicit refused_edit(const std::system_error& cause) noexcept : system_error(cause) {}
+};
+
 /// Calls object::expire_at(). Returns nothing if the function is meant for another type.
 using deadline_setter = std::optional<bool> (*)(const operation_call&, const object_type&, std::uint64_t);
 
@@ -154,24 +161,27 @@ public:
     /// parameter. Define the operation under the same name on all members before one of them uses it. `edit` runs once
     /// for each write, on one replica. If it throws, its changes stay, and the outcome is `unknown`. Throws
     /// errc::invalid_options if the name is in use.
+    ///
+    /// A replica refuses an argument with members that its release lacks, unless they have their defaults. It also
+    /// refuses an edit that cannot keep such members (crdt::kept::update()). If nothing has changed by then, the other
+    /// replicas are asked. If they all refuse, the write is rejected with crdt::errc::unknown_members.
     template <crdt::delta_crdt T, crdt::byte_value Argument, class Edit>
     [[nodiscard]] operation<T, Argument> define(const std::string& name, Edit edit) {
-        return add_operation<T, Argument>(
-            name, [edit](object<T>& target, object_store& objects, const Argument& argument) {
-                target.shrink([&](auto editor) { call(edit, objects, editor, argument); });
-            });
+        return add_operation<T, Argument>(name, [edit](object_store& objects, value_of<T>& state,
+                                                       value_of<T>& delta, const Argument& argument) {
+            replication::detail::edit_with_clock(objects, state, objects.self(), delta,
+                                                 [&](auto editor) { call(edit, objects, editor, argument); });
+        });
     }
 
     /// Like define(), for types without an editor: `change(state, self, argument)` changes the state, and returns the
     /// delta. It must not throw after it has changed the state.
     template <crdt::delta_crdt T, crdt::byte_value Argument, class Change>
     [[nodiscard]] operation<T, Argument> define_change(const std::string& name, Change change) {
-        return add_operation<T, Argument>(
-            name, [change](object<T>& target, object_store& objects, const Argument& argument) {
-                target.shrink([&](value_of<T>& state, const crdt::replica_id& self) {
-                    return call(change, objects, state, self, argument);
-                });
-            });
+        return add_operation<T, Argument>(name, [change](object_store& objects, value_of<T>& state,
+                                                         value_of<T>& delta, const Argument& argument) {
+            delta = call(change, objects, state, objects.self(), argument);
+        });
     }
 
     /// Applies an operation to the object of type T with this key, on one node. Waits until the write meets a level, or
@@ -403,6 +413,29 @@ private:
         return object<T>(input.objects, input.changes, std::string(input.key)).expire_at(time);
     }
 
+    /// Calls change(state, delta) with a new delta, which shows whether an exception has come before the first change.
+    template <class T, class Change>
+    static void change_or_refuse(object<T>& target, const Change& change) {
+        std::exception_ptr failure;
+        target.shrink([&](value_of<T>& state, const crdt::replica_id& /*self*/) {
+            value_of<T> delta;
+            try {
+                change(state, delta);
+            } catch (const std::system_error& e) {
+                if (e.code() == crdt::errc::unknown_members && crdt::is_bottom(delta)) {
+                    throw detail::refused_edit(e);
+                }
+                failure = std::current_exception();
+            } catch (...) {
+                failure = std::current_exception();
+            }
+            return delta;
+        });
+        if (failure) {
+            std::rethrow_exception(failure);
+        }
+    }
+
     template <class T, class Argument, class Body>
     [[nodiscard]] operation<T, Argument> add_operation(const std::string& name, Body body) {
         using stored = stored_type<T>;
@@ -417,7 +450,10 @@ private:
             }
             const bool had_delta = has_delta<stored>(input);
             object<T> target(input.objects, input.changes, std::string(input.key));
-            body(target, input.objects, crdt::decode<Argument>(input.argument));
+            const auto argument = crdt::decode<Argument>(input.argument);
+            change_or_refuse(target, [&](value_of<T>& state, value_of<T>& delta) {
+                body(input.objects, state, delta, argument);
+            });
             const bool has_own_delta = !had_delta && has_delta<stored>(input);
             if constexpr (expirable<stored>) {
                 if (input.lifetime) {

@@ -221,6 +221,9 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
                           .entries_max = theirs.entries_max,
                           .key_bytes_max = theirs.key_bytes_max,
                           .types = std::move(theirs.type_ids)};
+    if (peer_.replica.node == codec::client_node) {
+        peer_.formats = std::move(theirs.formats);
+    }
     expected_ = expected::nothing;
     return {};
 }

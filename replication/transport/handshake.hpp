@@ -84,6 +84,8 @@ struct session_peer {
     /// Methods with which the peer can decompress frames, as in codec::welcome.
     std::uint32_t compressions = 0;
     std::uint32_t compression_window_bytes = 0;
+    /// See link_peer::formats.
+    std::vector<codec::data_format> formats = {};
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 };

@@ -36,9 +36,8 @@ constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
             peer.capabilities,
             [&with] { return with.queued_control_bytes(); },
             [&with] { return with.round_trip(); },
-            [&with](codec::frame_kind kind) {
-                return with.queued_bulk_bytes(kind);
-            }};
+            [&with](codec::frame_kind kind) { return with.queued_bulk_bytes(kind); },
+            peer.formats};
 }
 
 [[nodiscard]] bool gets_link(const protocol& which, const link_peer& peer, bool is_held_back) noexcept {

@@ -17,10 +17,11 @@ static_assert(static_cast<int>(outcome::rejected) == static_cast<int>(codec::rpc
               static_cast<int>(outcome::unknown) == static_cast<int>(codec::rpc_outcome::unknown));
 
 /// The errors that a reply can name, by their numbers on the wire. The first one stands for all others.
-[[nodiscard]] std::array<std::error_code, 12> rpc_errors() noexcept {
-    return {errc::handler_failed,  errc::unknown_method, errc::refused,       errc::overloaded,
-            errc::invalid_request, errc::limit_exceeded, errc::unavailable,   errc::stopping,
-            net::errc::timed_out,  errc::conflict,       errc::level_not_met, errc::not_ready};
+[[nodiscard]] std::array<std::error_code, 13> rpc_errors() noexcept {
+    return {errc::handler_failed,       errc::unknown_method, errc::refused,       errc::overloaded,
+            errc::invalid_request,      errc::limit_exceeded, errc::unavailable,   errc::stopping,
+            net::errc::timed_out,       errc::conflict,       errc::level_not_met, errc::not_ready,
+            crdt::errc::unknown_members};
 }
 
 [[nodiscard]] codec::rpc_reply rpc_reply_of(std::uint64_t number, const result<>& status) {

@@ -20,7 +20,7 @@ struct written_value;
 template <crdt::byte_value T>
 [[nodiscard]] std::string_view to_bytes(const T& value, crdt::byte_writer& buffer) {
     buffer.clear();
-    crdt::write_value(buffer, value);
+    crdt::write_marked(buffer, value);
     return {reinterpret_cast<const char*>(buffer.bytes().data()), buffer.size()};
 }
 
@@ -165,7 +165,14 @@ public:
         [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> before) override {
             using held = crdt::value_slot<T>;
             held value = before ? static_cast<value_slot&>(slot_).template decode<held>(*before) : held();
-            crdt::update_slot<T>(value, function_);
+            try {
+                crdt::update_slot<T>(value, function_);
+            } catch (const std::system_error& e) {
+                if (e.code() != crdt::errc::unknown_members) {
+                    throw;
+                }
+                throw refusal(e.code(), e.what());
+            }
             return to_bytes(value, slot_.buffer());
         }
 

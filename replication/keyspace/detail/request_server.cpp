@@ -123,6 +123,8 @@ std::optional<codec::placement_reply> request_server::begin(net::monotonic_time 
             open.request.argument = std::vector<std::byte>();
         }
         return std::nullopt;
+    } catch (const refused_edit& e) {
+        return refusal_of(e);
     } catch (const std::exception& e) {
         return objects.changes() == before ? refusal_of(e)
                                            : failure_reply(reply_status::failed, {}, e.what());

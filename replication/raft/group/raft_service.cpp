@@ -137,7 +137,7 @@ void raft_service::set_scheduler(std::function<void(std::function<void()>)> defe
     context_->defer = std::move(defer);
 }
 
-format_declaration raft_service::format_of(const std::string& name, const state_machine& machine) {
+format_declaration raft_service::format_of(const std::string& name, state_machine& machine) {
     const auto [oldest, latest] = machine.snapshot_versions();
     if (oldest == 0 || latest < oldest || latest - oldest > 1) {
         throw_error(errc::invalid_options,
@@ -145,9 +145,14 @@ format_declaration raft_service::format_of(const std::string& name, const state_
                                 "ones, from 1 on, found {} to {}",
                                 name, oldest, latest));
     }
-    format_declaration format{.name = "group " + name, .version = latest};
+    // With two versions, nothing says which of them the parts describe.
+    const std::unique_ptr<snapshot_parts> parts = oldest == latest ? machine.stream_parts() : nullptr;
+    const std::string shape = parts != nullptr ? parts->shape() : "";
+    const std::string opaque = "?state";
+    format_declaration format{
+        .name = "group " + name, .version = latest, .shape = shape.empty() ? opaque : shape};
     if (oldest < latest) {
-        format.previous_shape.emplace();
+        format.previous_shape = opaque;
         format.convert = [this, id = crdt::bytes_hash(name)] {
             return groups_.contains(id) && groups_.at(id)->finalize_upgrade();
         };

@@ -61,7 +61,7 @@ public:
     [[nodiscard]] group open(const std::string& name, state_machine& machine);
 
     /// Describes the snapshots of a group that is about to be opened. Throws errc::invalid_options for invalid versions.
-    [[nodiscard]] format_declaration format_of(const std::string& name, const state_machine& machine);
+    [[nodiscard]] format_declaration format_of(const std::string& name, state_machine& machine);
 
     /// Takes part in the groups until the task is cancelled. This node then hands over the groups that it leads.
     /// Throws errc::storage_in_use, and the errors of net::file.

@@ -124,9 +124,9 @@ private:
 
         [[nodiscard]] std::string shape() const override {
             if constexpr (requires { typename Value::wrapped_type; }) {
-                return replication::detail::shape_of<typename Value::wrapped_type>();
+                return replication::detail::shape_of<typename Value::wrapped_type>(true);
             } else {
-                return replication::detail::shape_of<Value>();
+                return replication::detail::shape_of<Value>(true);
             }
         }
 

@@ -22,7 +22,8 @@ public:
     /// identical sequences of parts.
     virtual void write_next(crdt::byte_writer& out) = 0;
 
-    /// Describes the encoding of the parts. Members with different shapes do not compare their states.
+    /// Describes the values in the parts (core/shape.hpp), or is empty. A release with an incompatible shape is
+    /// refused. Members with different shapes do not compare their states.
     [[nodiscard]] virtual std::string shape() const { return {}; }
 };
 

@@ -94,11 +94,7 @@ template <class Entry>
 struct restore_traits<crdt::append_log<Entry>> {
     static constexpr bool is_idempotent = false;
 
-    static void write(auto editor, const crdt::append_log<Entry>& saved) {
-        for (const Entry& each : saved) {
-            editor.append(each);
-        }
-    }
+    static void write(auto editor, const crdt::append_log<Entry>& saved) { editor.append_all(saved); }
 };
 
 /// A type that a restore can write. One that cannot be removed is joined with its saved state.

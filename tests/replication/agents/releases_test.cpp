@@ -6,10 +6,13 @@
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/agents/version.hpp>
+#include <phoenix/replication/backup.hpp>
+#include <phoenix/replication/client_writes.hpp>
 #include <phoenix/replication/cluster/format_catalog.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/keyspace/keyspace.hpp>
 #include <phoenix/replication/raft/kv_store.hpp>
+#include <phoenix/replication/rpc.hpp>
 
 #include "../node/sim_client.hpp"
 #include "state_lab.hpp"
@@ -48,6 +51,16 @@ struct feature {
     bool operator==(const feature&) const = default;
 };
 } // namespace wider
+
+/// Gives the position of `percent` another meaning.
+namespace rival {
+struct feature {
+    static constexpr bool is_memberwise = true;
+    bool on = false;
+    int priority = 0;
+    bool operator==(const feature&) const = default;
+};
+} // namespace rival
 
 namespace second {
 struct feature {
@@ -279,7 +292,231 @@ BOOST_AUTO_TEST_CASE(agent_second_release) {
                                   &wider::feature::percent));
 }
 
+template <class Feature>
+struct rollout_state {
+    using stages = std::vector<Feature>;
+
+    field<stages> agreed{policy::configuration};
+    field<stages> stored{policy::persistent};
+    field<stages> cached{policy::cache};
+    field<stages> merged{policy::crdt};
+
+    [[nodiscard]] std::vector<field<stages>*> all() { return {&agreed, &stored, &cached, &merged}; }
+
+    static void declare(schema& kinds) { kinds.add<rollout_state>("rollout"); }
+};
+
+BOOST_AUTO_TEST_CASE(a_field_rejects_an_edit_that_could_misplace_members) {
+    const std::vector<wider::feature> stages{{false, 10}, {true, 20}};
+    const auto toggle_all = [](std::vector<first::feature>& all) {
+        for (first::feature& each : all) {
+            each.on = !each.on;
+        }
+    };
+    release_lab lab(rollout_state<first::feature>::declare);
+    lab.bootstrap();
+    lab.deploy({3}, rollout_state<wider::feature>::declare);
+    const auto old = lab.open<rollout_state<first::feature>>(1).all();
+    const auto wide = lab.open<rollout_state<wider::feature>>(3).all();
+    for (std::size_t index = 0; index < old.size(); ++index) {
+        lab.apply(3, wide[index]->set(stages));
+        lab.world.run_for(100ms);
+        BOOST_TEST(says(lab.text_of(1, old[index]->update(toggle_all)), {"rejected", "upgraded node"}));
+        lab.world.run_for(100ms);
+        BOOST_TEST((lab.value_of(3, wide[index]->read()) == stages), index);
+        lab.apply(3, wide[index]->set(std::vector<wider::feature>{{false}, {true}}));
+        lab.world.run_for(100ms);
+        lab.apply(1, old[index]->update(toggle_all));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_field_rejects_the_write_of_a_client_that_it_would_truncate) {
+    using list = value<std::vector<wider::feature>>;
+    using state = rollout_state<first::feature>;
+    release_lab lab([](schema& kinds) {
+        type_registry types;
+        types.add<value<state::stages>>("list");
+        kinds = schema(types);
+        state::declare(kinds);
+    });
+    lab.bootstrap();
+    accept_client_writes(lab.node(1), &state::merged);
+    type_registry wide;
+    wide.add<list>("list");
+    client_options options = testing::sim_client::lab_options();
+    options.space = client_options::agent_fields;
+    options.keys = {"rollout.merged/7"};
+    testing::sim_client guest(lab.world, wide, options);
+    guest.catch_up();
+    const auto write = [&](const wider::feature& only) {
+        return guest.finish(
+            guest->open<list>("rollout.merged/7").update(list::operations::set{std::vector{only}, {}}));
+    };
+    BOOST_TEST(to_string(write({true})) == "ok");
+    BOOST_TEST(says(to_string(write({true, 20})), {"rejected", "at most 1 members"}));
+}
+
+template <class Feature>
+struct feature_lists {
+    using list = value<std::vector<Feature>>;
+
+    static void declare(schema& kinds) {
+        type_registry types;
+        types.add<list>("list");
+        kinds = schema(types);
+    }
+
+    explicit feature_lists(replication::node& self)
+        : space(self.open_keyspace({.name = "lists", .shards = 8, .factor = 2})) {}
+
+    placement::keyspace& space;
+    placement::operation<list, Feature> assign =
+        space.define<list, Feature>("assign", [](auto stored, const Feature& only) { stored.set({only}); });
+    placement::operation<list, bool> toggle = space.define<list, bool>("toggle", [](auto stored, bool) {
+        stored.update([](std::vector<Feature>& all) { all.front().on = !all.front().on; });
+    });
+};
+
+BOOST_AUTO_TEST_CASE(a_keyspace_finds_a_replica_that_knows_the_members_or_rejects_the_write) {
+    constexpr auto all = consistency_level::all;
+    using wide_lists = feature_lists<wider::feature>;
+    std::map<node_id, feature_lists<first::feature>> old;
+    std::optional<wide_lists> wide;
+    release_lab lab(nullptr, false);
+    for (const node_id id : {1, 2}) {
+        lab.at(id).prepare = [&old, id](replication::node& self) {
+            old.try_emplace(id, self);
+        };
+    }
+    lab.at(3).prepare = [&wide](replication::node& self) {
+        wide.emplace(self);
+    };
+    lab.deploy({1, 2}, feature_lists<first::feature>::declare);
+    lab.deploy({3}, wide_lists::declare);
+    lab.settle();
+    std::map<bool, int> keys;
+    for (char letter = 'a'; letter <= 'p'; ++letter) {
+        const std::string key(1, letter);
+        const auto stored = [&] {
+            return lab.value_of(3, wide->space.read<wide_lists::list>(key, all, 1s)).get()->front();
+        };
+        BOOST_TEST_REQUIRE(lab.finish(3, wide->space.update(wide->assign, key, {true}, all, 1s)).is_ok());
+        BOOST_TEST((stored() == wider::feature{true}));
+        const bool is_on_new_node = wide->space.find_here<wide_lists::list>(key) != nullptr;
+        ++keys[is_on_new_node];
+        const auto set =
+            lab.finish(3, wide->space.update(wide->assign, key, {true, 20}, all, 1s, {.preferred = 1}));
+        if (is_on_new_node) {
+            BOOST_TEST(set.is_ok());
+            BOOST_TEST(lab.finish(1, old.at(1).space.update(old.at(1).toggle, key, true, all, 1s)).is_ok());
+            BOOST_TEST((stored() == wider::feature{false, 20}));
+        } else {
+            BOOST_TEST(says(to_string(set), {"rejected", "until all nodes are upgraded"}));
+            BOOST_TEST((set.error == crdt::errc::unknown_members && stored() == wider::feature{true}));
+        }
+    }
+    BOOST_TEST(keys.size() == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(a_request_is_rejected_only_if_it_sets_an_unknown_member) {
+    release_lab lab(with_features<first::feature>(), false);
+    const auto echo = [](const first::feature& request) {
+        return request;
+    };
+    const subscription strict =
+        lab.node(1).rpc().serve(rpc_method<first::feature, first::feature>{"echo"}, echo);
+    const subscription lenient =
+        lab.node(2).rpc().serve(rpc_method<crdt::kept<first::feature>, first::feature>{"echo"}, echo);
+    const auto call = [&](node_id peer, const wider::feature& request) {
+        return lab.finish(
+            3, lab.node(3).rpc().call(peer, rpc_method<wider::feature, wider::feature>{"echo"}, request, 1s));
+    };
+    BOOST_TEST(call(1, {true}).value.on);
+    const auto refused = call(1, {true, 20});
+    BOOST_TEST((refused.outcome == outcome::rejected && refused.error == crdt::errc::unknown_members));
+    BOOST_TEST(call(2, {true, 20}).value.on);
+}
+
+template <class Feature>
+void with_default_types(schema& kinds) {
+    type_registry types;
+    types.add<value<std::vector<Feature>>>("list");
+    types.add<map<int, Feature>>("map");
+    types.add<log<Feature>>("log");
+    kinds = schema(types);
+}
+
+BOOST_AUTO_TEST_CASE(an_object_refuses_an_edit_that_could_misplace_members) {
+    const std::vector<wider::feature> stages{{false, 10}, {true, 20}};
+    release_lab lab(with_default_types<first::feature>, false);
+    lab.deploy({3}, with_default_types<wider::feature>);
+    auto wide = lab.node(3).open<value<std::vector<wider::feature>>>("a");
+    wide.update([&](auto it) { it.set(stages); });
+    lab.settle();
+    const auto reverse = [](auto it) {
+        it.update([](auto& all) { std::ranges::reverse(all); });
+    };
+    auto old = lab.node(1).open<value<std::vector<first::feature>>>("a");
+    BOOST_TEST(says(error_of([&] { old.update(reverse); }), {"upgraded node"}));
+    lab.settle();
+    BOOST_TEST((!old->get()->front().on && *wide->get() == stages));
+}
+
+BOOST_AUTO_TEST_CASE(a_restore_keeps_unknown_members_and_remembers_them) {
+    using list = value<std::vector<wider::feature>>;
+    const wider::feature saved{true, 20};
+    release_lab lab(with_default_types<wider::feature>, false, 1);
+    const auto await_loading = [&] {
+        lab.run_until([&] { return !lab.node(1).is_loading(); });
+    };
+    await_loading();
+    lab.node(1).open<list>("a").update([&](auto it) { it.set({saved}); });
+    lab.node(1).open<map<int, wider::feature>>("a").update([&](auto it) { it.put(7, saved); });
+    lab.node(1).open<log<wider::feature>>("a").update([&](auto it) { it.append(saved); });
+    static_cast<void>(lab.finish(1, write_backup(lab.node(1), "/monday")));
+    lab.at(1).options.directory = "/";
+    lab.deploy({1}, with_default_types<first::feature>);
+    await_loading();
+    BOOST_TEST(lab.finish(1, restore_backup(lab.node(1), "/monday")).restored == 3U);
+    const release with_rival = [](schema& kinds) {
+        type_registry types;
+        types.add<log<rival::feature>>("log");
+        kinds = schema(types);
+    };
+    BOOST_TEST(says(lab.refusal_of(1, with_rival), {"percent", "priority"}));
+    lab.deploy({1}, with_default_types<wider::feature>);
+    await_loading();
+    BOOST_TEST((lab.node(1).open<list>("a")->get()->front() == saved));
+    BOOST_TEST((*lab.node(1).open<map<int, wider::feature>>("a")->find(7) == saved));
+    BOOST_TEST((*lab.node(1).open<log<wider::feature>>("a")->begin() == saved));
+}
+
 // --- Refusals.
+
+BOOST_AUTO_TEST_CASE(a_new_member_does_not_inherit_the_position_of_an_abandoned_one) {
+    release_lab lab(with_features<first::feature>());
+    lab.deploy({3}, with_features<wider::feature>());
+    lab.deploy({3}, with_features<first::feature>());
+    BOOST_TEST(
+        says(lab.refusal_of(1, with_features<rival::feature>()), {"percent", "priority", "renamed()"}));
+    lab.at(1).options.directory = "";
+    lab.deploy({1}, with_features<rival::feature>());
+    BOOST_TEST(lab.node(1).is_loading());
+    BOOST_TEST(lab.at(2).has_said("renamed()"));
+}
+
+BOOST_AUTO_TEST_CASE(the_members_that_a_client_has_written_are_remembered) {
+    using wide_map = features<wider::feature>;
+    release_lab lab(with_features<first::feature>());
+    accept_client_writes<features<first::feature>>(lab.node(1));
+    schema wide;
+    with_features<wider::feature>()(wide);
+    testing::sim_client guest(lab.world, wide.types());
+    guest.catch_up();
+    BOOST_TEST(guest.succeeds(guest->open<wide_map>("all").update(
+        wide_map::operations::put{"dark", wider::feature{true, 20}, {}})));
+    BOOST_TEST(says(lab.refusal_of(2, with_features<rival::feature>()), {"percent", "priority"}));
+}
 
 BOOST_AUTO_TEST_CASE(an_incompatible_release_is_refused_at_the_start_and_changes_no_file) {
     release_lab lab(with_features<first::feature>());
@@ -743,7 +980,11 @@ struct feature_store final : raft::kv_store<Feature> {
     feature_store() : raft::kv_store<Feature>("features") {}
 
     std::vector<std::byte> apply(const raft::command& next) override {
-        this->edit("dark", next.index).on = true;
+        Feature& dark = this->edit("dark", next.index);
+        dark.on = true;
+        if constexpr (requires { dark.percent; }) {
+            dark.percent -= static_cast<int>(next.data.size());
+        }
         return {};
     }
 };
@@ -842,6 +1083,20 @@ BOOST_AUTO_TEST_CASE(a_struct_in_a_kv_store_gains_a_member) {
     lab.sell(30);
     BOOST_TEST(lab.losses(3) == 0);
     BOOST_TEST(lab.groups.at(3).status().failure == "");
+    lab.run<feature_store<rival::feature>>({3});
+    BOOST_TEST(says(lab.at(3).said.back(), {"group ledger", "percent", "priority"}));
+}
+
+BOOST_AUTO_TEST_CASE(an_old_release_refuses_a_snapshot_that_sets_an_unknown_member) {
+    machine_lab lab;
+    lab.run<feature_store<wider::feature>>({1, 2, 3});
+    lab.bootstrap();
+    BOOST_TEST(to_string(lab.finish(1, lab.groups.at(1).propose(crdt::encode(1)))) == "ok");
+    lab.sell(30);
+    lab.run<feature_store<first::feature>>({3});
+    BOOST_TEST(says(lab.groups.at(3).status().failure, {"at most 1 members"}));
+    lab.run<feature_store<wider::feature>>({3});
+    BOOST_TEST((lab.losses(3) == 0 && lab.groups.at(3).status().failure == ""));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -37,6 +37,14 @@ struct tree {
     std::set<flag> keys;
 };
 
+struct renamed_flag {
+    static constexpr bool is_memberwise = true;
+    bool is_enabled = false;
+    bool is_public = false;
+
+    static constexpr auto renamed() { return std::tuple(crdt::field("on", &renamed_flag::is_enabled)); }
+};
+
 struct post {
     crdt::pn_counter likes;
 
@@ -81,21 +89,33 @@ BOOST_AUTO_TEST_CASE(a_shape_describes_the_encoding) {
     BOOST_TEST((detail::type_name<std::unordered_map<int, crdt::kept<flag>>>()) == "std::map<int32,flag>");
 }
 
-BOOST_AUTO_TEST_CASE(appending_and_renaming_are_compatible) {
-    const auto both = compare_shapes("value<a{x:b{i:bool,j:bool}}>", "value<c{y:b{i:bool},z:string}>");
-    BOOST_TEST(both.widest == "value<c{y:b{i:bool,j:bool},z:string}>");
+BOOST_AUTO_TEST_CASE(members_may_be_appended_and_structs_renamed) {
+    const auto both = compare_shapes("value<a{x:b{i:bool,j:bool}}>", "value<c{x:b{i:bool},z:string}>");
+    BOOST_TEST(both.widest == "value<c{x:b{i:bool,j:bool},z:string}>");
     BOOST_TEST(
         (both.is_compatible() && both.expected_has_more && both.found_has_more && !both.fields_differ));
     const auto record = compare_shapes("record<a[x:?one]>", "record<a[x:?two,y:counter]>");
     BOOST_TEST((record.fields_differ && record.found_has_more && !record.expected_has_more));
 }
 
+BOOST_AUTO_TEST_CASE(a_member_changes_its_name_only_by_a_declaration) {
+    BOOST_TEST(shape_of<crdt::kept<renamed_flag>>() == "renamed_flag{on:bool,is_public:bool}");
+    BOOST_TEST(compare_shapes("a{is_trial:bool}", "a{is_admin:bool}").difference.find("renamed()") !=
+               std::string::npos);
+    BOOST_TEST(!compare_shapes("a{x:bool,y:bool}", "a{y:bool,x:bool}").is_compatible());
+    BOOST_TEST(!compare_shapes("a[x:counter]", "a[y:counter]").is_compatible());
+    BOOST_TEST(
+        !compare_shapes("variant<a{x:bool},b{x:bool}>", "variant<b{x:bool},a{x:bool}>").is_compatible());
+    BOOST_TEST(
+        compare_shapes("variant<a{x:bool},b{x:bool}>", "variant<a{x:bool},c{x:bool}>").is_compatible());
+}
+
 BOOST_AUTO_TEST_CASE(any_other_difference_is_named) {
     BOOST_TEST(
         compare_shapes("a{f:flag{on:bool,percent:int32}}", "a{f:flag{on:bool,percent:string}}").difference ==
         "member 2 of flag: expected percent (int32), found percent (string)");
-    BOOST_TEST(compare_shapes("a[x:counter,y:counter]", "a[y:counter]").difference ==
-               "field 1 of a: expected x (counter), found y (counter)");
+    BOOST_TEST(compare_shapes("a[x:counter,y:counter]", "a[y:counter]")
+                   .difference.starts_with("field 1 of a: expected x (counter), found y (counter)"));
     BOOST_TEST(compare_shapes("set<a(x:bool)>", "set<a(x:bool,y:bool)>").difference ==
                "member 2 of a: expected none, found y (bool); only values and records can gain members");
     BOOST_TEST(compare_shapes("set<int32>", "set<int64>").difference ==
@@ -117,7 +137,7 @@ BOOST_AUTO_TEST_CASE(malformed_shapes_are_incompatible) {
 BOOST_AUTO_TEST_CASE(the_default_types_edit_values_in_place) {
     // A flag with a second member.
     const auto newer = [](bool on) {
-        return std::array<std::uint8_t, 4>{2, 2, on, 20};
+        return std::array<std::uint8_t, 5>{2, 2, on, 20, 0};
     };
     const auto check = [&]<class State>(State state, auto... key) {
         const auto edit = [&](auto change) {
@@ -131,7 +151,7 @@ BOOST_AUTO_TEST_CASE(the_default_types_edit_values_in_place) {
         std::ranges::copy(crdt::detail::own_bytes(newer(false)), std::back_inserter(bytes));
         state = crdt::decode<State>(bytes);
         bytes = edit([](flag& known) { known.on = true; });
-        BOOST_TEST(std::ranges::equal(std::span(bytes).last(4), crdt::detail::own_bytes(newer(true))));
+        BOOST_TEST(std::ranges::equal(std::span(bytes).last(5), crdt::detail::own_bytes(newer(true))));
     };
     check(value<flag>());
     check(map<std::string, flag>(), "dark");

@@ -309,6 +309,7 @@ public:
         if (first_.size() > 0) {
             out = std::exchange(first_, {});
         } else if (rest_) {
+            const crdt::byte_writer::marking_defaults scope(out);
             rest_->write_next(out);
         }
     }
@@ -348,7 +349,7 @@ void applied_state::restore(std::span<const std::byte> part, bool is_first) {
     while (!snapshots_.empty()) {
         snapshots_.back()->close();
     }
-    crdt::byte_reader in(part, crdt::unknown_members::skip);
+    crdt::byte_reader in(part);
     is_first ? read(in) : machine_.restore_part(in);
     in.expect_end();
 }
@@ -382,6 +383,7 @@ void applied_state::write(crdt::byte_writer& out) const {
         out.write_varint(each.settled.value);
         write_result(out, each.result.index, each.result.bytes);
     }
+    const crdt::byte_writer::marking_defaults scope(out);
     machine_.snapshot(out);
 }
 
