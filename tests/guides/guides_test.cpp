@@ -226,6 +226,13 @@ struct address {
     bool operator==(const address&) const = default;
 };
 
+struct account {
+    static constexpr bool is_memberwise = true;
+    std::string display_name;
+
+    static constexpr auto renamed() { return std::tuple(crdt::field("name", &account::display_name)); }
+};
+
 struct article {
     crdt::pn_counter likes;
     crdt::or_set<std::string> tags;
