@@ -52,15 +52,6 @@ using value_cells = cell_type_of<value_register>;
 
 } // namespace
 
-const encoded_value& source_of(std::string_view chosen, const crdt::conflict::context<encoded_value>& about,
-                               encoded_value (*known_part)(std::string_view)) {
-    const auto rank = [&](const crdt::conflict::sibling<encoded_value>& each) {
-        const encoded_value known = known_part(each.value);
-        return std::tuple(known == chosen, each.value.size() > known.size(), each.time, each.by.replica);
-    };
-    return std::ranges::max_element(about.siblings, {}, rank)->value;
-}
-
 void any_value_slot::define(field_definition& field) {
     namespace conflict = crdt::conflict;
     value_rules& rules = field.values;

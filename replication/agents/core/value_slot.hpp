@@ -20,7 +20,7 @@ struct written_value;
 template <crdt::byte_value T>
 [[nodiscard]] std::string_view to_bytes(const T& value, crdt::byte_writer& buffer) {
     buffer.clear();
-    crdt::write_value(buffer, value);
+    crdt::write_marked(buffer, value);
     return {reinterpret_cast<const char*>(buffer.bytes().data()), buffer.size()};
 }
 
@@ -39,19 +39,25 @@ template <crdt::byte_value T>
     return value;
 }
 
-/// Encodes a value, together with the unknown members of the bytes from which it was derived.
+/// Encodes the result of a strategy, with the unknown members of the writes that it equals, or else of all writes.
+/// Throws crdt::errc::unknown_members if these differ in them.
 template <crdt::byte_value T>
-[[nodiscard]] encoded_value with_unknown_members(const T& value, std::string_view source) {
-    auto held = from_bytes<crdt::value_slot<T>>(source);
-    crdt::update_slot<T>(held, [&](T& known) { known = value; });
-    return to_bytes(held);
+[[nodiscard]] encoded_value with_unknown_members(const T& result,
+                                                 const crdt::conflict::sibling_set<encoded_value>& writes) {
+    const auto equal = writes.where(
+        [&](const auto& each) { return to_bytes(from_bytes<T>(each.value)) == to_bytes(result); });
+    std::optional<encoded_value> agreed;
+    for (const auto& each : equal.empty() ? writes : equal) {
+        auto held = from_bytes<crdt::value_slot<T>>(each.value);
+        crdt::update_slot<T>(held, [&](T& known) { known = result; });
+        if (const encoded_value bytes = to_bytes(held);
+            std::exchange(agreed, bytes).value_or(bytes) != bytes) {
+            crdt::throw_error(crdt::errc::unknown_members,
+                              "the writes differ in members of a later release: use an upgraded node");
+        }
+    }
+    return *agreed;
 }
-
-/// Returns the write from which a strategy's result takes its unknown members: the one that the strategy has chosen,
-/// or else the latest one that has any.
-[[nodiscard]] const encoded_value& source_of(std::string_view chosen,
-                                             const crdt::conflict::context<encoded_value>& about,
-                                             encoded_value (*known_part)(std::string_view));
 
 template <crdt::byte_value T>
 [[nodiscard]] crdt::conflict::outcome<encoded_value>
@@ -76,14 +82,11 @@ decide_on_bytes(const crdt::conflict::strategy<T>& typed,
     if (!found) {
         return result::unresolved(found.why());
     }
-    encoded_value chosen = to_bytes(found.result());
-    if constexpr (!crdt::canonical_value<T>) {
-        const auto known_part = [](std::string_view bytes) {
-            return to_bytes(from_bytes<T>(bytes));
-        };
-        chosen = with_unknown_members(found.result(), source_of(chosen, about, known_part));
+    if constexpr (crdt::canonical_value<T>) {
+        return result::resolved(to_bytes(found.result()), found.why());
+    } else {
+        return result::resolved(with_unknown_members(found.result(), about.siblings), found.why());
     }
-    return result::resolved(std::move(chosen), found.why());
 }
 
 /// Adapts a strategy for values to their bytes.
@@ -219,7 +222,14 @@ public:
         [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> before) override {
             using held = crdt::value_slot<T>;
             held value = before ? static_cast<value_slot&>(slot_).template decode<held>(*before) : held();
-            crdt::update_slot<T>(value, [this](T& known) { call(known); });
+            try {
+                crdt::update_slot<T>(value, [this](T& known) { call(known); });
+            } catch (const std::system_error& e) {
+                if (e.code() != crdt::errc::unknown_members) {
+                    throw;
+                }
+                throw refusal(e.code(), e.what());
+            }
             return to_bytes(value, slot_.buffer());
         }
 
