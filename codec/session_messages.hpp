@@ -19,8 +19,8 @@
 namespace phoenix::codec {
 
 /// The lowest and the highest version of docs/reference/wire.md that this library supports.
-inline constexpr std::uint16_t wire_version_min = 8;
-inline constexpr std::uint16_t wire_version_max = 8;
+inline constexpr std::uint16_t wire_version_min = 9;
+inline constexpr std::uint16_t wire_version_max = 9;
 
 /// Bits of hello::features. Unlike those of a welcome, they are covered by the proofs.
 namespace hello_feature {

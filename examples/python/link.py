@@ -14,7 +14,7 @@ import phoenix_generated as schema
 
 schema.np = None  # With NumPy, vectors would hold numpy.uint64, which arithmetic can round to a float.
 
-WIRE_VERSION = 8
+WIRE_VERSION = 9
 CLIENT_NODE = 2**64 - 2
 FRAME_BYTES_MAX = 128 * 1024
 RECORD_BYTES_MAX = 16 * 1024
