@@ -128,8 +128,8 @@ net::task<> wrong_words(node_lab& here, node_log& log) {
     check_reason(heard, close_reason::too_slow);
 
     codec::hello later = hello_of_a_stranger();
-    later.wire_min = 9;
-    later.wire_max = 9;
+    later.wire_min = codec::wire_version_max + 1;
+    later.wire_max = later.wire_min;
     heard = co_await say_in_time(door, bytes_of(codec::encode(later)));
     check_reason(heard, close_reason::wire_version);
     codec::hello elsewhere = hello_of_a_stranger();
