@@ -483,8 +483,17 @@ void causal<Derived, Store>::collect(const Derived& stable, const replica_id& he
 
 template <class Derived, detail::dot_store Store>
 void causal<Derived, Store>::keep_only(std::span<const replica_id> writers) {
+    causal_context data;
+    if constexpr (detail::compactable_store<Store>) {
+        // Without its reset, a share that is kept would count again.
+        detail::data_collector dots;
+        store_.for_each_dot(dots);
+        data.insert(std::move(dots.found), context_);
+    } else {
+        data = live();
+    }
     causal_context others;
-    live().for_each_interval([&](const replica_id& replica, std::uint64_t first, std::uint64_t last) {
+    data.for_each_interval([&](const replica_id& replica, std::uint64_t first, std::uint64_t last) {
         if (!std::binary_search(writers.begin(), writers.end(), replica)) {
             others.insert(replica, first, last);
         }

@@ -240,6 +240,12 @@ public:
 
     [[nodiscard]] bool has_garbage() const noexcept { return tombstones() > 0; }
 
+    /// A tombstone does not name the writer of the value that it has removed, so it counts for every replica.
+    [[nodiscard]] bool has_writes_of(const replica_id& writer) const {
+        return has_garbage() ||
+               std::ranges::any_of(entries_, [&](const entry& each) { return each.stamp.by == writer; });
+    }
+
     /// The same as compact(): see gc.hpp.
     void collect(const lww_map& stable, const replica_id& /*here*/) { compact(stable); }
 

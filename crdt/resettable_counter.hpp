@@ -23,8 +23,10 @@
 #include <phoenix/crdt/core/dot_fun.hpp>
 #include <phoenix/crdt/core/store_members.hpp>
 
+#include <concepts>
 #include <cstdint>
 #include <tuple>
+#include <type_traits>
 #include <variant>
 #include <vector>
 
@@ -76,6 +78,14 @@ public:
 
     /// Drops completely reset shares. Then drops each reset whose floors no longer apply to any share.
     void compact(const detail::stable_dots& stable, detail::dot_changes& changes);
+
+    template <class Visitor>
+    void for_each_dot(Visitor&& visit) const {
+        shares_.for_each_dot(visit);
+        if constexpr (!std::same_as<std::remove_cvref_t<Visitor>, detail::data_collector>) {
+            floors_.for_each_dot(visit);
+        }
+    }
 
     /// See core/store_diff.hpp.
     [[nodiscard]] std::int64_t observe(const causal_context& /*context*/) const noexcept { return value(); }

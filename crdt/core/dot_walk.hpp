@@ -28,6 +28,13 @@ struct dot_counter {
     void add_all(const dot_index& dots) const noexcept;
 };
 
+/// A visitor for for_each_dot() that gathers all dots except those of counters' resets, which stand for removals.
+struct data_collector {
+    std::vector<compact_dot> found;
+
+    void operator()(compact_dot each) { found.push_back(each); }
+};
+
 /// A visitor for for_each_dot() that gathers all dots. Their slots refer to the context `named`.
 struct dot_collector {
     const causal_context& named;
