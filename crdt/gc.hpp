@@ -10,6 +10,7 @@
 // An earlier state of an object is stable once two conditions hold. First, every replica that may still write has
 // joined that state. Second, all of them have everything that any of them wrote before it joined the state. A node
 // (replication/node.hpp) finds stable states and calls the functions below by itself. All of these concepts are optional.
+// laws.hpp checks a type against all rules in this file.
 #pragma once
 
 #include <phoenix/crdt/lattice.hpp>
@@ -37,7 +38,8 @@ struct used_numbers {
 };
 
 /// `collect(stable, here)` drops the record of each removal that `stable` contains. Readers see no difference, and each
-/// replica can forget independently. `has_garbage()` is false if neither collect() nor retire() would drop anything.
+/// replica can forget independently. `has_garbage()` is true if and only if collect() or retire() could drop anything;
+/// for a removed object, it may ignore retire().
 template <class T>
 concept collectable = delta_crdt<T> && requires(T& mine, const T& stable, const replica_id& here) {
     { stable.has_garbage() } -> std::same_as<bool>;

@@ -9,7 +9,7 @@
 // Each law is checked on random histories of a few replicas. For a broken law, the report contains the shortest failing
 // history that was found, and the states involved. A law also counts as broken if a mutator throws. The `*_laws`
 // functions return the laws themselves, for use with another generator such as RapidCheck.
-// `law.judge(history, replicas, seed)` describes the violation, if any.
+// `law.judge(history, replicas, seed)` describes the violation, if any. Draw its steps from `law.kinds`.
 #pragma once
 
 #include <phoenix/crdt/lattice.hpp>
@@ -28,6 +28,7 @@ namespace detail {
 [[nodiscard]] std::vector<law> decomposition_laws(const any_subject& of);
 [[nodiscard]] std::vector<law> convergence_laws(const any_subject& of);
 [[nodiscard]] std::vector<law> bytes_laws(const any_subject& of);
+[[nodiscard]] std::vector<law> gc_laws(const any_subject& of);
 
 } // namespace detail
 
@@ -74,6 +75,26 @@ template <delta_crdt T>
     return detail::bytes_laws(detail::erase(of));
 }
 
+/// The laws of those concepts in gc.hpp that the type satisfies. The replicas also remove, restart, collect, forget and
+/// fold, each as early as the rules of gc.hpp allow. The laws call these functions themselves.
+/// - gc_members: a type with some members of a concept has all of them, and describes the data that readers see.
+/// - collection: collect() changes neither the data that readers see nor write_content().
+/// - twin: a replica always looks like a twin that gets the same deltas, but never collects. Deltas arrive late and
+///   repeatedly, and forgotten objects are created again.
+/// - has_garbage: it is true if a collection drops anything, and false once all garbage is collected.
+/// - has_writes_of: it is true for the writers of live data, also after the removal of that data.
+/// - retire: it returns its delta, which readers do not see.
+/// - remove_all: it returns its delta, and readers then see nothing. Whenever is_removed() is true, they see nothing.
+/// - concurrent_writes: a write survives a remove_all() that has not seen it.
+/// - forgetting: a removed object is bottom once its removal is collected.
+/// - start: the bounds never fall, and are neither compared nor encoded.
+/// - keep_only: it drops exactly the live data of the other writers, and neither adds nor drops removals.
+/// - folding: both steps return their deltas, which readers do not see, even with concurrent removals.
+template <delta_crdt T>
+[[nodiscard]] std::vector<law> gc_laws(const subject<T>& of) {
+    return detail::gc_laws(detail::erase(of));
+}
+
 template <delta_crdt T>
 [[nodiscard]] std::vector<law> all_laws(const subject<T>& of) {
     const detail::any_subject erased = detail::erase(of);
@@ -87,6 +108,7 @@ template <delta_crdt T>
     }
     append(detail::convergence_laws(erased));
     append(detail::bytes_laws(erased));
+    append(detail::gc_laws(erased));
     return all;
 }
 
@@ -113,6 +135,11 @@ template <delta_crdt T>
 template <delta_crdt T>
 [[nodiscard]] report check_bytes(const subject<T>& of, const options& settings = {}) {
     return check(bytes_laws(of), settings);
+}
+
+template <delta_crdt T>
+[[nodiscard]] report check_gc(const subject<T>& of, const options& settings = {}) {
+    return check(gc_laws(of), settings);
 }
 
 template <delta_crdt T>

@@ -232,7 +232,11 @@ public:
         return delta;
     }
 
-    [[nodiscard]] bool is_removed() const noexcept { return entries_.empty() && folded_.empty(); }
+    [[nodiscard]] bool is_removed() const noexcept
+        requires(!folds)
+    {
+        return entries_.empty();
+    }
 
     [[nodiscard]] used_numbers start() const noexcept { return {.dots = seen_.start()}; }
 
@@ -242,7 +246,11 @@ public:
         seen_.start_above(used.dots);
     }
 
-    [[nodiscard]] bool has_garbage() const { return !folds && seen_.has_unused(count_live()); }
+    [[nodiscard]] bool has_garbage() const
+        requires(!folds)
+    {
+        return seen_.has_unused(count_live());
+    }
 
     [[nodiscard]] bool has_writes_of(const replica_id& writer) const noexcept {
         return seen_.max(writer) > 0;

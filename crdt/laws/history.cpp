@@ -4,13 +4,18 @@
 
 namespace phoenix::crdt::laws {
 
-history random_history(random_source& random, std::size_t replicas, std::size_t steps) {
+std::vector<step::kind> basic_kinds() {
+    using enum step::kind;
+    return {mutate, mutate, mutate, mutate, mutate, mutate, deliver, deliver, deliver, merge};
+}
+
+history random_history(random_source& random, std::size_t replicas, std::size_t steps,
+                       const std::vector<step::kind>& kinds) {
     history made;
     made.reserve(steps);
     for (std::size_t i = 0; i < steps; ++i) {
         step next;
-        const std::uint64_t kind = random.below(10);
-        next.what = kind < 6 ? step::kind::mutate : kind < 9 ? step::kind::deliver : step::kind::merge;
+        next.what = kinds.at(random.below(kinds.size()));
         next.replica = static_cast<std::uint8_t>(random.below(replicas));
         next.peer = static_cast<std::uint8_t>(random.below(replicas));
         next.seed = random.next();
@@ -32,6 +37,29 @@ std::string to_string(const history& steps) {
             break;
         case step::kind::merge:
             text += fmt::format("{} joins the state of replica {}\n", who, each.peer);
+            break;
+        case step::kind::remove:
+            text += who + " calls remove_all()\n";
+            break;
+        case step::kind::restart:
+            text += who + " restarts\n";
+            break;
+        case step::kind::save:
+            text += who + " saves its state for a collection\n";
+            break;
+        case step::kind::confirm:
+            text += who + " has its saved state joined by all\n";
+            break;
+        case step::kind::collect:
+            text += fmt::format("{} collects{}, once its saved state is stable\n", who,
+                                each.seed % 2 != 0 ? " and retires" : "");
+            break;
+        case step::kind::prepare_fold:
+            text += fmt::format("{} mutates in several incarnations and prepares a fold, seed {}\n", who,
+                                each.seed);
+            break;
+        case step::kind::complete_fold:
+            text += who + " completes its fold, once all have joined the first step\n";
             break;
         }
     }

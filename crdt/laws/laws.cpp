@@ -46,6 +46,13 @@ outcome run(const any_subject& of, const history& steps, std::size_t replicas) {
             result.replicas[here].join(theirs);
             break;
         }
+        case step::kind::remove:
+            if (of.gc.remove_all != nullptr) {
+                result.deltas.push_back(of.remove_all(result.replicas[here], replica_number(here)));
+            }
+            break;
+        default:
+            break; // only the laws of gc.hpp take the other steps
         }
     }
     return result;
@@ -71,6 +78,10 @@ using states_judge =
 
 /// A law about all replicas and deltas of a history.
 law about_outcomes(const any_subject& of, const char* name, outcome_judge judge) {
+    std::vector<step::kind> kinds = basic_kinds();
+    if (of.gc.remove_all != nullptr) {
+        kinds.push_back(step::kind::remove);
+    }
     return {name,
             [of, judge = std::move(judge)](const history& steps, std::size_t replicas,
                                            std::uint64_t seed) -> finding {
@@ -80,7 +91,8 @@ law about_outcomes(const any_subject& of, const char* name, outcome_judge judge)
                 } catch (const std::exception& e) {
                     return std::string("  threw: ") + e.what();
                 }
-            }};
+            },
+            std::move(kinds)};
 }
 
 /// A law about three states of a history, each a replica or a delta.

@@ -35,17 +35,24 @@ law_result check_one(const law& each, const options& settings) {
     law_result result;
     result.law = each.name;
     random_source random(settings.seed);
+    // Further kinds of steps come on top, so that they do not displace the mutations.
+    const std::size_t steps_max = settings.steps_max * each.kinds.size() / basic_kinds().size();
     for (; result.cases < settings.cases; ++result.cases) {
         // Start with short histories, because their counterexamples are easier to read.
-        const std::size_t steps = 1 + result.cases * settings.steps_max / settings.cases;
-        const history tried = random_history(random, settings.replicas, steps);
+        const std::size_t steps = 1 + result.cases * steps_max / settings.cases;
+        const history tried = random_history(random, settings.replicas, steps, each.kinds);
         const std::uint64_t seed = random.next();
         finding found = each.judge(tried, settings.replicas, seed);
         if (!found) {
             continue;
         }
         result.holds = false;
-        const history least = shortest(each, tried, settings.replicas, seed, *found);
+        history least = tried;
+        // A step can become needless once a later one is gone.
+        for (std::size_t before = 0; before != least.size();) {
+            before = least.size();
+            least = shortest(each, std::move(least), settings.replicas, seed, *found);
+        }
         result.counterexample = fmt::format("  after these steps (case {} of seed {})\n{}{}", result.cases,
                                             settings.seed, to_string(least), *found);
         break;

@@ -48,6 +48,8 @@ struct law {
     std::string name;
     std::function<std::optional<std::string>(const history& steps, std::size_t replicas, std::uint64_t seed)>
         judge;
+    /// The steps from which to draw the histories: see basic_kinds().
+    std::vector<step::kind> kinds = basic_kinds();
 };
 
 /// Checks each law on random histories and shortens the first history that breaks the law.

@@ -57,6 +57,14 @@ BOOST_AUTO_TEST_CASE(a_folding_counter_satisfies_every_law) {
     laws_hold<folding_counter>(
         {.mutate = [](folding_counter& counter, const replica_id& here, laws::random_source& random) {
             const auto amount = static_cast<std::int64_t>(random.below(5));
+            return random.one_in(3) ? counter.decrement(here, amount) : counter.increment(here, amount);
+        }});
+}
+
+BOOST_AUTO_TEST_CASE(a_folding_counter_converges_although_it_folds_at_any_time) {
+    testing::laws_hold_without_gc<folding_counter>(
+        {.mutate = [](folding_counter& counter, const replica_id& here, laws::random_source& random) {
+            const auto amount = static_cast<std::int64_t>(random.below(5));
             switch (random.below(7)) {
             case 0:
                 return counter.remove_all(here);

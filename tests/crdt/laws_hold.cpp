@@ -20,17 +20,17 @@ std::uint64_t number_from(const char* name, std::uint64_t otherwise) {
     return given != nullptr ? std::stoull(given) : otherwise;
 }
 
-rc::Gen<step> any_step(std::size_t replicas) {
+rc::Gen<step> any_step(const std::vector<step::kind>& kinds, std::size_t replicas) {
     return rc::gen::apply(
-        [](int kind, int replica, int peer, std::uint64_t seed) {
+        [](step::kind kind, int replica, int peer, std::uint64_t seed) {
             step made;
-            made.what = kind < 6 ? step::kind::mutate : kind < 9 ? step::kind::deliver : step::kind::merge;
+            made.what = kind;
             made.replica = static_cast<std::uint8_t>(replica);
             made.peer = static_cast<std::uint8_t>(peer);
             made.seed = seed;
             return made;
         },
-        rc::gen::inRange(0, 10), rc::gen::inRange(0, static_cast<int>(replicas)),
+        rc::gen::elementOf(kinds), rc::gen::inRange(0, static_cast<int>(replicas)),
         rc::gen::inRange(0, static_cast<int>(replicas)), rc::gen::arbitrary<std::uint64_t>());
 }
 
@@ -59,7 +59,7 @@ std::string broken_laws(const std::vector<laws::law>& all, std::size_t steps_max
         params.maxSuccess = static_cast<int>(cases_wanted());
         params.maxSize = static_cast<int>(steps_max);
         const auto property = [&] {
-            const auto steps = *rc::gen::container<history>(any_step(replicas));
+            const auto steps = *rc::gen::container<history>(any_step(each.kinds, replicas));
             const auto seed = *rc::gen::arbitrary<std::uint64_t>();
             if (const auto found = each.judge(steps, replicas, seed)) {
                 RC_FAIL("after these steps:\n" + laws::to_string(steps) + *found);

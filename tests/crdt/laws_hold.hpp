@@ -28,6 +28,15 @@ void laws_hold(const laws::subject<T>& of, std::size_t steps_max = 40) {
     BOOST_TEST(broken.empty(), broken);
 }
 
+/// Like laws_hold(), for a mutator that breaks the rules of gc.hpp on purpose, such as by compacting at any time.
+template <class T>
+void laws_hold_without_gc(const laws::subject<T>& of) {
+    std::vector<laws::law> all = laws::all_laws(of);
+    all.resize(all.size() - laws::gc_laws(of).size());
+    const std::string broken = broken_laws(all);
+    BOOST_TEST(broken.empty(), broken);
+}
+
 /// Like laws_hold(), but for states so large that their digests contain hashes. With such digests, delta_since() need
 /// not return the smallest possible delta, so that law is skipped.
 template <class T>

@@ -48,7 +48,7 @@ laws::subject<Map> writes(std::uint64_t keys, std::uint64_t times) {
         Map delta;
         do {
             const std::uint64_t key = random.below(keys);
-            const timestamp when{random.below(times), 0};
+            const timestamp when{random.time(times), 0};
             delta.join(random.one_in(3) ? mine.remove(here, key, when)
                                         : mine.put(here, key, static_cast<int>(random.below(4)), when));
         } while (random.one_in(2));

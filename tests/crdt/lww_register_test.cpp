@@ -36,7 +36,7 @@ laws::subject<text> writes(std::uint64_t times) {
     return {.mutate = [times](text& mine, const replica_id& here, laws::random_source& random) {
         text delta;
         do {
-            const timestamp when{random.below(times), static_cast<std::uint32_t>(random.below(2))};
+            const timestamp when{random.time(times), static_cast<std::uint32_t>(random.below(2))};
             delta.join(mine.set(here, std::to_string(random.below(5)), when));
         } while (random.one_in(3));
         return delta;

@@ -71,10 +71,10 @@ causal_context any_stable(const Log& log, random_source& random) {
 }
 
 template <class Log, class Draw>
-laws::subject<Log> subject_of(Draw draw) {
+laws::subject<Log> subject_of(Draw draw, bool compacts) {
     return {.mutate =
-                [draw](Log& log, const replica_id& here, random_source& random) {
-                    if (random.one_in(4)) {
+                [draw, compacts](Log& log, const replica_id& here, random_source& random) {
+                    if (compacts && random.one_in(4)) {
                         return testing::compact(log, any_stable(log, random));
                     }
                     if (random.one_in(6)) {
@@ -90,23 +90,17 @@ laws::subject<Log> subject_of(Draw draw) {
                 }};
 }
 
-laws::subject<numbers> sets(std::uint64_t range) {
-    return subject_of<numbers>([range](random_source& random) { return any_operation(random, range); });
-}
-
-laws::subject<pure_register<int>> registers() {
-    return subject_of<pure_register<int>>([](random_source& random) {
-        return pure_register_policy<int>::operations::set{static_cast<int>(random.below(10))};
-    });
+template <class Log, class Draw>
+void check_laws(Draw draw) {
+    laws_hold(subject_of<Log>(draw, !removable<Log>));
+    if (removable<Log>) {
+        testing::laws_hold_without_gc(subject_of<Log>(draw, true));
+    }
 }
 
 pure_counter::operation any_count(random_source& random) {
     const auto amount = static_cast<std::int64_t>(random.below(10));
     return random.one_in(3) ? pure_counter::operation(decrement{amount}) : increment{amount};
-}
-
-laws::subject<pure_counter> counters() {
-    return subject_of<pure_counter>(any_count);
 }
 
 /// A non-transitive policy: operation `n` makes only `n - 1` obsolete. The log's value depends on the causal order.
@@ -131,10 +125,6 @@ struct ladder_policy {
     }
 };
 
-laws::subject<operation_log<ladder_policy>> ladders() {
-    return subject_of<operation_log<ladder_policy>>([](random_source& random) { return random.below(5); });
-}
-
 causal_context first_of(std::initializer_list<std::pair<replica_id, std::uint64_t>> counts) {
     causal_context made;
     for (const auto& [replica, count] : counts) {
@@ -146,20 +136,23 @@ causal_context first_of(std::initializer_list<std::pair<replica_id, std::uint64_
 } // namespace
 
 BOOST_AUTO_TEST_CASE(the_set_satisfies_every_law) {
-    laws_hold(sets(3));
-    laws_hold(sets(30));
+    for (const std::uint64_t range : {3, 30}) {
+        check_laws<numbers>([range](random_source& random) { return any_operation(random, range); });
+    }
 }
 
 BOOST_AUTO_TEST_CASE(the_register_satisfies_every_law) {
-    laws_hold(registers());
+    check_laws<pure_register<int>>([](random_source& random) {
+        return pure_register_policy<int>::operations::set{static_cast<int>(random.below(10))};
+    });
 }
 
 BOOST_AUTO_TEST_CASE(the_counter_satisfies_every_law) {
-    laws_hold(counters());
+    check_laws<pure_counter>(any_count);
 }
 
 BOOST_AUTO_TEST_CASE(a_policy_that_is_not_transitive_satisfies_every_law) {
-    laws_hold(ladders());
+    check_laws<operation_log<ladder_policy>>([](random_source& random) { return random.below(5); });
 }
 
 BOOST_AUTO_TEST_CASE(the_set_matches_the_reference_model) {

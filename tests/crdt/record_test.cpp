@@ -59,6 +59,15 @@ accounts change(accounts& state, const replica_id& here, laws::random_source& ra
     }
 }
 
+struct profile {
+    lww_map<int, int> settings;
+    or_set<int> tags;
+
+    static constexpr auto fields() {
+        return std::tuple(field("settings", &profile::settings), field("tags", &profile::tags));
+    }
+};
+
 struct page {
     sequence<char32_t> text;
     or_set<std::string> readers;
@@ -72,6 +81,19 @@ struct page {
 
 BOOST_AUTO_TEST_CASE(satisfies_every_law) {
     laws_hold(laws::subject<accounts>{.mutate = change});
+}
+
+BOOST_AUTO_TEST_CASE(a_removable_record_satisfies_every_law) {
+    laws_hold<record<profile>>(
+        {.mutate = [](auto& state, const replica_id& here, laws::random_source& random) {
+            const auto number = static_cast<int>(random.below(3));
+            if (random.one_in(2)) {
+                return state.update(&profile::tags, [&](auto& tags) { return tags.add(here, number); });
+            }
+            return state.update(&profile::settings, [&](auto& settings) {
+                return settings.put(here, number, 1, {random.time(4), 0});
+            });
+        }});
 }
 
 BOOST_AUTO_TEST_CASE(a_delta_carries_the_field_that_changed) {

@@ -134,7 +134,7 @@ BOOST_AUTO_TEST_CASE(a_register_with_removals_satisfies_every_law) {
     testing::laws_hold(laws::subject<lww_register<int>>{
         .mutate = [](lww_register<int>& state, const replica_id& here, laws::random_source& random) {
             const int value = static_cast<int>(random.below(3));
-            return random.one_in(3) ? state.remove_all(here) : state.set(here, value, {random.below(4), 0});
+            return random.one_in(3) ? state.remove_all(here) : state.set(here, value, {random.time(4), 0});
         }});
 }
 

@@ -41,8 +41,8 @@ std::vector<Element> sorted(const rw_set<Element>& set) {
 }
 
 /// Only large sets have an index. Use a small `range` to test sets without an index, and a large one to test the index.
-laws::subject<numbers> subject(std::uint64_t range) {
-    return {.mutate = [range](numbers& set, const replica_id& here, laws::random_source& random) {
+laws::subject<numbers> subject(std::uint64_t range, bool compacts) {
+    return {.mutate = [range, compacts](numbers& set, const replica_id& here, laws::random_source& random) {
         const std::uint64_t element = random.below(range);
         switch (random.below(14)) {
         case 0:
@@ -64,6 +64,9 @@ laws::subject<numbers> subject(std::uint64_t range) {
             return batch;
         }
         case 6: {
+            if (!compacts) {
+                return numbers();
+            }
             // Compact with random dots, even if some replicas have not seen them. This can make removed elements
             // reappear, but the replicas must still converge.
             causal_context some;
@@ -106,8 +109,10 @@ numbers make(numbers& set, const replica_id& here, const call& what) {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(satisfies_every_law) {
-    laws_hold(subject(4));
-    laws_hold(subject(40));
+    for (const std::uint64_t range : {4, 40}) {
+        laws_hold(subject(range, false));
+        testing::laws_hold_without_gc(subject(range, true));
+    }
 }
 
 BOOST_AUTO_TEST_CASE(satisfies_every_law_as_a_value_in_a_map) {

@@ -79,6 +79,17 @@ void exchange(redis_value& a, redis_value& b) {
     BOOST_TEST((a == b));
 }
 
+std::string visible_text(const redis_value& value) {
+    std::string all = value.string().exists() ? text(value) : "no string";
+    for (const std::string_view member : value.members()) {
+        all.append(" member ").append(member);
+    }
+    for (const auto& [name, content] : value.fields()) {
+        all.append(" field ").append(name).append("=").append(field(value, name));
+    }
+    return all;
+}
+
 redis_value random_change(redis_value& state, const crdt::replica_id& here, laws::random_source& random) {
     const std::string name(1, static_cast<char>('a' + random.below(3)));
     const std::string number = std::to_string(random.below(5));
@@ -133,7 +144,8 @@ BOOST_AUTO_TEST_CASE(the_lattice_laws_hold) {
     laws::options options;
     options.cases = 200;
     options.seed = phoenix::net::testing::random_seed();
-    const auto report = laws::check_all(laws::subject<redis_value>{.mutate = random_change}, options);
+    const auto report = laws::check_all(
+        laws::subject<redis_value>{.mutate = random_change, .observe = visible_text}, options);
     BOOST_TEST(report.all_hold(), laws::to_string(report));
 }
 
