@@ -46,7 +46,7 @@ frame encode(const placement_copies& message, const limits& bounds) {
     rows.reserve(message.copies.size());
     for (const placement_copy& each : message.copies) {
         rows.emplace_back(each.incarnation, each.offer, each.group, static_cast<std::uint8_t>(each.stage),
-                          each.is_holder ? 1 : 0, each.serves ? 1 : 0);
+                          each.is_holder ? 1 : 0, each.serves ? 1 : 0, each.equal_replicas);
     }
     message_builder out(placement_copies::kind, bounds, std::span(rows).size_bytes());
     return out.finish(wire::CreatePlacementCopies(out.flat(), message.space, message.groups, message.factor,
@@ -58,9 +58,9 @@ placement_copies placement_copies::read(std::span<const std::byte> payload, cons
     const auto& flat = verified<wire::PlacementCopies>(kind, payload, bounds);
     placement_copies message{flat.space(), flat.groups(), flat.factor(), flat.view(), {}, flat.is_leaving()};
     for (const auto& row : rows<wire::PlacementCopy>("placement_copies.copies", flat.copies())) {
-        message.copies.push_back({row.group(),
-                                  read_enum("placement_copies.stage", row.stage(), copy_stage::standing_in),
-                                  row.is_holder() != 0, row.serves() != 0, row.incarnation(), row.offer()});
+        message.copies.push_back(
+            {row.group(), read_enum("placement_copies.stage", row.stage(), copy_stage::standing_in),
+             row.is_holder() != 0, row.serves() != 0, row.incarnation(), row.offer(), row.equal_replicas()});
     }
     check_placement(message);
     return message;

@@ -40,6 +40,8 @@ struct placement_copy {
     /// Not 0 if the sender wants a channel to the receiver's replica. The sender never uses a number twice. With
     /// the stage `absent`, this repeats the receiver's offer, and so confirms that the sender had no replica after it.
     std::uint64_t offer = 0;
+    /// The number of other assigned replicas that the sender is linked to, and that were equal at their last comparison.
+    std::uint8_t equal_replicas = 0;
 
     friend bool operator==(const placement_copy&, const placement_copy&) = default;
 };

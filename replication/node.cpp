@@ -309,11 +309,11 @@ bool node::is_disk_behind() const noexcept {
 }
 
 net::task<result<transfer_status>> node::request_full_sync(node_id peer) {
-    return impl_->data().request_full_sync(peer);
+    return impl_->request_full_sync(peer);
 }
 
 void node::repair_now() {
-    impl_->repair_shards(0);
+    impl_->for_each_copy([](detail::shard& copy) { copy.repairs().repair_now(); });
     impl_->data().repairs().repair_now();
 }
 
@@ -321,7 +321,7 @@ bool node::repair_now(node_id peer) {
     if (!impl_->data().repairs().repair_now(peer)) {
         return false;
     }
-    impl_->repair_shards(peer);
+    impl_->for_each_copy([peer](detail::shard& copy) { copy.repairs().repair_now(peer); });
     return true;
 }
 

@@ -522,18 +522,23 @@ public:
 
     /// Compares all objects with those of the linked peers, and repairs differences, without waiting for the next
     /// repair_options::interval. node_status::convergence shows the result within a few seconds.
-    /// This includes the node's copies of shards, whose results are in node_status::keyspaces.
+    /// This includes the node's copies of shards. Other shards are compared by their replicas, at the next interval.
     void repair_now();
 
     /// Like repair_now(), but with a single peer. Does nothing and returns false if that peer is not linked.
     /// If objects are repaired, a comparison with all peers follows.
     bool repair_now(node_id peer);
 
-    /// Fetches all ordinary objects of a linked peer and joins them, even if the nodes seem to be equal
-    /// (docs/reference/guarantees.md, "Full sync"). Local changes are kept, and both nodes go on serving. The value
-    /// counts the objects that have arrived; they stay joined after a failure, whose outcome is then `unknown`. The
-    /// errors are errc::not_linked, `busy`, `not_ready`, `stale`, `incomplete`, `closed` and `interrupted`. Cancelling
-    /// the task ends only the wait, not the transfer. The node must outlive the task.
+    /// Fetches the objects of a linked peer and joins them, even if the nodes seem to be equal
+    /// (docs/reference/guarantees.md, "Full sync"). First come the ordinary objects. Then comes each shard of a
+    /// keyspace, and so of the agents' fields, of which both nodes are replicas or have copies. Other shards are left
+    /// out, and so are Raft groups and consensus fields, which their logs keep equal.
+    ///
+    /// Local changes are kept, and both nodes go on serving. The value counts the objects that have arrived; they stay
+    /// joined after a failure, whose outcome is then `unknown`. The first shard that fails ends the call, and is named
+    /// in the reason. The errors are errc::not_linked, `busy`, `not_ready`, `stale`, `incomplete`, `closed` and
+    /// `interrupted`. If the task is cancelled, the present transfer goes on, but no other begins. The node must
+    /// outlive the task.
     [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
 
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the
@@ -567,8 +572,8 @@ public:
     /// those whose links ended most recently, then those that started most recently.
     [[nodiscard]] node_status brief_status() const;
 
-    /// Returns how far each member is behind this node, in changes and in seconds. Like a
-    /// token, this covers only ordinary objects.
+    /// Returns how far each member is behind this node, in changes and in seconds. This covers the ordinary objects
+    /// and this node's copies of shards, but no Raft groups.
     [[nodiscard]] cluster_lag lag() const;
 
     /// Returns the last `count` writes of this node, newest first.

@@ -166,7 +166,7 @@ struct node_status {
     client_counts clients;
     /// The conversions of this release that the cluster still needs, by name (node::finalize_upgrade).
     std::vector<upgrade_status> upgrades;
-    /// The keyspaces of this node, by name. Apart from `memory`, the fields above do not count their objects.
+    /// The keyspaces of this node, by name. Of the fields above, only `memory` and `convergence` cover them.
     std::vector<placement::space_status> keyspaces;
 };
 

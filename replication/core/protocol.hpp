@@ -64,6 +64,14 @@ struct link_peer {
 };
 
 struct node_status;
+struct transfer_status;
+
+template <class T>
+struct result;
+
+namespace detail {
+class shard;
+}
 
 /// The progress of a node that leaves a Raft-managed member list (member_service::leave).
 enum class leaving_step : std::uint8_t {
@@ -192,8 +200,12 @@ public:
     /// Called when the node is about to be destroyed. Its parts (node_context) are still valid, and its tasks have ended.
     virtual void detach() noexcept {}
 
-    /// Called by node::repair_now(), for a protocol that hosts shards. `peer` is 0 for all peers.
-    virtual void repair_shards(node_id /*peer*/) {}
+    /// For a protocol that hosts shards: calls `visit` with each copy of this node.
+    virtual void for_each_copy(const std::function<void(detail::shard&)>& /*visit*/) const {}
+
+    /// For a protocol that hosts shards: appends the tasks that fetch them in node::request_full_sync().
+    virtual void add_full_syncs(node_id /*peer*/,
+                                std::vector<net::task<result<transfer_status>>>& /*syncs*/) const {}
 
     /// Called by node::status() and node::brief_status().
     virtual void add_status(node_status& /*status*/) const {}

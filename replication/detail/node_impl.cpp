@@ -837,6 +837,7 @@ node_status node_impl::status(status_scope scope) const {
     now.sessions = mesh_.counters();
     now.upgrades = upgrades_.status();
     protocols_.add_status(now);
+    shard_.sum_up(now.convergence);
     now.clients = {clients_.clients(), clients_.applied_writes(), clients_.rejected_writes()};
     return now;
 }
@@ -861,9 +862,36 @@ placement::domain_settings node_impl::domain_settings_of(const node_options& opt
 }
 
 cluster_lag node_impl::lag() {
-    const std::size_t unbatched =
-        shard_.objects().pending() + (shard_.delta().has_unsendable_changes() ? 1 : 0);
-    return lag_of_cluster(loop_.now(), shard_.delta(), unbatched, shard_.repairs().status());
+    const auto lag_of = [this](shard& data) {
+        const std::size_t unbatched =
+            data.objects().pending() + (data.delta().has_unsendable_changes() ? 1 : 0);
+        return lag_of_cluster(loop_.now(), data.delta(), unbatched, data.repairs().status());
+    };
+    cluster_lag all = lag_of(shard_);
+    for_each_copy([&](shard& copy) { add_lag(lag_of(copy), all); });
+    return all;
+}
+
+net::task<result<transfer_status>> node_impl::request_full_sync(node_id peer) {
+    std::vector<net::task<result<transfer_status>>> syncs;
+    syncs.push_back(shard_.request_full_sync(peer));
+    protocols_.add_full_syncs(peer, syncs);
+    result<transfer_status> all;
+    // One transfer at a time needs no more memory than a full sync without keyspaces.
+    for (auto& each : syncs) {
+        const result<transfer_status> part = co_await std::move(each);
+        all.value.objects += part.value.objects;
+        all.value.bytes += part.value.bytes;
+        all.value.objects_expected += part.value.objects_expected;
+        all.value.elapsed += part.value.elapsed;
+        if (!part) {
+            all.outcome = all.value.objects == 0 ? outcome::rejected : outcome::unknown;
+            all.error = part.error;
+            all.reason = part.reason;
+            break;
+        }
+    }
+    co_return all;
 }
 
 node_options with_memory_shares(node_options options) {

@@ -106,7 +106,9 @@ public:
 
     [[nodiscard]] std::uint64_t cluster_time() const { return clocks_.at(loop_.now()); }
 
-    void repair_shards(node_id peer) { protocols_.repair_shards(peer); }
+    void for_each_copy(const std::function<void(shard&)>& visit) const { protocols_.for_each_copy(visit); }
+
+    [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
 
     [[nodiscard]] node_status status(status_scope scope) const;
 

@@ -313,4 +313,20 @@ cluster_lag lag_of_cluster(net::monotonic_time now, const replicator& delta, std
     return all;
 }
 
+void add_lag(const cluster_lag& copy, cluster_lag& all) {
+    all.missing_batches += copy.missing_batches;
+    all.is_incomplete = all.is_incomplete || copy.is_incomplete;
+    for (const member_lag& each : copy.members) {
+        if (const auto row = std::ranges::find(all.members, each.node, &member_lag::node);
+            row != all.members.end()) {
+            row->changes += each.changes;
+            row->age = std::max(row->age, each.age);
+            row->differing_objects += each.differing_objects;
+            // A linked member that lacks its copy has reported nothing about the shard.
+            all.is_incomplete = all.is_incomplete || (each.reached == member_route::unreachable &&
+                                                      row->reached != member_route::unreachable);
+        }
+    }
+}
+
 } // namespace phoenix::replication::detail

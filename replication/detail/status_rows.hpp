@@ -44,4 +44,7 @@ void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time 
 [[nodiscard]] cluster_lag lag_of_cluster(net::monotonic_time now, const replicator& delta,
                                          std::size_t unbatched, const convergence_status& compared);
 
+/// Adds the lag in this node's copy of a keyspace's shard to that of the node.
+void add_lag(const cluster_lag& copy, cluster_lag& all);
+
 } // namespace phoenix::replication::detail

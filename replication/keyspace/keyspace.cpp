@@ -309,7 +309,7 @@ std::uint32_t keyspace::shard_of(std::string_view key) const noexcept {
 }
 
 void keyspace::repair_now() {
-    space_.repair_now(0);
+    space_.for_each_copy([](replication::detail::shard& copy) { copy.repairs().repair_now(); });
 }
 
 space_status keyspace::status() const {

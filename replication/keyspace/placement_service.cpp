@@ -341,15 +341,28 @@ std::string placement_service::leaving_obstacle() const {
     return {};
 }
 
-void placement_service::repair_shards(node_id peer) {
-    for (auto& [id, space] : parts_->spaces) {
-        space.machine.repair_now(peer);
+void placement_service::for_each_copy(const std::function<void(replication::detail::shard&)>& visit) const {
+    for (const auto& [id, space] : parts_->spaces) {
+        space.machine.for_each_copy(visit);
+    }
+}
+
+void placement_service::add_full_syncs(node_id peer,
+                                       std::vector<net::task<result<transfer_status>>>& syncs) const {
+    for (const auto& [id, space] : parts_->spaces) {
+        for (std::uint32_t number = 0; number < space.machine.options().shards; ++number) {
+            syncs.push_back(space.machine.shard(number).request_full_sync(peer));
+        }
     }
 }
 
 void placement_service::add_status(node_status& status) const {
     for (const auto& [id, space] : parts_->spaces) {
         status.keyspaces.push_back(space.machine.status());
+        status.convergence.repaired += status.keyspaces.back().counters.repaired_objects;
+        for (std::uint32_t number = 0; number < space.machine.options().shards; ++number) {
+            space.machine.shard(number).add_convergence(status.convergence);
+        }
     }
     std::ranges::sort(status.keyspaces, {}, &space_status::name);
 }

@@ -9,10 +9,12 @@
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace phoenix::replication::placement {
 
@@ -45,7 +47,8 @@ private:
     [[nodiscard]] bool is_throttled() const noexcept override;
     void set_leaving(leaving_step step) override;
     [[nodiscard]] std::string leaving_obstacle() const override;
-    void repair_shards(node_id peer) override;
+    void for_each_copy(const std::function<void(replication::detail::shard&)>& visit) const override;
+    void add_full_syncs(node_id peer, std::vector<net::task<result<transfer_status>>>& syncs) const override;
     void add_status(node_status& status) const override;
     void write_metrics(telemetry::metric_writer& out) const override;
 

@@ -556,10 +556,18 @@ net::task<result<transfer_status>> shard::request_full_sync(node_id peer) {
 convergence_status shard::convergence() const {
     convergence_status result = repair_.status();
     result.busy = timed_repair_.busy();
+    sum_up(result);
+    return result;
+}
+
+void shard::sum_up(convergence_status& result) const {
     const ack_exchange& acks = delta_.acks();
     const std::vector<node_id> members = acks.other_members();
     result.other_members = members.size();
-    for (const peer_convergence& row : result.peers) {
+    result.converged_members = 0;
+    for (peer_convergence& row : result.peers) {
+        row.differing_ratio = static_cast<double>(row.differing_objects) /
+                              static_cast<double>(std::max<std::uint64_t>(result.objects, 1));
         // Of several processes with one node id, only the latest counts.
         const known_peer* const latest = acks.peers().find(row.peer.node);
         if (row.state == agreement::equal && latest != nullptr && latest->replica == row.peer &&
@@ -567,7 +575,6 @@ convergence_status shard::convergence() const {
             ++result.converged_members;
         }
     }
-    return result;
 }
 
 gc_status shard::collection() const {

@@ -206,6 +206,8 @@ public:
     /// Fills in the fields that describe the data, as opposed to links and members.
     void add_status(node_status& status) const;
     [[nodiscard]] convergence_status convergence() const;
+    /// Computes the ratios and the numbers of members from the other fields.
+    void sum_up(convergence_status& result) const;
     [[nodiscard]] gc_status collection() const;
 
     // --- The parts.

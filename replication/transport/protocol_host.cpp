@@ -278,9 +278,16 @@ bool protocol_host::is_throttled() const noexcept {
     return std::ranges::any_of(protocols_, [](const hosted& each) { return each.self->is_throttled(); });
 }
 
-void protocol_host::repair_shards(node_id peer) {
+void protocol_host::for_each_copy(const std::function<void(shard&)>& visit) const {
     for (const hosted& each : protocols_) {
-        each.self->repair_shards(peer);
+        each.self->for_each_copy(visit);
+    }
+}
+
+void protocol_host::add_full_syncs(node_id peer,
+                                   std::vector<net::task<result<transfer_status>>>& syncs) const {
+    for (const hosted& each : protocols_) {
+        each.self->add_full_syncs(peer, syncs);
     }
 }
 

@@ -87,7 +87,8 @@ public:
     [[nodiscard]] bool is_throttled() const noexcept;
 
     void set_leaving(leaving_step step);
-    void repair_shards(node_id peer);
+    void for_each_copy(const std::function<void(shard&)>& visit) const;
+    void add_full_syncs(node_id peer, std::vector<net::task<result<transfer_status>>>& syncs) const;
     void add_status(node_status& status) const;
 
     /// Returns the first protocol::leaving_obstacle() that is not empty, if any.

@@ -293,6 +293,8 @@ void run_phoenix_status(call& c) {
         .add("batches_joined", status.delta.batches_joined)
         .add("merkle_root", replication::to_hex(status.convergence.root))
         .add("converged_peers", status.convergence.converged_members)
+        .add("shards", status.convergence.shards)
+        .add("converged_shards", status.convergence.converged_shards)
         .add("repaired_keys", status.convergence.repaired)
         .add("repair_us", static_cast<std::uint64_t>(status.convergence.busy.count() / 1000));
     out.name("converged_ratio").real(status.convergence.converged_ratio());

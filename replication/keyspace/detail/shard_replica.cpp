@@ -571,8 +571,18 @@ codec::placement_copy shard_replica::describe() const noexcept {
     if (stage() == copy_stage::absent) {
         return {.group = number_};
     }
-    return {number_, is_standing_in() ? copy_stage::standing_in : stage(), is_replica_, serves(),
-            incarnation_};
+    const auto equal = std::ranges::count_if(replicas_, [this](node_id node) { return is_equal_to(node); });
+    return {.group = number_,
+            .stage = is_standing_in() ? copy_stage::standing_in : stage(),
+            .is_holder = is_replica_,
+            .serves = serves(),
+            .incarnation = incarnation_,
+            .equal_replicas = static_cast<std::uint8_t>(equal)};
+}
+
+bool shard_replica::is_equal_to(node_id node) const noexcept {
+    return copy_ != nullptr &&
+           copy_->data().repairs().is_equal_to({node, copy_->data().progress().incarnation_of(node)});
 }
 
 const shard_peer* shard_replica::find_peer(node_id node) const {
@@ -653,6 +663,68 @@ void shard_replica::add_status(space_status& sum) const {
     for (const node_id node : blockers) {
         ++sum.blocked_by[node];
     }
+}
+
+void shard_replica::add_convergence(convergence_status& sum) const {
+    const auto add = [&sum](node_id node, const peer_convergence& found) {
+        for (peer_convergence& row : sum.peers) {
+            if (row.peer.node == node) {
+                row.add(found);
+            }
+        }
+    };
+    if (copy_ != nullptr) {
+        const convergence_status own = copy_->data().repairs().status();
+        sum.objects += own.objects;
+        for (const peer_convergence& row : own.peers) {
+            add(row.peer.node, row);
+        }
+    }
+    // A replica that this node cannot reach counts against itself, but not against the replicas that miss it, too.
+    const auto reachable = std::ranges::count_if(
+        replicas_, [this](node_id node) { return !std::ranges::binary_search(space_.unreachable, node); });
+    const auto reports_equal = [&](node_id node) {
+        // The successor of a fenced process has the later link.
+        const auto latest = std::find_if(peers_.rbegin(), peers_.rend(),
+                                         [node](const auto& each) { return each.second.node == node; });
+        return latest != peers_.rend() && latest->second.is_loaded_replica() &&
+               latest->second.theirs.equal_replicas + 1 >= reachable;
+    };
+    const bool has_started = space_.shared.has_started;
+    bool has_converged = has_started && !replicas_.empty() && (!is_replica_ || counts_here());
+    for (const node_id node : replicas_) {
+        if (node != space_.shared.self.node && !(is_replica_ ? is_equal_to(node) : reports_equal(node))) {
+            add(node, {});
+            has_converged = false;
+        }
+    }
+    // Unless both nodes have the same member list, this node does not know which shards the other one should have.
+    for (const node_id node : has_started ? space_.awaited : space_.shared.members) {
+        add(node, {});
+        has_converged = has_converged && !std::ranges::binary_search(replicas_, node);
+    }
+    ++sum.shards;
+    sum.converged_shards += has_converged ? 1 : 0;
+}
+
+net::task<result<transfer_status>> shard_replica::request_full_sync(node_id peer) const {
+    const bool is_here = is_replica_ || copy_ != nullptr;
+    const bool has_channel = copy_ != nullptr && find_peer(peer) != nullptr;
+    result<transfer_status> synced;
+    if (has_channel) {
+        replication::detail::shard& data = copy_->data();
+        synced = co_await data.request_full_sync(peer);
+    } else if (!space_.shared.has_started || (is_here && std::ranges::binary_search(replicas_, peer))) {
+        synced = result<>::rejected(
+            errc::not_ready,
+            fmt::format("expected copies on this node and on node {}, found one missing or loading: open the "
+                        "keyspace on both, and retry when it has settled",
+                        peer));
+    }
+    if (!synced) {
+        synced.reason = space_.name_of(number_) + ": " + synced.reason;
+    }
+    co_return synced;
 }
 
 shard_move shard_replica::describe_move() const {

@@ -132,6 +132,11 @@ public:
     [[nodiscard]] shard_status status() const;
     /// Adds this shard to the figures of its keyspace.
     void add_status(space_status& sum) const;
+    /// Adds this shard to the rows, objects and shards in the status of its node.
+    void add_convergence(convergence_status& sum) const;
+
+    /// Does the part of node::request_full_sync() that concerns this shard.
+    [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer) const;
 
 private:
     /// The peer that fills an empty copy, and the batches that it first reported.
@@ -147,6 +152,8 @@ private:
 
     /// Returns what the latest copy of another member has announced; null if there is no channel to that copy.
     [[nodiscard]] const shard_peer* find_peer(node_id node) const;
+    /// True if the latest copy of another member was equal to this node's copy at their last comparison.
+    [[nodiscard]] bool is_equal_to(node_id node) const noexcept;
     /// True while too few replicas have received the shard to form a majority.
     [[nodiscard]] bool needs_stand_in() const;
     [[nodiscard]] bool has_loaded_peer() const noexcept;

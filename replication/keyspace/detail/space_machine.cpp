@@ -110,12 +110,10 @@ std::vector<std::uint64_t> space_machine::find_zones() const {
     return zones;
 }
 
-void space_machine::repair_now(node_id peer) {
+void space_machine::for_each_copy(const std::function<void(replication::detail::shard&)>& visit) const {
     for (const slot& each : slots_) {
-        if (shard_copy* const copy = each.shard.copy(); copy != nullptr && peer != 0) {
-            copy->data().repairs().repair_now(peer);
-        } else if (copy != nullptr) {
-            copy->data().repairs().repair_now();
+        if (shard_copy* const copy = each.shard.copy()) {
+            visit(copy->data());
         }
     }
 }

@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -28,8 +29,7 @@ public:
     /// Must be called when the node's condition in service_state has changed. For `was_alone`, see shard_replica.
     void reassign(net::monotonic_time now, bool was_alone);
 
-    /// Compares this node's copies with those of a peer, or of all peers if `peer` is 0.
-    void repair_now(node_id peer);
+    void for_each_copy(const std::function<void(replication::detail::shard&)>& visit) const;
 
     void set_companions(companion_factory factory) { space_.make_companion = std::move(factory); }
 

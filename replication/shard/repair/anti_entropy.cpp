@@ -480,9 +480,7 @@ convergence_status anti_entropy::status() const {
     convergence_status all;
     all.objects = digest_ ? digest_->objects : 0;
     for (const auto& [id, link] : links_) {
-        peer_convergence& added = all.peers.emplace_back(link.status());
-        added.differing_ratio = static_cast<double>(added.differing_objects) /
-                                static_cast<double>(std::max<std::uint64_t>(all.objects, 1));
+        all.peers.push_back(link.status());
     }
     all.root = digest_ ? digest_->root : digest256();
     all.compared_us = digest_ ? digest_->round : 0;

@@ -95,6 +95,13 @@ public:
 
     [[nodiscard]] convergence_status status() const;
 
+    /// True if the peer is linked, and was equal at its last comparison.
+    [[nodiscard]] bool is_equal_to(const crdt::replica_id& peer) const noexcept {
+        return std::ranges::any_of(links_, [&](const auto& each) {
+            return each.second.peer() == peer && each.second.status().state == agreement::equal;
+        });
+    }
+
 private:
     struct round_plan {
         /// The only peer that takes part; nothing if all do.
