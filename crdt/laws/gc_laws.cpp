@@ -70,6 +70,7 @@ struct twinned_replica {
     delta_set settled = {};
     /// The bounds of the objects that this incarnation has forgotten.
     used_numbers used = {};
+    std::optional<std::size_t> last_delta = {};
     std::optional<stability_barrier> collection = {};
     std::optional<stability_barrier> fold = {};
 };
@@ -196,6 +197,11 @@ public:
         return gc.is_removed != nullptr && gc.is_removed(checked);
     }
 
+    /// True if a delta in the set follows one of the same writer that is missing.
+    [[nodiscard]] bool has_gap(const delta_set& seen) const {
+        return std::ranges::any_of(seen, [&](std::size_t index) { return !seen.contains(previous_[index]); });
+    }
+
     [[nodiscard]] any_state only(any_state whole, std::span<const replica_id> kept) const {
         gc.keep_only(whole, kept);
         return whole;
@@ -239,6 +245,8 @@ private:
         mutator(delta);
         const bool has_written = !delta.is_bottom();
         if (has_written) {
+            previous_.push_back(at.last_delta.value_or(deltas.size()));
+            at.last_delta = deltas.size();
             at.seen.insert(deltas.size());
             at.twin.join(deltas.emplace_back(sent(delta)));
         }
@@ -288,6 +296,7 @@ private:
         writers.insert(std::ranges::lower_bound(writers, at.id), at.id);
         at.state = sent(at.state);
         at.used = {};
+        at.last_delta.reset();
         at.collection.reset();
         at.fold.reset();
     }
@@ -382,6 +391,8 @@ private:
     }
 
     change_check check_;
+    /// For each delta, the position of its writer's previous one; its own position if there is none.
+    std::vector<std::size_t> previous_;
     /// Rises with each saved state, so that later writes have later timestamps than the removals in that state.
     std::uint64_t time_min_ = 0;
 };
@@ -421,7 +432,9 @@ void check_collection(const gc_cluster& all, const state_change& made) {
 
 void check_twin(const gc_cluster& all, const state_change& made) {
     const twinned_replica& at = made.at;
-    if (!all.are_alike(at.state, at.twin)) {
+    // A delta with a running total may or may not show the increments before it, depending on what the replica still
+    // remembers. So the comparison waits for these, which a node joins first anyway.
+    if (!all.has_gap(at.seen) && !all.are_alike(at.state, at.twin)) {
         const char* const advice =
             made.what != change_kind::mutate
                 ? ""
@@ -435,19 +448,20 @@ void check_twin(const gc_cluster& all, const state_change& made) {
         return;
     }
     // A history rarely delivers the one delta that a wrong collection is vulnerable to. So all of them are tried.
-    const auto try_late = [&](const any_state& late, const any_state& for_twin) {
+    const auto try_late = [&](const any_state& late, const any_state& for_twin, delta_set both) {
+        both.insert(at.seen.begin(), at.seen.end());
         expect(
-            all.are_alike(at.state | late, at.twin | for_twin),
+            all.has_gap(both) || all.are_alike(at.state | late, at.twin | for_twin),
             "after a collection, a late delta or state has the same effect as on a twin that never collects",
             {{"collected", at.state}, {"twin", at.twin}, {"late", late}});
     };
     for (std::size_t index = 0; index < all.deltas.size(); ++index) {
         if (!at.settled.contains(index)) {
-            try_late(all.deltas[index], all.deltas[index]);
+            try_late(all.deltas[index], all.deltas[index], {index});
         }
     }
     for (const twinned_replica& peer : all.replicas) {
-        try_late(peer.state, peer.twin);
+        try_late(peer.state, peer.twin, peer.seen);
     }
 }
 
@@ -658,12 +672,15 @@ void finish_keep_only(gc_cluster& all, random_source& random) {
 }
 
 void finish_folding(gc_cluster& all, random_source& random) {
-    // A mutator that rarely counts may need several attempts to make shares.
-    constexpr int attempts_max = 200;
-    for (int attempt = 0; attempt < attempts_max; ++attempt) {
+    // A mutator that has many counters, or often resets them, rarely leaves several shares in one counter.
+    constexpr int objects_max = 200;
+    constexpr int attempts_per_object = 25;
+    for (int object = 0; object < objects_max; ++object) {
         gc_cluster alone(all.of, 1, nullptr);
         const twinned_replica& only = alone.replicas.front();
-        alone.take({step::kind::prepare_fold, 0, 0, random.next()});
+        for (int attempt = 0; attempt < attempts_per_object && !only.fold; ++attempt) {
+            alone.take({step::kind::prepare_fold, 0, 0, random.next()});
+        }
         if (only.fold) {
             const any_state prepared = only.state;
             alone.take({step::kind::complete_fold});
@@ -672,7 +689,9 @@ void finish_folding(gc_cluster& all, random_source& random) {
                           {{"prepared", prepared}});
         }
     }
-    expect(false, "prepare_fold() begins a fold after mutations in several incarnations of one node", {});
+    expect(false,
+           "prepare_fold() begins a fold after mutations in many incarnations, if these change a counter",
+           {});
 }
 
 // --- The laws.
