@@ -244,7 +244,7 @@ frame encode(const barrier& message, const limits& bounds) {
     const auto answers = out.rows<wire::VectorEntry>(message.answers);
     return out.finish(wire::CreateBarrier(out.flat(), message.about.node, message.about.incarnation,
                                           message.version, message.asks, answers, message.folds, message.list,
-                                          unlinked));
+                                          unlinked, message.view));
 }
 
 barrier barrier::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -259,7 +259,8 @@ barrier barrier::read(std::span<const std::byte> payload, const limits& bounds) 
             owned(answers),
             flat.folds(),
             flat.list(),
-            owned(unlinked)};
+            owned(unlinked),
+            flat.view()};
 }
 
 frame encode(const watermark& message, const limits& bounds) {

@@ -224,6 +224,8 @@ struct barrier {
     std::uint64_t list = 0;
     /// Ids of the members to which the node `about` had no link when it answered, ascending.
     std::vector<std::uint64_t> unlinked = {};
+    /// A hash of the members that the node `about` knew when it answered; 0 if it was linked to a former incarnation.
+    std::uint64_t view = 0;
 
     [[nodiscard]] static barrier read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const barrier&, const barrier&) = default;

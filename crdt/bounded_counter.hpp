@@ -16,13 +16,14 @@
 // If the known steps then lead beyond the bound, value() returns the bound until the missing step arrives. This cannot
 // happen if replicas join only full states.
 //
-// Rights belong to one run of a node, called an incarnation. A restarted node can take over the rights of its former
-// incarnation with `transfer(former, here, rights(former))`. This is safe only if the restarted node has all writes of
-// that incarnation.
+// Rights belong to one run of a node, called an incarnation. A replication::node takes over the rights of ended
+// incarnations by itself, and object::acquire() fetches rights from other nodes. A step that a crash has lost gives its
+// rights back, so wait for a consistency level before you rely on one (docs/reference/types.md, "Bounded counters").
 //
 // Amounts must not be negative (errc::negative_amount). A step beyond the range of std::int64_t is refused
 // (errc::counter_overflow). If concurrent steps together exceed this range, value() saturates. The state has two totals
-// for each replica, and one for each pair of replicas that transferred rights. A change takes O(replicas + pairs).
+// for each incarnation that has made a step, and one for each pair that transferred rights. A change takes time linear
+// in the state. If it uses rights that another incarnation has created, its delta is the whole state.
 // Source: V. Balegas et al., Extending Eventually Consistent Cloud Databases for Enforcing Numeric Invariants (2015).
 #pragma once
 
@@ -102,6 +103,13 @@ public:
     /// The amount by which `replica` may still move the value towards the bound, as far as this state knows.
     [[nodiscard]] std::int64_t rights(const replica_id& replica) const noexcept {
         return detail::saturated(rights_.rights(replica));
+    }
+
+    /// See keeps_rights (gc.hpp) for these two.
+    void find_rights(std::vector<held_rights>& found) const { rights_.find_rights(found); }
+
+    bounded_counter take_over(const replica_id& here, const replica_id& ended) {
+        return bounded_counter(rights_.take_over(here, ended));
     }
 
     void join(const bounded_counter& theirs) { rights_.join(theirs.rights_); }

@@ -62,6 +62,12 @@ public:
 
     [[nodiscard]] bool may_compact() const noexcept { return box_ != nullptr && detail::may_compact(*box_); }
 
+    [[nodiscard]] bool needs_fold(const detail::fold_pass& pass) const noexcept
+        requires detail::foldable_store<Store>
+    {
+        return box_ != nullptr && box_->needs_fold(pass);
+    }
+
     [[nodiscard]] std::size_t nested_keys() const noexcept {
         return box_ != nullptr ? detail::nested_keys(*box_) : 0;
     }

@@ -131,6 +131,20 @@ public:
 
     void keep_only(std::span<const replica_id> writers);
 
+    // --- The requirements of `foldable` (gc.hpp), for stores that contain counters.
+
+    Derived prepare_fold(const replica_id& here)
+        requires detail::foldable_store<Store>
+    {
+        return fold({.here = here});
+    }
+
+    Derived complete_fold(const replica_id& here)
+        requires detail::foldable_store<Store>
+    {
+        return fold({.here = here, .is_completing = true});
+    }
+
     // --- The requirements of `sliceable` (slice.hpp), for stores that have keys.
 
     [[nodiscard]] bool is_large(slice_purpose purpose) const {
@@ -244,6 +258,13 @@ private:
         return [this](detail::dot_search& search) {
             store_.for_each_dot(search);
         };
+    }
+
+    [[nodiscard]] Derived fold(detail::fold_pass pass)
+        requires detail::foldable_store<Store>
+    {
+        return store_.needs_fold(pass) ? mutate(pass.here, [&](auto&& editor) { editor.fold(pass); })
+                                       : Derived();
     }
 
     /// Returns the dots of the store, or of a store nested in it.

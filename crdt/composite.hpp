@@ -58,6 +58,12 @@ class composite_store : public detail::store_members<composite_store<Fields>> {
     static std::bool_constant<(... && detail::resets_to_empty<typename Field::member_type>)>
     all_reset_to_empty(const std::tuple<Field...>&);
 
+    template <class... Field>
+    static std::bool_constant<(... || detail::foldable_store<typename Field::member_type>)>
+    any_foldable(const std::tuple<Field...>&);
+
+    static constexpr bool has_counters = decltype(any_foldable(Fields::fields()))::value;
+
 public:
     class editor;
     class view;
@@ -99,6 +105,13 @@ public:
 
     [[nodiscard]] bool may_compact() const noexcept {
         return over([&](const auto&... each) { return (... || detail::may_compact(fields_.*each.member)); });
+    }
+
+    [[nodiscard]] bool needs_fold(const detail::fold_pass& pass) const noexcept
+        requires has_counters
+    {
+        return over(
+            [&](const auto&... each) { return (... || detail::needs_fold(fields_.*each.member, pass)); });
     }
 
     [[nodiscard]] std::size_t nested_keys() const noexcept {
@@ -214,7 +227,21 @@ public:
         }
     }
 
+    /// Called by causal::prepare_fold() and complete_fold().
+    void fold(detail::fold_pass& pass) {
+        over([&](const auto&... each) { (..., fold_one(each.member, pass)); });
+    }
+
 private:
+    template <class Store>
+    void fold_one([[maybe_unused]] Store Fields::* member, [[maybe_unused]] detail::fold_pass& pass) {
+        if constexpr (detail::foldable_store<Store>) {
+            if ((mine_.fields_.*member).needs_fold(pass)) {
+                at(member).fold(pass);
+            }
+        }
+    }
+
     template <class Store>
     void reset_one(Store Fields::* member) {
         if (!(mine_.fields_.*member).empty()) {

@@ -19,6 +19,7 @@
 #include <concepts>
 #include <cstdint>
 #include <span>
+#include <vector>
 
 namespace phoenix::crdt {
 
@@ -111,11 +112,30 @@ void read_start(byte_reader& in, T& state) {
 /// share. `prepare_fold(here)` creates the share, which does not affect the value yet. Once a replica has joined this
 /// delta, any reset by that replica covers the new share too. `complete_fold(here)` replaces the former shares by the
 /// new share, unless they have changed in the meantime. Call complete_fold() only after all replicas have joined the
-/// first delta, and after this replica has joined everything that they wrote before that.
+/// first delta, and after this replica has joined everything that they wrote before that. A fold may cover only a part of
+/// a large state, so prepare another one after each that has changed anything.
 template <class T>
 concept foldable = removable<T> && requires(T& mine, const replica_id& here) {
     { mine.prepare_fold(here) } -> std::same_as<T>;
     { mine.complete_fold(here) } -> std::same_as<T>;
+};
+
+struct held_rights {
+    replica_id holder;
+    std::uint64_t amount = 0;
+};
+
+/// A type in which replicas hold rights that no other replica may use, such as a bounded_counter.
+///
+/// - `find_rights(found)` appends the replicas that hold any.
+/// - `take_over(here, ended)` gives `here` the rights of `ended`, and returns the delta. Call it only if `ended` writes
+///   no more, and if this replica has each write of that node's ended incarnations that can still reach any replica.
+///   Otherwise, rights are spent twice. For the same reason, two nodes must not take over from one at the same time.
+template <class T>
+concept keeps_rights = delta_crdt<T> && requires(T& mine, const T& value, const replica_id& replica,
+                                                 std::vector<held_rights>& found) {
+    value.find_rights(found);
+    { mine.take_over(replica, replica) } -> std::same_as<T>;
 };
 
 } // namespace phoenix::crdt

@@ -29,6 +29,7 @@
 #include <phoenix/crdt/core/store_view.hpp>
 #include <phoenix/crdt/core/wrapped_store.hpp>
 
+#include <algorithm>
 #include <concepts>
 #include <cstddef>
 #include <optional>
@@ -112,6 +113,13 @@ public:
 
     /// Number of absent keys whose stores are still kept, for example to remember a reset.
     [[nodiscard]] std::size_t hidden() const noexcept { return this->inner_.size() - size(); }
+
+    [[nodiscard]] bool needs_fold(const detail::fold_pass& pass) const noexcept
+        requires detail::foldable_store<Child>
+    {
+        return std::any_of(this->inner_.begin(), this->inner_.end(),
+                           [&](const auto& each) { return each.store.needs_fold(pass); });
+    }
 
     /// See core/store_diff.hpp.
     using diff_type = typename detail::diff_of_map<Key, diff<Child>>::type;
@@ -302,6 +310,22 @@ public:
                 }
             },
             what);
+    }
+
+    /// Called by causal::prepare_fold() and complete_fold().
+    void fold(detail::fold_pass& pass)
+        requires detail::foldable_store<Child>
+    {
+        std::vector<Key> keys;
+        for (auto each = mine_.inner_.begin(); each != mine_.inner_.end() && keys.size() < pass.counters_left;
+             ++each) {
+            if ((*each).store.needs_fold(pass)) {
+                keys.push_back((*each).key);
+            }
+        }
+        for (const Key& each : keys) {
+            update(each, [&](auto&& child) { child.fold(pass); });
+        }
     }
 
 private:

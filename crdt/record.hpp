@@ -18,7 +18,8 @@
 // (lattice.hpp). If all fields are causal types (causal.hpp), composite.hpp is an alternative: a composite can also be
 // the value of an or_map, and removing that key resets all fields. Fields are serialized in the order of fields().
 //
-// If all fields are `removable` (gc.hpp), so is the record. Only then does a node collect the fields' tombstones.
+// If all fields are `removable` (gc.hpp), so is the record. Only then does a node collect the fields' tombstones, and
+// fold their counters.
 //
 // A later release may append fields. An older one cannot join them, so it collects their deltas and passes them on. Its
 // memory grows with each such delta until drop_unknown_fields() (lattice.hpp); in a node, until its upgrade.
@@ -94,6 +95,8 @@ struct record_types<std::tuple<Field...>> {
     static constexpr std::size_t size = sizeof...(Field);
     static constexpr bool are_removable = (... && removable<typename Field::member_type>);
     static constexpr bool any_keeps_tombstones = (... || keeps_tombstones<typename Field::member_type>);
+    static constexpr bool are_foldable = are_removable && (... || foldable<typename Field::member_type>);
+    static constexpr bool any_keeps_rights = (... || keeps_rights<typename Field::member_type>);
 };
 
 } // namespace detail
@@ -415,9 +418,49 @@ public:
         return delta;
     }
 
+    record prepare_fold(const replica_id& here)
+        requires types::are_foldable
+    {
+        return change_each([&]<foldable Member>(Member& field) { return field.prepare_fold(here); });
+    }
+
+    record complete_fold(const replica_id& here)
+        requires types::are_foldable
+    {
+        return change_each([&]<foldable Member>(Member& field) { return field.complete_fold(here); });
+    }
+
+    void find_rights(std::vector<held_rights>& found) const
+        requires types::any_keeps_rights
+    {
+        over_each([&]<std::size_t Index>(auto field) {
+            if constexpr (keeps_rights<typename decltype(field)::member_type>) {
+                (fields_.*field.member).find_rights(found);
+            }
+        });
+    }
+
+    record take_over(const replica_id& here, const replica_id& ended)
+        requires types::any_keeps_rights
+    {
+        return change_each([&]<keeps_rights Member>(Member& field) { return field.take_over(here, ended); });
+    }
+
 private:
     template <class...>
     friend class detail::converter;
+
+    /// Calls change(field) for each field that it accepts, and returns the deltas as one record.
+    template <class Change>
+    record change_each(const Change& change) {
+        record delta;
+        over_each([&]<std::size_t Index>(auto field) {
+            if constexpr (std::invocable<const Change&, typename decltype(field)::member_type&>) {
+                delta.fields_.*field.member = change(fields_.*field.member);
+            }
+        });
+        return delta;
+    }
 
     template <class Visitor>
     static decltype(auto) over(Visitor&& visit) {

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <limits>
 #include <type_traits>
 #include <utility>
@@ -62,6 +63,39 @@ using detail::compact_dot;
 using detail::counter_floors;
 using detail::counter_share;
 
+namespace {
+
+constexpr std::uint64_t folded_share_bit = std::uint64_t{1} << 63;
+
+[[nodiscard]] bool is_folded_share(const counter_share& share) noexcept {
+    return share.replica.incarnation >= folded_share_bit;
+}
+
+[[nodiscard]] bool is_prepared_share(const detail::dot_fun<counter_share>::entry& each) noexcept {
+    return is_folded_share(each.value) && each.under.counter() == each.value.birth;
+}
+
+[[nodiscard]] bool is_former_share(const counter_share& share, const replica_id& folder) noexcept {
+    return share.replica.node == folder.node &&
+           (share.replica.incarnation & ~folded_share_bit) < (folder.incarnation & ~folded_share_bit);
+}
+
+} // namespace
+
+template <class Visitor>
+void resettable_counter_store::for_each_share(Visitor&& visit) const {
+    for (auto each = shares_.begin(); each != shares_.end(); ++each) {
+        bool is_latest = true;
+        for (auto next = each + 1;
+             is_latest && next != shares_.end() && next->under.slot() == each->under.slot(); ++next) {
+            is_latest = is_folded_share(next->value) != is_folded_share(each->value);
+        }
+        if (is_latest) {
+            visit(*each);
+        }
+    }
+}
+
 counter_share resettable_counter_store::unreset(const counter_share& share) const noexcept {
     counter_share rest = share;
     for (const auto& [under, floors] : floors_) {
@@ -77,9 +111,9 @@ counter_share resettable_counter_store::unreset(const counter_share& share) cons
 
 std::int64_t resettable_counter_store::value() const noexcept {
     detail::wide_sum sum = 0;
-    for_each_share([&](compact_dot, const counter_share& share) {
-        const counter_share rest = unreset(share);
-        sum += detail::wide_sum(rest.plus) - rest.minus;
+    for_each_share([&](const share_entry& each) {
+        const counter_share rest = unreset(each.value);
+        sum += is_prepared_share(each) ? 0 : detail::wide_sum(rest.plus) - rest.minus;
     });
     return detail::saturated(sum);
 }
@@ -91,12 +125,56 @@ bool resettable_counter_store::is_reset(const counter_share& share) const noexce
 
 bool resettable_counter_store::is_present() const noexcept {
     bool present = false;
-    for_each_share([&](compact_dot, const counter_share& share) { present = present || !is_reset(share); });
+    for_each_share([&](const share_entry& each) {
+        present = present || !(is_prepared_share(each) || is_reset(each.value));
+    });
     return present;
 }
 
+bool resettable_counter_store::may_compact() const noexcept {
+    return std::ranges::any_of(floors_, [&](const auto& each) { return !belongs_to_fold(each.under); }) ||
+           std::ranges::any_of(shares_, is_prepared_share);
+}
+
+bool resettable_counter_store::belongs_to_fold(compact_dot floors) const noexcept {
+    return std::ranges::any_of(shares_, [&](const share_entry& each) {
+        return is_folded_share(each.value) && !is_prepared_share(each) &&
+               each.under.slot() == floors.slot() && each.under.counter() + 1 == floors.counter();
+    });
+}
+
+auto resettable_counter_store::sum_former(const replica_id& folder) const noexcept -> former_shares {
+    former_shares found;
+    for_each_share([&](const share_entry& each) {
+        if (is_former_share(each.value, folder)) {
+            const counter_share rest = is_prepared_share(each) ? counter_share() : unreset(each.value);
+            found.count += is_reset(each.value) ? 0 : 1;
+            found.plus += rest.plus;
+            found.minus += rest.minus;
+        }
+    });
+    return found;
+}
+
+auto resettable_counter_store::find_folded(const replica_id& folder) const noexcept -> const share_entry* {
+    const replica_id folded{folder.node, folder.incarnation | folded_share_bit};
+    const auto found =
+        std::ranges::find(shares_, folded, [](const share_entry& each) { return each.value.replica; });
+    return found != shares_.end() ? &*found : nullptr;
+}
+
+bool resettable_counter_store::needs_fold(const detail::fold_pass& pass) const noexcept {
+    const share_entry* const own = find_folded(pass.here);
+    if (own != nullptr || pass.is_completing) {
+        return own != nullptr && pass.is_completing && is_prepared_share(*own);
+    }
+    const former_shares former = sum_former(pass.here);
+    const detail::wide_sum higher = std::max(former.plus, former.minus);
+    return former.count >= 2 && higher > 0 && higher <= std::numeric_limits<std::int64_t>::max();
+}
+
 void resettable_counter_store::compact(const detail::stable_dots& stable, detail::dot_changes& changes) {
-    if (!stable.contain_all(floors_)) {
+    if (!may_compact() || !stable.contain_all(floors_)) {
         return;
     }
     changes.removed.make_room_for(*this);
@@ -107,14 +185,18 @@ void resettable_counter_store::compact(const detail::stable_dots& stable, detail
         }
     };
     std::vector<compact_dot> reset;
-    detail::replica_slot kept = detail::no_slot;
-    for (const auto& [under, share] : shares_) {
+    std::array kept{detail::no_slot, detail::no_slot};
+    for (const share_entry& each : shares_) {
+        const auto& [under, share] = each;
+        const former_shares sources = is_prepared_share(each) ? sum_former(share.replica) : former_shares();
+        const bool is_needless = is_prepared_share(each) && sources.plus == 0 && sources.minus == 0;
+        detail::replica_slot& last_kept = kept[is_folded_share(share) ? 1 : 0];
         // Drop a replica's shares in order, starting with the oldest. Only the latest stored share affects the value.
         // If that share were dropped first, an earlier one would take effect again.
-        if (under.slot() != kept && is_reset(share) && stable.contains(under)) {
+        if (under.slot() != last_kept && (is_needless || is_reset(share)) && stable.contains(under)) {
             reset.push_back(under);
         } else {
-            kept = under.slot();
+            last_kept = under.slot();
         }
     }
     drop(shares_, reset);
@@ -124,7 +206,7 @@ void resettable_counter_store::compact(const detail::stable_dots& stable, detail
     };
     std::vector<compact_dot> unused;
     for (const auto& [under, floors] : floors_) {
-        if (std::ranges::none_of(floors.all, has_share)) {
+        if (std::ranges::none_of(floors.all, has_share) && !belongs_to_fold(under)) {
             unused.push_back(under);
         }
     }
@@ -133,7 +215,7 @@ void resettable_counter_store::compact(const detail::stable_dots& stable, detail
 
 counter_floors resettable_counter_store::floors_of_reset() const {
     std::vector<counter_share> floors;
-    for_each_share([&](compact_dot, const counter_share& share) { floors.push_back(share); });
+    for_each_share([&](const share_entry& each) { floors.push_back(each.value); });
     const std::size_t shares = floors.size();
     for (const auto& [under, earlier] : floors_) {
         for (const counter_share& each : earlier.all) {
@@ -159,17 +241,44 @@ counter_floors resettable_counter_store::floors_of_reset() const {
 }
 
 void resettable_counter_store::explain(explanation& facts, const causal_context& context) const {
-    for_each_share([&](compact_dot under, const counter_share& share) {
+    for_each_share([&](const share_entry& each) {
+        const counter_share& share = each.value;
         const counter_share rest = unreset(share);
+        if (is_prepared_share(each)) {
+            facts.add(explanation::verdict::loses, {}, "a fold that is not complete",
+                      {context.expand(each.under)});
+            return;
+        }
         facts.add(is_reset(share) ? explanation::verdict::loses : explanation::verdict::stands,
                   fmt::format("+{} -{}", rest.plus, rest.minus),
                   fmt::format("the part of +{} -{} that was not reset", share.plus, share.minus),
-                  {context.expand(under)});
+                  {context.expand(each.under)});
     });
     for (const auto& [under, floors] : floors_) {
         facts.add(explanation::verdict::stands, {},
-                  fmt::format("a reset (replicas whose totals it has seen: {})", floors.all.size()),
+                  fmt::format("a {} (replicas whose totals it has seen: {})",
+                              belongs_to_fold(under) ? "fold" : "reset", floors.all.size()),
                   {context.expand(under)});
+    }
+}
+
+template <class Value>
+void resettable_counter_store::editor::insert(part<Value> to, compact_dot minted, Value value) {
+    (mine_.*to).insert(minted, value);
+    edit_.mine.added.push_back(minted);
+    (delta_.*to).insert(edit_.in_delta(minted), std::move(value));
+    edit_.delta.added.push_back(edit_.in_delta(minted));
+}
+
+template <class Value>
+void resettable_counter_store::editor::erase(part<Value> from, compact_dot under) {
+    edit_.supersede(under);
+    const compact_dot in_delta = edit_.in_delta(under);
+    edit_.mine.removed.push_back(under);
+    (mine_.*from).erase(under);
+    if ((delta_.*from).find(in_delta) != nullptr) {
+        edit_.delta.removed.push_back(in_delta);
+        (delta_.*from).erase(in_delta);
     }
 }
 
@@ -182,8 +291,9 @@ void resettable_counter_store::editor::count(const char* what, std::int64_t amou
     if (amount == 0) {
         return;
     }
-    const auto own =
-        std::ranges::find(mine_.shares_, edit_.here(), [](const auto& each) { return each.under.slot(); });
+    const auto own = std::ranges::find_if(mine_.shares_, [&](const share_entry& each) {
+        return each.under.slot() == edit_.here() && !is_folded_share(each.value);
+    });
     counter_share share;
     bool begins = true;
     compact_dot before;
@@ -207,18 +317,9 @@ void resettable_counter_store::editor::count(const char* what, std::int64_t amou
         share.birth = minted.counter();
     }
     if (own != mine_.shares_.end()) {
-        edit_.supersede(before);
-        edit_.mine.removed.push_back(before);
-        mine_.shares_.erase(before);
-        if (delta_.shares_.find(edit_.in_delta(before)) != nullptr) {
-            delta_.shares_.erase(edit_.in_delta(before));
-            edit_.delta.removed.push_back(edit_.in_delta(before));
-        }
+        erase(&resettable_counter_store::shares_, before);
     }
-    mine_.shares_.insert(minted, share);
-    edit_.mine.added.push_back(minted);
-    delta_.shares_.insert(edit_.in_delta(minted), share);
-    edit_.delta.added.push_back(edit_.in_delta(minted));
+    insert(&resettable_counter_store::shares_, minted, share);
 }
 
 void resettable_counter_store::editor::reset() {
@@ -226,24 +327,61 @@ void resettable_counter_store::editor::reset() {
         return;
     }
     counter_floors floors = mine_.floors_of_reset();
-    counter_floors sent = floors;
     const compact_dot minted = edit_.mint();
     std::vector<compact_dot> earlier;
     mine_.floors_.for_each_dot([&](compact_dot each) { earlier.push_back(each); });
     for (const compact_dot before : earlier) {
-        edit_.supersede(before);
-        const compact_dot in_delta = edit_.in_delta(before);
-        edit_.mine.removed.push_back(before);
-        mine_.floors_.erase(before);
-        if (delta_.floors_.find(in_delta) != nullptr) {
-            edit_.delta.removed.push_back(in_delta);
-            delta_.floors_.erase(in_delta);
+        erase(&resettable_counter_store::floors_, before);
+    }
+    insert(&resettable_counter_store::floors_, minted, std::move(floors));
+}
+
+void resettable_counter_store::editor::fold(detail::fold_pass& pass) {
+    if (pass.is_completing) {
+        return complete_fold(pass.here);
+    }
+    if (pass.counters_left == 0) {
+        return;
+    }
+    --pass.counters_left;
+    const former_shares former = mine_.sum_former(pass.here);
+    const compact_dot minted = edit_.mint();
+    insert(&resettable_counter_store::shares_, minted,
+           counter_share{{pass.here.node, pass.here.incarnation | folded_share_bit},
+                         minted.counter(),
+                         static_cast<std::int64_t>(former.plus),
+                         static_cast<std::int64_t>(former.minus)});
+}
+
+void resettable_counter_store::editor::complete_fold(const replica_id& here) {
+    const share_entry prepared = *mine_.find_folded(here);
+    const former_shares former = mine_.sum_former(here);
+    if (mine_.unreset(prepared.value) != prepared.value || former.plus != prepared.value.plus ||
+        former.minus != prepared.value.minus) {
+        return erase(&resettable_counter_store::shares_, prepared.under);
+    }
+    // A process that was overtaken may still send a higher total, or complete its own fold. With these floors, which
+    // stay until the next fold, only the part that was not folded counts.
+    counter_floors floors;
+    mine_.for_each_share([&](const share_entry& each) {
+        if (is_former_share(each.value, here) && (!is_folded_share(each.value) || is_prepared_share(each))) {
+            floors.all.push_back(each.value);
+        }
+    });
+    std::ranges::sort(floors.all, {}, detail::key_of);
+    std::vector<compact_dot> replaced{prepared.under};
+    for (const share_entry& each : mine_.shares_) {
+        if (is_former_share(each.value, here)) {
+            replaced.push_back(each.under);
         }
     }
-    mine_.floors_.insert(minted, std::move(floors));
-    edit_.mine.added.push_back(minted);
-    delta_.floors_.insert(edit_.in_delta(minted), std::move(sent));
-    edit_.delta.added.push_back(edit_.in_delta(minted));
+    insert(&resettable_counter_store::shares_, edit_.mint(), prepared.value);
+    if (!floors.all.empty()) {
+        insert(&resettable_counter_store::floors_, edit_.mint(), std::move(floors));
+    }
+    for (const compact_dot each : replaced) {
+        erase(&resettable_counter_store::shares_, each);
+    }
 }
 
 void resettable_counter_store::editor::apply(const operation& what) {

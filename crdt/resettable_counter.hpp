@@ -14,7 +14,10 @@
 // Deltas contain totals instead of single changes, so they may arrive repeatedly and in any order. The state usually
 // holds one share per writer, plus the floors of the latest reset (or of several resets, if they were concurrent).
 //
-// Negative amounts throw errc::negative_amount. Totals above 2^63 - 1 throw errc::counter_overflow. value() saturates.
+// A node folds (merges) the shares of its earlier runs into one, also inside maps and composites (gc.hpp).
+//
+// Incarnations must be below 2^63. Negative amounts throw errc::negative_amount. Totals above 2^63 - 1 throw
+// errc::counter_overflow. value() saturates.
 // Source: C. Baquero, P. S. Almeida, C. Lerche, The Problem with Embedded CRDT Counters and a Solution (2016).
 #pragma once
 
@@ -22,6 +25,7 @@
 #include <phoenix/crdt/core/counter_operations.hpp>
 #include <phoenix/crdt/core/dot_fun.hpp>
 #include <phoenix/crdt/core/store_members.hpp>
+#include <phoenix/crdt/max_map.hpp>
 
 #include <cstdint>
 #include <tuple>
@@ -34,6 +38,9 @@ namespace detail {
 
 /// The totals of a replica since the write that started this share. `birth` is the dot::counter of that write. This
 /// type also represents a floor: a snapshot of a share at the time of a reset.
+///
+/// In a folded share, the highest bit of the incarnation is set. Its first write only prepares it, so that resets
+/// record a floor for it. The share counts from its second write on.
 struct counter_share {
     replica_id replica;
     std::uint64_t birth = 0;
@@ -72,9 +79,11 @@ public:
     /// True if there are changes that no reset has seen.
     [[nodiscard]] bool is_present() const noexcept;
 
-    [[nodiscard]] bool may_compact() const noexcept { return !floors_.empty(); }
+    [[nodiscard]] bool may_compact() const noexcept;
+    [[nodiscard]] bool needs_fold(const detail::fold_pass& pass) const noexcept;
 
-    /// Drops completely reset shares. Then drops each reset whose floors no longer apply to any share.
+    /// Drops completely reset shares, and prepared ones that have nothing left to replace. Then drops each reset whose
+    /// floors no longer apply to any share.
     void compact(const detail::stable_dots& stable, detail::dot_changes& changes);
 
     /// See core/store_diff.hpp.
@@ -87,16 +96,25 @@ public:
     }
 
 private:
-    /// Calls visit(dot, share) for the latest share of each replica. Older shares may still arrive and are skipped.
+    using share_entry = detail::dot_fun<detail::counter_share>::entry;
+
+    /// The shares of a node's former incarnations: their number, and their totals that were not reset.
+    struct former_shares {
+        std::size_t count = 0;
+        detail::wide_sum plus = 0;
+        detail::wide_sum minus = 0;
+    };
+
+    /// Calls visit(entry) for the latest share of each replica, and for its latest folded one. Older shares may still
+    /// arrive and are skipped.
     template <class Visitor>
-    void for_each_share(Visitor&& visit) const {
-        for (auto each = shares_.begin(); each != shares_.end(); ++each) {
-            const auto next = each + 1;
-            if (next == shares_.end() || next->under.slot() != each->under.slot()) {
-                visit(each->under, each->value);
-            }
-        }
-    }
+    void for_each_share(Visitor&& visit) const;
+
+    [[nodiscard]] former_shares sum_former(const replica_id& folder) const noexcept;
+    /// Returns the folded share that `folder` has prepared or completed; null if there is none.
+    [[nodiscard]] const share_entry* find_folded(const replica_id& folder) const noexcept;
+    /// True if the floors under this dot were written with a folded share that still exists.
+    [[nodiscard]] bool belongs_to_fold(detail::compact_dot floors) const noexcept;
 
     /// The part of the share that has not been reset.
     [[nodiscard]] detail::counter_share unreset(const detail::counter_share& share) const noexcept;
@@ -124,7 +142,20 @@ public:
 
     void apply(const operation& what);
 
+    /// Called by causal::prepare_fold() and complete_fold(). Precondition: needs_fold(pass).
+    void fold(detail::fold_pass& pass);
+
 private:
+    template <class Value>
+    using part = detail::dot_fun<Value> resettable_counter_store::*;
+
+    /// These two change the store and the delta alike.
+    template <class Value>
+    void insert(part<Value> to, detail::compact_dot minted, Value value);
+    template <class Value>
+    void erase(part<Value> from, detail::compact_dot under);
+
+    void complete_fold(const replica_id& here);
     void count(const char* what, std::int64_t amount, std::int64_t detail::counter_share::* side);
 
     resettable_counter_store& mine_;

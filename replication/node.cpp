@@ -1,6 +1,7 @@
 #include <phoenix/replication/node.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/crdt/core/replica_totals.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/backup/kv_restorer.hpp>
 #include <phoenix/replication/core/options_check.hpp>
@@ -51,6 +52,13 @@ net::task<result<acknowledgements>> acknowledge_writes(node* owner, std::uint64_
     // A write without a delta relies on an earlier write with the same effect, and any node may have made that one.
     return has_own_delta ? owner->until_acknowledged(mark, wanted, timeout)
                          : owner->impl_->data().writes().write_barrier(mark, wanted, timeout);
+}
+
+net::task<result<>> acquire_rights(node* owner, const object_type& type, std::string key, std::int64_t amount,
+                                   net::nanoseconds timeout) {
+    PHOENIX_ASSERT(owner != nullptr, "acquire() needs a handle from node::open()");
+    return owner->impl_->rights().acquire(&type, std::move(key),
+                                          crdt::detail::unsigned_amount("acquire", amount), timeout);
 }
 
 } // namespace detail

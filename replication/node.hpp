@@ -594,6 +594,8 @@ private:
                                                 std::uint64_t cursor, std::size_t limit) const;
     friend net::task<result<acknowledgements>>
     detail::acknowledge_writes(node*, std::uint64_t, bool, const consistency_level&, net::nanoseconds);
+    friend net::task<result<>> detail::acquire_rights(node*, const object_type&, std::string, std::int64_t,
+                                                      net::nanoseconds);
 
     void trace(const trace_context& context, const std::function<void()>& change);
 

@@ -56,6 +56,10 @@ namespace detail {
                                                                      const consistency_level& wanted,
                                                                      net::nanoseconds timeout);
 
+/// Implements object::acquire().
+[[nodiscard]] net::task<result<>> acquire_rights(node* owner, const object_type& type, std::string key,
+                                                 std::int64_t amount, net::nanoseconds timeout);
+
 } // namespace detail
 
 /// A handle on an object that was opened as a `Value`. Leave T at its default.
@@ -134,6 +138,16 @@ public:
         const bool had_delta = has_delta();
         update(std::forward<Change>(change));
         return detail::acknowledge_writes(owner_, type_->id(), !had_delta && has_delta(), wanted, timeout);
+    }
+
+    /// Waits until this node holds `amount` rights of a crdt::bounded_counter, and asks the linked nodes for those that
+    /// it lacks. Use the rights before the next `co_await`, since another node may ask for them. Of competing calls, the
+    /// earliest is served first. The result is `rejected` with crdt::errc::insufficient_rights once all members have
+    /// confirmed that they hold too few. After `timeout`, it is `rejected` with errc::unavailable, which names the nodes
+    /// that could not be reached, or else with net::errc::timed_out. Throws crdt::errc::negative_amount.
+    [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, net::nanoseconds timeout) const {
+        static_assert(gives_rights<T>, "acquire() expects a crdt::bounded_counter");
+        return detail::acquire_rights(owner_, *type_, key_, amount, timeout);
     }
 
     /// Removes the object's content, as far as this node has received it. Concurrent changes on other nodes survive.

@@ -4,8 +4,18 @@
 
 #include <algorithm>
 #include <limits>
+#include <map>
 
 namespace phoenix::crdt::detail {
+
+namespace {
+
+[[nodiscard]] std::uint64_t clamped_rights(wide_sum held) noexcept {
+    return static_cast<std::uint64_t>(
+        std::clamp<wide_sum>(held, 0, std::numeric_limits<std::uint64_t>::max()));
+}
+
+} // namespace
 
 rights_matrix rights_matrix::mint(const char* call, const replica_id& here, std::uint64_t amount) {
     const std::uint64_t total = raised_total(call, totals_.find(here)[minted], amount);
@@ -21,7 +31,7 @@ rights_matrix rights_matrix::spend(const char* call, const replica_id& here, std
     rights_matrix delta;
     delta.totals_.raise(here, spent, amount == 0 ? 0 : total);
     totals_.join(delta.totals_);
-    return delta;
+    return with_sources(here, std::move(delta));
 }
 
 rights_matrix rights_matrix::give(const char* call, const replica_id& here, const replica_id& to,
@@ -34,20 +44,69 @@ rights_matrix rights_matrix::give(const char* call, const replica_id& here, cons
         delta.given_.raise(between, 0, amount == 0 ? 0 : total);
         given_.join(delta.given_);
     }
+    return with_sources(here, std::move(delta));
+}
+
+rights_matrix rights_matrix::with_sources(const replica_id& here, rights_matrix change) const {
+    // A sale can outlive the transfer that it has used, if all nodes with that transfer crash. The giver's heir would
+    // then spend the same rights again. A replica's own earlier writes are never lost without the later ones.
+    const auto total = totals_.find(here);
+    const bool has_minted_all = total[minted] >= total[spent] + flow_of(here).given;
+    return has_minted_all || change.is_bottom() ? change : *this;
+}
+
+rights_matrix rights_matrix::take_over(const replica_id& here, const replica_id& ended) {
+    const std::uint64_t held = rights(ended);
+    if (ended.node != here.node) {
+        return give("take_over", ended, here, held);
+    }
+    rights_matrix delta;
+    if (held > 0 && ended < here) {
+        delta.heirs_.raise(here.node, 0, here.incarnation);
+        heirs_.join(delta.heirs_);
+    }
     return delta;
 }
 
+void rights_matrix::find_rights(std::vector<held_rights>& found) const {
+    std::map<replica_id, wide_sum> held;
+    for (const auto& each : totals_) {
+        held[holder_of(each.key)] += wide_sum(each.total[minted]) - each.total[spent];
+    }
+    for (const auto& each : given_) {
+        held[holder_of(each.key.first)] -= each.total[0];
+        held[holder_of(each.key.second)] += each.total[0];
+    }
+    for (const auto& [holder, amount] : held) {
+        if (amount > 0) {
+            found.push_back({holder, clamped_rights(amount)});
+        }
+    }
+}
+
+replica_id rights_matrix::holder_of(const replica_id& replica) const noexcept {
+    return {replica.node, std::max(replica.incarnation, heirs_.find(replica.node)[0])};
+}
+
 std::uint64_t rights_matrix::rights(const replica_id& replica) const noexcept {
-    constexpr auto highest = std::numeric_limits<std::uint64_t>::max();
-    const auto total = totals_.find(replica);
-    const auto [received, given] = flow_of(replica);
-    const wide_sum held = wide_sum(total[minted]) - total[spent] + received - given;
-    return held < 0 ? 0 : held > highest ? highest : static_cast<std::uint64_t>(held);
+    const auto is_own = [&](const replica_id& other) {
+        return other.node == replica.node && holder_of(other) == replica;
+    };
+    wide_sum held = 0;
+    for (const auto& each : totals_) {
+        held += is_own(each.key) ? wide_sum(each.total[minted]) - each.total[spent] : 0;
+    }
+    for (const auto& each : given_) {
+        held += is_own(each.key.second) ? each.total[0] : 0;
+        held -= is_own(each.key.first) ? each.total[0] : 0;
+    }
+    return clamped_rights(held);
 }
 
 void rights_matrix::join(const rights_matrix& theirs) {
     totals_.join(theirs.totals_);
     given_.join(theirs.given_);
+    heirs_.join(theirs.heirs_);
 }
 
 rights_matrix rights_matrix::delta_and_merge(const rights_matrix& theirs) {
@@ -57,13 +116,14 @@ rights_matrix rights_matrix::delta_and_merge(const rights_matrix& theirs) {
 }
 
 bool rights_matrix::leq(const rights_matrix& theirs) const noexcept {
-    return totals_.leq(theirs.totals_) && given_.leq(theirs.given_);
+    return totals_.leq(theirs.totals_) && given_.leq(theirs.given_) && heirs_.leq(theirs.heirs_);
 }
 
 rights_matrix rights_matrix::newer_than(const rights_matrix& theirs) const {
     rights_matrix newer;
     newer.totals_ = totals_.newer_than(theirs.totals_);
     newer.given_ = given_.newer_than(theirs.given_);
+    newer.heirs_ = heirs_.newer_than(theirs.heirs_);
     return newer;
 }
 
@@ -75,10 +135,14 @@ std::vector<rights_matrix> rights_matrix::decompose() const {
     for (auto& each : given_.decompose()) {
         parts.emplace_back().given_ = std::move(each);
     }
+    for (auto& each : heirs_.decompose()) {
+        parts.emplace_back().heirs_ = std::move(each);
+    }
     return parts;
 }
 
-// Format: all replicas with their minted and spent totals, then the transfers, which name replicas by position.
+// Format: all replicas with their minted and spent totals, then the transfers, which name replicas by position,
+// then the heirs.
 void rights_matrix::write(byte_writer& out) const {
     const std::vector<replica_id> all = replicas();
     out.write_varint(all.size());
@@ -97,6 +161,11 @@ void rights_matrix::write(byte_writer& out) const {
     for (const auto& each : given_) {
         out.write_varint(index(each.key.first));
         out.write_varint(index(each.key.second));
+        out.write_varint(each.total[0]);
+    }
+    out.write_varint(heirs_.size());
+    for (const auto& each : heirs_) {
+        out.write_varint(each.key);
         out.write_varint(each.total[0]);
     }
 }
@@ -133,6 +202,17 @@ rights_matrix rights_matrix::read(byte_reader& in) {
     if (made.replicas().size() != all.size()) {
         byte_reader::fail_at(start, "only replicas that minted, spent, gave or received rights");
     }
+    std::uint64_t last_node = 0;
+    for (std::size_t left = in.read_count(2, "heirs of rights"); left > 0; --left) {
+        const std::size_t at = in.position();
+        const std::uint64_t node = in.read_varint();
+        const std::uint64_t incarnation = in.read_varint();
+        if (incarnation == 0 || (!made.heirs_.empty() && node <= last_node)) {
+            byte_reader::fail_at(at, "heirs with incarnations above zero, in ascending order of their nodes");
+        }
+        made.heirs_.append(node, {incarnation});
+        last_node = node;
+    }
     return made;
 }
 
@@ -144,6 +224,13 @@ void rights_matrix::explain(explanation& facts) const {
         facts.add(explanation::verdict::stands, std::to_string(rights(each)),
                   fmt::format("rights: minted {}, received {}, gave {}, spent {}", total[minted],
                               saturated(received), saturated(given), total[spent]));
+        facts.path.pop_back();
+    }
+    for (const auto& each : heirs_) {
+        const replica_id heir{node_id(each.key), each.total[0]};
+        facts.path.push_back(replica_text(heir));
+        facts.add(explanation::verdict::stands, std::to_string(rights(heir)),
+                  "rights, including those of the node's former incarnations");
         facts.path.pop_back();
     }
 }

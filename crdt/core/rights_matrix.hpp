@@ -5,10 +5,14 @@
 // changes only its own totals, and never spends or gives away more than it holds. So the replicas together never spend
 // more than was minted. Source: V. Balegas et al., Extending Eventually Consistent Cloud Databases for Enforcing
 // Numeric Invariants (2015). The paper calls the totals `R[i][i]` (minted), `R[i][j]` (transferred) and `U[i]` (spent).
+//
+// A replica that takes over from its node's former incarnations becomes their *heir*: from then on, their totals count
+// as its own. Unlike a transfer, this covers rights that arrive for them later, and takes one number for each node.
 #pragma once
 
 #include <phoenix/crdt/core/replica_totals.hpp>
 #include <phoenix/crdt/explain.hpp>
+#include <phoenix/crdt/gc.hpp>
 
 #include <cstdint>
 #include <utility>
@@ -25,6 +29,10 @@ public:
     rights_matrix spend(const char* call, const replica_id& here, std::uint64_t amount);
     rights_matrix give(const char* call, const replica_id& here, const replica_id& to, std::uint64_t amount);
 
+    /// See keeps_rights (gc.hpp) for these two.
+    rights_matrix take_over(const replica_id& here, const replica_id& ended);
+    void find_rights(std::vector<held_rights>& found) const;
+
     /// The rights of `replica`, as far as this state knows. If the state contains everything that `replica` wrote, the
     /// result is never too high, because only transfers to `replica` can be missing.
     [[nodiscard]] std::uint64_t rights(const replica_id& replica) const noexcept;
@@ -36,13 +44,15 @@ public:
     [[nodiscard]] rights_matrix delta_and_merge(const rights_matrix& theirs);
     [[nodiscard]] bool leq(const rights_matrix& theirs) const noexcept;
 
-    [[nodiscard]] bool is_bottom() const noexcept { return totals_.empty() && given_.empty(); }
+    [[nodiscard]] bool is_bottom() const noexcept {
+        return totals_.empty() && given_.empty() && heirs_.empty();
+    }
 
     [[nodiscard]] rights_matrix newer_than(const rights_matrix& theirs) const;
     [[nodiscard]] std::vector<rights_matrix> decompose() const;
 
     friend bool operator==(const rights_matrix& a, const rights_matrix& b) noexcept {
-        return a.totals_ == b.totals_ && a.given_ == b.given_;
+        return a.totals_ == b.totals_ && a.given_ == b.given_ && a.heirs_ == b.heirs_;
     }
 
     void write(byte_writer& out) const;
@@ -62,11 +72,17 @@ private:
     };
 
     [[nodiscard]] flow flow_of(const replica_id& replica) const noexcept;
+    /// Returns the replica that holds the rights of this one: its heir, or else itself.
+    [[nodiscard]] replica_id holder_of(const replica_id& replica) const noexcept;
+    /// Returns the delta of a step in which `here` has used rights: `change`, or the whole state if others made them.
+    [[nodiscard]] rights_matrix with_sources(const replica_id& here, rights_matrix change) const;
     [[nodiscard]] std::vector<replica_id> replicas() const;
     void require(const char* call, const replica_id& here, std::uint64_t amount) const;
 
     replica_totals<2> totals_;
     max_map<way, 1> given_;
+    /// The incarnation of the latest heir, by node id.
+    max_map<std::uint64_t, 1> heirs_;
 };
 
 } // namespace phoenix::crdt::detail

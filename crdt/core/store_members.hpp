@@ -53,6 +53,26 @@ void reset(Editor&& editor) {
 template <class Store>
 concept resets_to_empty = requires { requires Store::editor::resets_to_empty; };
 
+/// One of the two writes of a fold (gc.hpp), on its way through nested stores.
+struct fold_pass {
+    replica_id here;
+    bool is_completing = false;
+    /// The number of counters that may still be prepared. It bounds the size of both deltas.
+    std::size_t counters_left = 4096;
+};
+
+/// A store that is or contains a counter. If needs_fold(pass) is true, its editor's fold(pass) has something to do.
+template <class Store>
+concept foldable_store = requires(const Store& store, const fold_pass& pass) { store.needs_fold(pass); };
+
+template <class Store>
+[[nodiscard]] bool needs_fold(const Store& store, const fold_pass& pass) noexcept {
+    if constexpr (foldable_store<Store>) {
+        return store.needs_fold(pass);
+    }
+    return false;
+}
+
 /// Returns true if any member store can be compacted. Only the argument's type matters; its value may be null.
 template <class Whole, class... Store>
 [[nodiscard]] consteval bool any_compactable(const std::tuple<Store Whole::*...>* /*members*/) noexcept {

@@ -85,7 +85,7 @@ bool member_list::merge(const codec::member& row) {
     }
     const bool has_changed = is_new || known != before;
     arrivals_ += is_new || known.incarnation != before.incarnation || known.listing != before.listing ||
-                         known.exclusion != before.exclusion
+                         known.is_dismissed != before.is_dismissed || known.exclusion != before.exclusion
                      ? 1
                      : 0;
     if (has_changed) {
@@ -251,6 +251,23 @@ std::vector<crdt::replica_id> member_list::find_uncovered(const batch_vector& jo
         }
     }
     return found;
+}
+
+std::uint64_t member_list::view_of(const std::vector<node_id>& nodes) const noexcept {
+    // FNV-1a, over numbers in little-endian order.
+    std::uint64_t hash = 0xcbf2'9ce4'8422'2325;
+    const auto add = [&hash](std::uint64_t number) {
+        for (int shift = 0; shift < 64; shift += 8) {
+            hash = (hash ^ ((number >> shift) & 0xff)) * 0x100'0000'01b3;
+        }
+    };
+    for (const node_id node : nodes) {
+        const auto row = rows_.find(node);
+        add(node);
+        add(row != rows_.end() ? row->second.incarnation : 0);
+        add(row != rows_.end() ? row->second.listing : 0);
+    }
+    return hash | 1;
 }
 
 codec::limits member_list::lowest_limits(const codec::limits& own) const noexcept {

@@ -100,6 +100,9 @@ public:
     /// Returns the replicas, sorted, for which any node has called add_uncovered() with a batch beyond `joined`.
     [[nodiscard]] std::vector<crdt::replica_id> find_uncovered(const batch_vector& joined) const;
 
+    /// Returns a *view*: a hash of these nodes, which must be ascending, with their incarnations and listings. Never 0.
+    [[nodiscard]] std::uint64_t view_of(const std::vector<node_id>& nodes) const noexcept;
+
     /// The number of times that a node was added, removed, excluded or restored, or got a later incarnation.
     [[nodiscard]] std::uint64_t arrivals() const noexcept { return arrivals_; }
 

@@ -14,6 +14,7 @@
 #include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/core/pacing.hpp>
 #include <phoenix/replication/detail/directory_stamp.hpp>
+#include <phoenix/replication/detail/rights_exchange.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
 #include <phoenix/replication/detail/upgrade_coordinator.hpp>
 #include <phoenix/replication/keyspace/domain_settings.hpp>
@@ -89,6 +90,8 @@ public:
     [[nodiscard]] upgrade_coordinator& upgrades() noexcept { return upgrades_; }
 
     [[nodiscard]] rpc& calls() noexcept { return rpc_; }
+
+    [[nodiscard]] rights_exchange& rights() noexcept { return rights_; }
 
     [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept { return presence_; }
 
@@ -280,6 +283,7 @@ private:
     pubsub_service pubsub_;
     client_server clients_;
     rpc rpc_;
+    rights_exchange rights_{loop_, shard_, *rpc_.service()};
     protocol_host protocols_;
     telemetry::registry metrics_{[this](const std::string& what) {
         loop_.log(net::log_level::error, node_component, "collector_failed", what,

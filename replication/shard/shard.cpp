@@ -122,6 +122,7 @@ void shard::advance() {
     writes_.update();
     reads_.update();
     tokens_.update();
+    ticked_.notify();
     if (!is_throttled()) {
         unthrottled_.set();
     }

@@ -245,6 +245,9 @@ public:
 
     [[nodiscard]] read_tracker& reads() noexcept { return reads_; }
 
+    /// Notified at the end of each tick.
+    [[nodiscard]] change_signal& ticked() noexcept { return ticked_; }
+
     [[nodiscard]] token_tracker& tokens() noexcept { return tokens_; }
 
     [[nodiscard]] update_log& updates() noexcept { return updates_; }
@@ -302,6 +305,7 @@ private:
     notifier subscribers_;
     read_tracker reads_{loop_, delta_, barriers_, quorum_, work_};
     update_log updates_;
+    change_signal ticked_;
     net::event batch_filled_;
     net::event unthrottled_;
     /// Set when the shard has finished loading, or when it begins to stop while still loading.

@@ -243,8 +243,8 @@ inline clock_readings some(random_frames& from) {
 
 template <>
 inline barrier some(random_frames& from) {
-    return {from.some_identity(), from.number(), from.number(),    from.some_vector(),
-            from.number(),        from.number(), from.some_types()};
+    return {from.some_identity(), from.number(), from.number(),     from.some_vector(),
+            from.number(),        from.number(), from.some_types(), from.number()};
 }
 
 [[nodiscard]] inline list_row some_list_row(random_frames& from, std::uint64_t node) {

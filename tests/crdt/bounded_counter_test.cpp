@@ -380,16 +380,63 @@ BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
-    // A new incarnation does not inherit rights; they have to be transferred from the former incarnation.
+    // A new incarnation has no rights until it takes them over.
     constexpr replica_id former{1, 10};
     constexpr replica_id now{1, 11};
     stock mine;
     (void)mine.increment(former, 5);
     BOOST_TEST(is_refused(errc::insufficient_rights, [&] { (void)mine.decrement(now, 1); }));
-    (void)mine.transfer(former, now, mine.rights(former));
+    (void)mine.take_over(now, former);
     (void)mine.decrement(now, 5);
     BOOST_TEST(mine.value() == 0);
     BOOST_TEST(mine.rights(former) == 0);
+}
+
+BOOST_AUTO_TEST_CASE(a_takeover_covers_late_transfers_and_counts_once_even_if_an_earlier_one_arrives_late) {
+    stock mine;
+    (void)mine.increment(alice, 5);
+    stock theirs;
+    (void)theirs.increment(bob, 3);
+    stock second = mine;
+    const stock lost = second.take_over({1, 11}, alice);
+    (void)mine.take_over({1, 12}, alice);
+    mine.join(lost);
+    mine.join(theirs.transfer(bob, alice, 2));
+    BOOST_TEST(mine.rights({1, 12}) == 7);
+    BOOST_TEST(mine.rights({1, 11}) == 0);
+    BOOST_TEST(mine.rights(alice) == 0);
+    BOOST_TEST(mine.take_over({1, 11}, {1, 12}).is_bottom());
+    (void)mine.take_over(carol, {1, 12});
+    BOOST_TEST(mine.rights(carol) == 7);
+    BOOST_TEST(mine.take_over({1, 13}, {1, 12}).is_bottom());
+}
+
+BOOST_AUTO_TEST_CASE(takeovers_satisfy_every_law_and_do_not_grow_the_state) {
+    laws_hold(
+        laws::subject<stock>{.mutate = [](stock& mine, const replica_id& here, laws::random_source& random) {
+            const replica_id later{here.node, here.incarnation + random.below(3)};
+            stock delta = mine.increment(here, 2);
+            delta.join(mine.take_over(later, here));
+            return delta;
+        }});
+    stock mine;
+    (void)mine.increment(alice, 5);
+    (void)mine.take_over({1, 11}, alice);
+    const std::size_t bytes = encode(mine).size();
+    for (std::uint64_t incarnation = 12; incarnation < 100; ++incarnation) {
+        (void)mine.take_over({1, incarnation}, {1, incarnation - 1});
+    }
+    BOOST_TEST(mine.rights({1, 99}) == 5);
+    BOOST_TEST(encode(mine).size() == bytes);
+}
+
+BOOST_AUTO_TEST_CASE(a_sale_never_arrives_without_the_transfer_that_it_has_used) {
+    stock giver;
+    stock survivor = giver.increment(alice, 5);
+    stock seller = survivor;
+    seller.join(giver.transfer(alice, bob, 3));
+    survivor.join(seller.decrement(bob, 3));
+    BOOST_TEST(survivor.rights(alice) == 2);
 }
 
 BOOST_AUTO_TEST_CASE(negative_amounts_are_refused_and_nothing_changes) {
@@ -469,8 +516,11 @@ BOOST_AUTO_TEST_CASE(explains_who_holds_the_rights) {
 }
 
 BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {
-    // Each encoding lists two replicas (1.1 has created 5 rights, 2.1 none), followed by the transfers.
-    BOOST_TEST(refusal_of<stock>({1, 2, 1, 2, 5, 0, 1, 0, 0, 0, 1, 0, 1, 2}).empty());
+    // Each encoding lists two replicas (1.1 has created 5 rights, 2.1 none), followed by the transfers
+    // and the heirs.
+    BOOST_TEST(refusal_of<stock>({1, 2, 1, 2, 5, 0, 1, 0, 0, 0, 1, 0, 1, 2, 0}).empty());
+    BOOST_TEST(says(refusal_of<stock>({1, 0, 0, 1, 1, 0}), "at byte 4: expected heirs with incarnations"));
+    BOOST_TEST(says(refusal_of<stock>({1, 0, 0, 2, 1, 5, 1, 6}), "at byte 6: expected heirs with"));
     BOOST_TEST(says(refusal_of<stock>({1, 2, 1, 2, 5, 0, 1, 0, 0, 0, 1, 0, 2, 2}),
                     "at byte 11: expected a transfer above zero between two of the replicas"));
     BOOST_TEST(says(refusal_of<stock>({1, 2, 1, 2, 5, 0, 1, 0, 0, 0, 1, 2, 0, 2}),

@@ -1,4 +1,5 @@
 // The code that the pages in docs/ quote. tests/lint/check_documents.py keeps the quotations equal to it.
+#include <phoenix/crdt/bounded_counter.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/pure_types.hpp>
@@ -150,6 +151,25 @@ net::task<> use_levels(node& node) {
     const causal_token token = causal_token::parse(cookie); // before the next one, on any node
     co_await or_throw(node.reach(token, 1s));
     BOOST_TEST(node.has_reached(token));
+}
+
+net::task<> use_stock(node& node) {
+    if (node.self().node == 1) {
+        node.open<crdt::bounded_counter<0>>("tea").update([](auto items) { items.increment(6); });
+    }
+    co_await settle();
+    bool is_sold = false;
+
+    auto tea = node.open<crdt::bounded_counter<0>>("tea");
+    const result<> acquired = co_await tea.acquire(2, 1s);
+    if (acquired) {
+        const auto sell = [](auto items) {
+            items.decrement(2);
+        };
+        const auto sold = co_await tea.update(sell, consistency_level::majority, 1s);
+        is_sold = sold.is_ok();
+    }
+    BOOST_TEST(is_sold);
 }
 
 net::task<> use_lock(node& node) {
@@ -475,6 +495,10 @@ BOOST_AUTO_TEST_CASE(objects_are_written_removed_and_expire) {
 
 BOOST_AUTO_TEST_CASE(levels_and_tokens_are_met) {
     on_three_nodes(use_levels);
+}
+
+BOOST_AUTO_TEST_CASE(each_node_sells_from_one_stock) {
+    on_three_nodes(use_stock);
 }
 
 BOOST_AUTO_TEST_CASE(each_node_gets_the_lock_and_releases_it) {

@@ -338,6 +338,20 @@ public:
         return is_pinned() ? cell() : with_body(body_.complete_fold(here));
     }
 
+    // --- The requirements of keeps_rights.
+
+    void find_rights(std::vector<crdt::held_rights>& found) const
+        requires crdt::keeps_rights<body>
+    {
+        body_.find_rights(found);
+    }
+
+    cell take_over(const crdt::replica_id& here, const crdt::replica_id& ended)
+        requires crdt::keeps_rights<body>
+    {
+        return with_body(body_.take_over(here, ended));
+    }
+
     // --- The requirements of sliceable. A mark travels only with the whole state, unless it is a tombstone.
 
     [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const

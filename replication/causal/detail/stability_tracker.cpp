@@ -7,16 +7,6 @@ namespace phoenix::replication::causal::detail {
 
 namespace {
 
-constexpr std::uint64_t fnv_basis = 0xcbf2'9ce4'8422'2325;
-constexpr std::uint64_t fnv_prime = 0x100'0000'01b3;
-
-/// Adds the bytes of a number to an FNV-1a hash, in little-endian order.
-void add_to_hash(std::uint64_t& hash, std::uint64_t number) noexcept {
-    for (int shift = 0; shift < 64; shift += 8) {
-        hash = (hash ^ ((number >> shift) & 0xff)) * fnv_prime;
-    }
-}
-
 /// Returns the operations that both vectors contain.
 [[nodiscard]] crdt::version_vector meet(const crdt::version_vector& one, const crdt::version_vector& other) {
     crdt::version_vector both;
@@ -49,27 +39,25 @@ void stability_tracker::observe(const member_list& listed) {
 }
 
 void stability_tracker::adopt(const member_list& listed) {
-    // Each member with its incarnation and its listing counter. A configured member may have no row yet.
-    std::map<std::uint64_t, std::pair<std::uint64_t, std::uint64_t>> all;
+    // Each member with its incarnation. A configured member may have no row yet.
+    std::map<std::uint64_t, std::uint64_t> all;
     for (const node_id node : listed.configured()) {
         all[node] = {};
     }
     for (const auto& [node, row] : listed.rows()) {
         if (listed.is_listed(node)) {
-            all[node] = {row.incarnation, row.listing};
+            all[node] = row.incarnation;
         }
     }
-    std::uint64_t hash = fnv_basis;
-    for (const auto& [node, numbers] : all) {
-        add_to_hash(hash, node);
-        add_to_hash(hash, numbers.first);
-        add_to_hash(hash, numbers.second);
+    std::vector<node_id> ids;
+    for (const auto& [node, incarnation] : all) {
+        ids.emplace_back(node);
         if (node != listed.self()) {
             member_progress& member = members_[node_id(node)];
-            member = {numbers.first, std::move(member.latest), {}, {}};
+            member = {incarnation, std::move(member.latest), {}, {}};
         }
     }
-    view_ = hash | 1;
+    view_ = listed.view_of(ids);
     std::erase_if(members_, [&](const auto& each) { return !all.contains(each.first); });
     // A peer may have reported while it was not listed.
     for (const auto& [id, link] : shared_.links) {

@@ -1,6 +1,7 @@
 #include <phoenix/replication/shard/gc/counter_pruner.hpp>
 
 #include <algorithm>
+#include <utility>
 
 namespace phoenix::replication {
 
@@ -59,7 +60,7 @@ void counter_pruner::prepare_some() {
     const net::monotonic_time end = context_.clock() + context_.turn_max;
     for (std::size_t left = folds_per_turn; left > 0 && context_.clock() < end; --left, ++index_) {
         index_ = context_.objects.table().find_present(index_);
-        if (index_ == no_index || prepared_.size() == folds_per_barrier) {
+        if (index_ == no_index || prepared_.size() >= folds_per_barrier) {
             step_ = prepared_.empty() ? step::done : step::completing;
             if (!prepared_.empty()) {
                 ask();
@@ -83,11 +84,19 @@ void counter_pruner::complete_some() {
     for (std::size_t left = folds_per_turn; left > 0 && !prepared_.empty() && context_.clock() < end;
          --left, prepared_.pop_back()) {
         // The object may have been forgotten. If another object has taken its index, fold() finds nothing prepared.
-        const bool exists = context_.objects.table().find_at(prepared_.back()) != nullptr;
-        folded_ += exists && context_.objects.fold(prepared_.back(), fold_step::complete) ? 1 : 0;
+        const std::size_t index = prepared_.back();
+        if (context_.objects.table().find_at(index) == nullptr ||
+            !context_.objects.fold(index, fold_step::complete)) {
+            continue;
+        }
+        if (context_.objects.fold(index, fold_step::prepare)) {
+            continued_.push_back(index);
+        } else {
+            ++folded_;
+        }
     }
     if (prepared_.empty()) {
-        prepared_.shrink_to_fit();
+        prepared_ = std::exchange(continued_, {});
         context_.barrier.announce_fold();
         step_ = step::preparing;
     }

@@ -1,5 +1,5 @@
 // Folds counters: merges the shares of this node's former incarnations into one share (crdt/gc.hpp). This
-// happens once in each incarnation.
+// happens once in each incarnation. A large map of counters takes several rounds.
 //
 // The node prepares the folds of several thousand objects, and then waits for a barrier (shard/progress/barriers.hpp).
 // The barrier ensures three things: all members agree on the counts in the former shares; every later counter reset
@@ -36,6 +36,7 @@ public:
         has_asked_ = false;
         index_ = 0;
         prepared_.clear();
+        continued_.clear();
     }
 
     void describe(gc_status& status) const;
@@ -64,6 +65,8 @@ private:
     std::size_t index_ = 0;
     /// The indices of the objects whose folds are prepared.
     std::vector<std::size_t> prepared_;
+    /// The objects in which a further fold was prepared after the completion of one. They need the next barrier.
+    std::vector<std::size_t> continued_;
     std::uint64_t folded_ = 0;
 };
 

@@ -10,8 +10,8 @@
 namespace phoenix::replication {
 
 garbage_collector::garbage_collector(gc_context context)
-    : context_(std::move(context)), collector_(context_), pruner_(context_), incarnations_(context_),
-      expiry_(context_), census_(context_), absences_(context_, census_) {
+    : context_(std::move(context)), collector_(context_), pruner_(context_), rights_(context_),
+      incarnations_(context_), expiry_(context_), census_(context_), absences_(context_, census_) {
     context_.options.validate();
 }
 
@@ -19,7 +19,7 @@ void garbage_collector::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = census_.serve(now);
     // A node that is loading does not know all members yet.
     if (context_.delta.acks().phase() == codec::node_phase::open) {
-        next_tick_ = std::min(next_tick_, expiry_.serve(now));
+        next_tick_ = std::min({next_tick_, expiry_.serve(now), rights_.serve(now)});
         if (context_.options.is_enabled) {
             next_tick_ = std::min({next_tick_, absences_.serve(now, out), collector_.serve(now),
                                    pruner_.serve(now), incarnations_.serve(now)});
@@ -117,6 +117,7 @@ void garbage_collector::reset() {
     draft_.reset();
     collector_.reset();
     pruner_.reset();
+    rights_.reset();
     incarnations_.reset();
     absences_.reset();
 }
@@ -132,6 +133,7 @@ gc_status garbage_collector::status(net::monotonic_time now) const {
     status.expired_objects = expiry_.expired();
     collector_.describe(now, status);
     pruner_.describe(status);
+    rights_.describe(status);
     absences_.describe(now, status);
     return status;
 }

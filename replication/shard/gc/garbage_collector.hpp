@@ -1,5 +1,6 @@
 // Collects four kinds of data: removed data (tombstone_collector.hpp), the counter shares of former incarnations
-// (counter_pruner.hpp), their vector entries (incarnation_pruner.hpp), and expired objects (expiry_sweeper.hpp).
+// (counter_pruner.hpp), their vector entries (incarnation_pruner.hpp), and expired objects (expiry_sweeper.hpp). It
+// also takes over the rights of ended incarnations (rights_collector.hpp).
 //
 //   garbage_collector gc({objects, delta, barrier, members, options, memory_max, objects_share, is_copying, clock});
 //   node.add(gc)        ;                           // after the other protocols of the context
@@ -20,6 +21,7 @@
 #include <phoenix/replication/shard/gc/gc_context.hpp>
 #include <phoenix/replication/shard/gc/gc_status.hpp>
 #include <phoenix/replication/shard/gc/incarnation_pruner.hpp>
+#include <phoenix/replication/shard/gc/rights_collector.hpp>
 #include <phoenix/replication/shard/gc/tombstone_collector.hpp>
 #include <phoenix/replication/shard/persistence/persistence.hpp>
 
@@ -45,7 +47,10 @@ public:
         absences_.recheck();
     }
 
-    void link_down(net::monotonic_time /*now*/, link_id /*link*/) noexcept override { absences_.recheck(); }
+    void link_down(net::monotonic_time /*now*/, link_id /*link*/) noexcept override {
+        absences_.recheck();
+        rights_.link_down();
+    }
 
     void receive(net::monotonic_time /*now*/, link_id /*link*/,
                  const codec::received_frame& /*frame*/) override {}
@@ -83,6 +88,7 @@ private:
     persistence* disk_ = nullptr;
     tombstone_collector collector_;
     counter_pruner pruner_;
+    rights_collector rights_;
     incarnation_pruner incarnations_;
     expiry_sweeper expiry_;
     memory_census census_;

@@ -35,8 +35,8 @@ struct gc_status {
     /// The time since the present collection began, or since objects were pinned. A collection usually takes some
     /// milliseconds.
     net::nanoseconds waiting{0};
-    /// The node that delays the folding of counters (counter_pruner.hpp); 0 if there is none. This may be a former
-    /// member that has not been removed permanently with node::remove_member.
+    /// The node that delays the folding of counters, or the takeover of their rights; 0 if there is none. This may be
+    /// a former member that has not been removed permanently with node::remove_member.
     node_id fold_blocked_by = 0;
     /// Ids of the members that cannot be reached, ascending. Expiry and garbage collection wait for those in `absent`,
     /// and go on without those in `excluded` (absence_monitor.hpp).

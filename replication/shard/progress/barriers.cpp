@@ -214,6 +214,36 @@ node_id barriers::find_blocker(std::uint64_t request) const {
     return own_.asks >= request && silent != all.end() ? *silent : self_.node;
 }
 
+std::uint64_t barriers::view() const {
+    const member_list& members = acks_.members();
+    const auto is_latest = [&](const crdt::replica_id& process) {
+        const auto row = members.rows().find(process.node);
+        return row != members.rows().end() && row->second.incarnation == process.incarnation;
+    };
+    const auto leads_to_latest = [&](const auto& each) {
+        return is_latest(each.second.peer);
+    };
+    if (!is_latest(self_) || !std::ranges::all_of(acks_.links(), leads_to_latest)) {
+        return 0;
+    }
+    std::vector<node_id> all = participants();
+    all.insert(std::ranges::lower_bound(all, self_.node), self_.node);
+    return members.view_of(all);
+}
+
+node_id barriers::find_dissenter(std::uint64_t request) const {
+    const std::uint64_t own = view();
+    if (own == 0) {
+        return self_.node;
+    }
+    for (const node_id node : participants()) {
+        if (answer_of(node) < request || others_.at(node).row.view != own) {
+            return node;
+        }
+    }
+    return 0;
+}
+
 std::optional<std::vector<node_id>> barriers::find_unreachable(std::uint64_t request) const {
     std::vector<node_id> answered;
     std::vector<node_id> silent;
@@ -239,7 +269,8 @@ codec::barrier barriers::seal() {
                        .version = ++versions_,
                        .asks = asked_,
                        .folds = own_folds_,
-                       .list = sealed_list_};
+                       .list = sealed_list_,
+                       .view = view()};
     for (const auto& [node, known] : others_) {
         if (known.row.asks > 0 && row.answers.size() < entries_per_frame(frames_)) {
             row.answers.push_back({known.row.about, known.row.asks});

@@ -64,6 +64,13 @@ public:
     /// Returns 0 if the request has passed.
     [[nodiscard]] node_id find_blocker(std::uint64_t request) const;
 
+    /// Returns 0 if a request that has passed also shows that all other processes are *closed*: they have ended, and no
+    /// member can still get a write of theirs that this node lacks. Otherwise, returns a node that does not confirm it.
+    ///
+    /// Passing alone is not enough. A member may have answered while the last batch of a dead process was still on its
+    /// way over an old link, or while it knew of a member that this node does not know.
+    [[nodiscard]] node_id find_dissenter(std::uint64_t request) const;
+
     /// Returns the number of the latest local request that `node` has answered in its current incarnation; 0 if none.
     [[nodiscard]] std::uint64_t answer_of(node_id node) const noexcept;
 
@@ -120,6 +127,8 @@ private:
     void send_rows(net::monotonic_time now, const peer_link& to, link_state& link, protocol_output& out);
     /// True unless a later incarnation of the node is known.
     [[nodiscard]] bool is_current(const codec::identity& replica) const noexcept;
+    /// See codec::barrier::view.
+    [[nodiscard]] std::uint64_t view() const;
     void update_passed(net::monotonic_time now);
 
     const crdt::replica_id& self_;

@@ -580,6 +580,24 @@ bool object_store::fold(std::size_t index, fold_step step) {
     });
 }
 
+bool object_store::take_over(std::size_t index, const crdt::replica_id& ended) {
+    return write_invisibly(
+        index, [&](stored_object& object) { return object.take_over(self_, ended, delta_of(object)); });
+}
+
+bool object_store::give_rights(std::size_t index, const crdt::held_rights& gift) {
+    return write_invisibly(
+        index, [&](stored_object& object) { return object.give_rights(self_, gift, delta_of(object)); });
+}
+
+std::vector<crdt::held_rights> object_store::find_rights(std::size_t index) const {
+    std::vector<crdt::held_rights> found;
+    if (at(index).type().keeps_rights()) {
+        unpack(index).find_rights(found);
+    }
+    return found;
+}
+
 bool object_store::retire(std::size_t index, const crdt::byte_source& stable) {
     const bool has_written = write_invisibly(
         index, [&](stored_object& object) { return object.retire(self_, stable, delta_of(object)); });

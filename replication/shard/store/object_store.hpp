@@ -371,10 +371,15 @@ public:
 
     [[nodiscard]] std::uint64_t first_change_in_use() const noexcept;
 
-    /// retire() and fold() make a change that readers cannot see, without notifying observers. They return false if
-    /// there is nothing to change, or if the object cannot be changed now.
+    /// These four make a change that leaves the value as it is, without notifying observers. They return false if there
+    /// is nothing to change, or if the object cannot be changed now.
     bool retire(std::size_t index, const crdt::byte_source& stable = {});
     bool fold(std::size_t index, fold_step step);
+    bool take_over(std::size_t index, const crdt::replica_id& ended);
+    bool give_rights(std::size_t index, const crdt::held_rights& gift);
+
+    /// See crdt::keeps_rights.
+    [[nodiscard]] std::vector<crdt::held_rights> find_rights(std::size_t index) const;
 
     /// Frees memory after many objects were erased.
     void shrink();

@@ -90,6 +90,12 @@ private:
     bool collect(const crdt::byte_source&, const crdt::replica_id&) override { refuse(); }
     bool retire(const crdt::replica_id&, const crdt::byte_source&, object_delta*) override { refuse(); }
     bool fold(const crdt::replica_id&, fold_step, object_delta*) override { refuse(); }
+
+    void find_rights(std::vector<crdt::held_rights>&) const override { refuse(); }
+
+    bool take_over(const crdt::replica_id&, const crdt::replica_id&, object_delta*) override { refuse(); }
+
+    bool give_rights(const crdt::replica_id&, const crdt::held_rights&, object_delta*) override { refuse(); }
     void remove_all(const crdt::replica_id&, object_delta*) override { refuse(); }
     bool write_again(const stored_object&, const fixed_time&, const crdt::replica_id&, object_delta*) override { refuse(); }
     void drop() override { refuse(); }

@@ -17,6 +17,7 @@
 #include <memory>
 #include <span>
 #include <string_view>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -134,6 +135,14 @@ public:
     virtual bool retire(const crdt::replica_id& here, const crdt::byte_source& stable,
                         object_delta* effect) = 0;
     virtual bool fold(const crdt::replica_id& here, fold_step step, object_delta* effect) = 0;
+
+    /// See crdt::keeps_rights. The object must be unpacked. The changes are made like that of fold(). Only a
+    /// crdt::bounded_counter gives rights.
+    virtual void find_rights(std::vector<crdt::held_rights>& found) const = 0;
+    virtual bool take_over(const crdt::replica_id& here, const crdt::replica_id& ended,
+                           object_delta* effect) = 0;
+    virtual bool give_rights(const crdt::replica_id& here, const crdt::held_rights& gift,
+                             object_delta* effect) = 0;
 
     /// Adds the change to `effect` if that is not null.
     virtual void remove_all(const crdt::replica_id& here, object_delta* effect) = 0;

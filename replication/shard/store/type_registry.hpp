@@ -53,6 +53,7 @@ public:
         std::size_t object_bytes;
         bool has_fields;
         bool is_foldable;
+        bool keeps_rights;
         bool is_expirable;
         bool keeps_tombstones;
         bool is_removable;
@@ -77,6 +78,8 @@ public:
     [[nodiscard]] std::size_t object_bytes() const noexcept { return traits_.object_bytes; }
 
     [[nodiscard]] bool is_foldable() const noexcept { return traits_.is_foldable; }
+
+    [[nodiscard]] bool keeps_rights() const noexcept { return traits_.keeps_rights; }
 
     [[nodiscard]] bool is_expirable() const noexcept { return traits_.is_expirable; }
 
@@ -284,6 +287,7 @@ private:
                                          sizeof(typed_object<state>),
                                          crdt::has_extensible_fields<content>,
                                          crdt::foldable<state>,
+                                         crdt::keeps_rights<state>,
                                          expirable<state>,
                                          crdt::keeps_tombstones<state>,
                                          crdt::removable<state>,

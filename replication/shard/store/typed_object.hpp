@@ -53,6 +53,13 @@ concept expirable =
         { state.expire_at(here, time) } -> std::same_as<T>;
     };
 
+/// True for crdt::bounded_counter.
+template <class T>
+concept gives_rights =
+    crdt::keeps_rights<T> && requires(T& state, const crdt::replica_id& replica, std::int64_t amount) {
+        { state.transfer(replica, replica, amount) } -> std::same_as<T>;
+    };
+
 template <class T>
 struct stored_type_of : std::type_identity<T> {};
 
@@ -398,6 +405,29 @@ public:
         if constexpr (crdt::foldable<T>) {
             return add_pending(
                 step == fold_step::prepare ? state_.prepare_fold(here) : state_.complete_fold(here), effect);
+        }
+        return false;
+    }
+
+    void find_rights([[maybe_unused]] std::vector<crdt::held_rights>& found) const override {
+        if constexpr (crdt::keeps_rights<T>) {
+            state_.find_rights(found);
+        }
+    }
+
+    bool take_over(const crdt::replica_id& here, const crdt::replica_id& ended,
+                   object_delta* effect) override {
+        if constexpr (crdt::keeps_rights<T>) {
+            return add_pending(state_.take_over(here, ended), effect);
+        }
+        return false;
+    }
+
+    bool give_rights(const crdt::replica_id& here, const crdt::held_rights& gift,
+                     object_delta* effect) override {
+        if constexpr (gives_rights<T>) {
+            return add_pending(state_.transfer(here, gift.holder, static_cast<std::int64_t>(gift.amount)),
+                               effect);
         }
         return false;
     }

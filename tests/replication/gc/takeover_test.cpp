@@ -1,0 +1,488 @@
+// Neither rights nor shares stay with an incarnation that has ended, and a node can fetch rights from the others.
+//
+// `PHOENIX_TEST_CASES=1000` runs that many random histories, from the seed `PHOENIX_TEST_SEED` on.
+#include <phoenix/crdt/bounded_counter.hpp>
+#include <phoenix/crdt/record.hpp>
+#include <phoenix/crdt/resettable_counter.hpp>
+#include <phoenix/net/sim/random.hpp>
+#include <phoenix/net/when_any.hpp>
+
+#include "../agents/state_lab.hpp"
+#include "../from_environment.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <deque>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(takeover_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+using stock = crdt::bounded_counter<0>;
+using counts = crdt::or_map<std::string, crdt::resettable_counter_store>;
+
+struct article {
+    crdt::pn_counter views;
+    stock left;
+
+    static constexpr auto fields() {
+        return std::tuple(crdt::field("views", &article::views), crdt::field("left", &article::left));
+    }
+};
+
+/// Nodes that dial each other. Each process runs `work` beside its node, if that is set.
+struct shops {
+    struct shop {
+        node_options options;
+        node* running = nullptr;
+        net::sim::node* machine = nullptr;
+    };
+
+    explicit shops(std::uint64_t count, std::uint64_t seed = 1) : world(seed, {}) {
+        std::vector<std::string> addresses;
+        for (node_id id = 1; id <= count; ++id) {
+            addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
+        }
+        for (node_id id = 1; id <= count; ++id) {
+            shop& added = all.emplace_back(shop{sim_lab::options(id, addresses)});
+            added.options.durability.journal.segment_bytes = 64UL * 1024;
+            added.options.gc.search_interval = 1s;
+            net::loop_options quiet;
+            quiet.log.sink = [](const net::log_record&) {
+            };
+            added.machine =
+                &world.add_node([this, &added](net::sim::node& on) { return run(on, this, &added); }, quiet);
+        }
+    }
+
+    [[nodiscard]] static net::task<> run(net::sim::node& on, shops* lab, shop* of) {
+        node self(on.here(), of->options);
+        const scope_exit gone([of] { of->running = nullptr; });
+        of->running = &self;
+        std::vector<net::task<>> tasks;
+        tasks.push_back(self.run());
+        if (lab->work) {
+            tasks.push_back(lab->work(&self));
+        }
+        co_await net::when_any(std::move(tasks));
+    }
+
+    [[nodiscard]] node& operator[](node_id id) const { return *all.at(id - 1).running; }
+
+    [[nodiscard]] net::sim::node& machine(node_id id) const { return *all.at(id - 1).machine; }
+
+    [[nodiscard]] object<stock> tea(node_id id) const { return (*this)[id].open<stock>("tea"); }
+
+    [[nodiscard]] std::int64_t rights(node_id id) const { return tea(id)->rights((*this)[id].self()); }
+
+    /// Lets the nodes load, and adds stock on one of them.
+    void fill(node_id id, std::int64_t amount) {
+        world.run_for(1s);
+        tea(id).update([&](auto items) { items.increment(amount); });
+        world.run_for(100ms);
+    }
+
+    void restart(node_id id, net::nanoseconds then = 3s) {
+        world.lose_power(machine(id));
+        world.start(machine(id));
+        world.run_for(then);
+    }
+
+    [[nodiscard]] static net::task<> sell(object<stock> from, std::int64_t amount,
+                                          std::optional<result<>>* sold) {
+        *sold = co_await from.acquire(amount, 8s);
+        if (**sold) {
+            from.update([&](auto items) { items.decrement(amount); });
+        }
+    }
+
+    [[nodiscard]] result<> sell(node_id id, std::int64_t amount) {
+        std::optional<result<>> sold;
+        machine(id).here().spawn(sell(tea(id), amount, &sold));
+        BOOST_TEST_REQUIRE(world.run_until([&] { return sold.has_value(); }, 10s));
+        return *sold;
+    }
+
+    std::function<net::task<>(node*)> work;
+    std::deque<shop> all;
+    net::sim::world world;
+};
+
+/// Sales and deliveries on all nodes, among faults.
+class sales_history {
+public:
+    explicit sales_history(std::uint64_t seed)
+        : random_(seed, "sales"), count_(random_.between(2, 5)), has_disks_(random_.below(2) == 0),
+          has_crashes_(!has_disks_ || random_.below(3) != 0),
+          pause_max_us_(std::array<std::uint64_t, 4>{0, 1000, 20'000, 100'000}[random_.below(4)]),
+          lab_(count_, seed) {
+        const bool has_fixed_members = random_.below(2) == 0;
+        for (shops::shop& each : lab_.all) {
+            each.options.directory = has_disks_ ? "/" : "";
+            for (node_id id = 1; id <= count_ && has_fixed_members; ++id) {
+                each.options.members.push_back(id);
+            }
+        }
+        lab_.work = [this](node* self) {
+            return trade(self);
+        };
+    }
+
+    void run() {
+        pass(1s);
+        node_id victim = pick();
+        for (int fault = 0; fault < 16; ++fault) {
+            if (has_disks_) {
+                victim = pick();
+            } else if (fault % 8 == 7) {
+                // A write that two nodes have survives the loss of only one of them.
+                recover();
+                victim = pick();
+            }
+            steps_left_ = 40;
+            pass(std::chrono::microseconds(random_.below(3 * pause_max_us_ + 8000)));
+            inject(victim);
+            pass(std::chrono::milliseconds(random_.below(random_.below(3) == 0 ? 3000 : 30)));
+        }
+        recover();
+        std::int64_t left = lab_.tea(1)->value();
+        BOOST_TEST_REQUIRE(left + sold_.tried >= stocked_.confirmed);
+        BOOST_TEST_REQUIRE(left + sold_.confirmed <= stocked_.tried);
+        while (left > 0) {
+            const auto amount = static_cast<std::int64_t>(random_.between(1, left));
+            BOOST_TEST_REQUIRE(to_string(lab_.sell(pick(), amount)) == "ok");
+            left -= amount;
+        }
+        BOOST_TEST_REQUIRE((lab_.sell(pick(), 1).error == crdt::errc::insufficient_rights));
+    }
+
+private:
+    struct total {
+        std::int64_t tried = 0;
+        /// The part that no fault of this history can lose.
+        std::int64_t confirmed = 0;
+    };
+
+    [[nodiscard]] node_id pick() { return node_id(random_.between(1, count_)); }
+
+    [[nodiscard]] net::task<> trade(node* self) {
+        object<stock> tea = self->open<stock>("tea");
+        const consistency_level level = !has_crashes_ ? consistency_level::local
+                                        : has_disks_  ? consistency_level::local.durable()
+                                                      : consistency_level::others(1);
+        for (;;) {
+            const std::uint64_t idle_us = is_recovering_ ? 500'000 : 5000;
+            const std::chrono::microseconds pause(steps_left_ > 0 ? random_.below(pause_max_us_ + 1)
+                                                                  : idle_us);
+            co_await net::sleep_for(pause);
+            if (steps_left_ == 0) {
+                continue;
+            }
+            --steps_left_;
+            const bool is_sale = random_.below(5) != 0;
+            const auto amount = static_cast<std::int64_t>(random_.between(1, is_sale ? 4 : 12));
+            if (is_sale && random_.below(4) != 0) {
+                [[maybe_unused]] const result<> acquired = co_await tea.acquire(amount, 200ms);
+                BOOST_TEST((!acquired || tea->rights(self->self()) >= amount));
+            }
+            if (is_sale && tea->rights(self->self()) < amount) {
+                continue;
+            }
+            total& sum = is_sale ? sold_ : stocked_;
+            const auto step = [&](auto items) {
+                is_sale ? items.decrement(amount) : items.increment(amount);
+                sum.tried += amount;
+            };
+            const result<acknowledgements> written = co_await tea.update(step, level, 200ms);
+            sum.confirmed += written ? amount : 0;
+        }
+    }
+
+    void inject(node_id victim) {
+        net::sim::world& world = lab_.world;
+        net::sim::node& target = lab_.machine(victim);
+        net::sim::node& one = lab_.machine(pick());
+        net::sim::node& other = lab_.machine(pick());
+        const std::uint64_t kind = random_.below(8);
+        if (kind < 4) {
+            // A restart within a moment meets the frames of the earlier process in the network.
+            if (kind == 0 && &target != &one) {
+                world.clog(target, one);
+                remedies_.emplace_back([&] { world.unclog(target, one); });
+                pass(5ms);
+            }
+            if (!has_crashes_ || random_.below(4) == 0) {
+                world.stop(target);
+                BOOST_TEST_REQUIRE(
+                    world.run_until([&] { return lab_.all[victim - 1].running == nullptr; }, 30s));
+                pass(100ms);
+            } else {
+                random_.below(2) == 0 ? world.kill(target) : world.lose_power(target);
+            }
+            world.start(target);
+        } else if (kind == 4) {
+            world.isolate(one);
+            remedies_.emplace_back([&] { world.rejoin(one); });
+        } else if (kind == 5 && &one != &other) {
+            world.cut(one, other);
+            remedies_.emplace_back([&] { world.heal(one, other); });
+        } else {
+            heal();
+        }
+    }
+
+    void heal() {
+        for (const auto& remedy : std::exchange(remedies_, {})) {
+            remedy();
+        }
+    }
+
+    void recover() {
+        steps_left_ = 0;
+        heal();
+        is_recovering_ = true;
+        pass(12s);
+        is_recovering_ = false;
+        pass(500ms);
+    }
+
+    /// Lets time pass, and checks the bound meanwhile.
+    void pass(net::nanoseconds time) {
+        for (net::nanoseconds step = 1ms; time > 0ms; time -= step, step += step / 2) {
+            lab_.world.run_for(std::min(step, time));
+            BOOST_TEST_REQUIRE(sold_.confirmed <= stocked_.tried);
+            for (const shops::shop& each : lab_.all) {
+                if (each.running != nullptr) {
+                    check_rights(*each.running->open<stock>("tea"));
+                }
+            }
+        }
+    }
+
+    /// If a holder had spent more than it held, the others would hold more than the whole stock.
+    static void check_rights(const stock& state) {
+        std::vector<crdt::held_rights> found;
+        state.find_rights(found);
+        std::int64_t held = 0;
+        for (const crdt::held_rights& each : found) {
+            held += static_cast<std::int64_t>(each.amount);
+        }
+        if (held != state.value()) {
+            BOOST_FAIL("rights were spent twice:\n" << to_string(crdt::explain(state)));
+        }
+    }
+
+    net::sim::random_source random_;
+    const std::uint64_t count_;
+    const bool has_disks_;
+    /// If false, nodes only stop in order, so that every step that has returned counts.
+    const bool has_crashes_;
+    const std::uint64_t pause_max_us_;
+    int steps_left_ = 0;
+    bool is_recovering_ = false;
+    total stocked_;
+    total sold_;
+    std::vector<std::function<void()>> remedies_;
+    shops lab_;
+};
+
+struct depot {
+    agents::field<stock> everywhere{agents::policy::crdt.on_all_nodes()};
+    agents::field<stock> placed{agents::policy::crdt.with_factor(2)};
+    agents::field<counts> visits{agents::policy::crdt.with_factor(2)};
+};
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_node_takes_over_its_rights_also_in_records_and_those_that_arrive_later) {
+    shops lab(3);
+    lab.fill(1, 100);
+    const crdt::replica_id former = lab[1].self();
+    lab[1].open<crdt::record<article>>("cup").update(
+        [](auto cup) { cup.update(&article::left, [](auto left) { left.increment(7); }); });
+    lab[2].open<stock>("milk").update([](auto milk) { milk.increment(5); });
+    lab.world.run_for(100ms);
+    lab.restart(1);
+    BOOST_TEST(lab.rights(1) == 100);
+    BOOST_TEST((*lab[1].open<crdt::record<article>>("cup"))->left.rights(lab[1].self()) == 7);
+    lab[2].open<stock>("milk").update([&](auto milk) { milk.transfer(former, 5); });
+    lab.world.run_for(2s);
+    BOOST_TEST(lab[1].open<stock>("milk")->rights(lab[1].self()) == 5);
+}
+
+BOOST_AUTO_TEST_CASE(a_takeover_waits_for_a_node_that_may_have_the_only_copy_of_a_sale) {
+    shops lab(3);
+    lab.fill(1, 100);
+    lab.world.cut(lab.machine(1), lab.machine(2));
+    lab.world.cut(lab.machine(2), lab.machine(3));
+    BOOST_TEST(lab.sell(1, 30).is_ok());
+    lab.world.run_for(100ms);
+    lab.world.isolate(lab.machine(3));
+    lab.world.heal(lab.machine(1), lab.machine(2));
+    lab.restart(1, 15s);
+    BOOST_TEST(lab[1].remove_member(3));
+    lab.world.run_for(3s);
+    BOOST_TEST(lab.tea(1)->value() == 100);
+    BOOST_TEST(lab[1].status().gc.fold_blocked_by == 3U);
+    BOOST_TEST(says(to_string(lab.sell(1, 1)), {"found 0 on this node", "Could not reach node 3"}));
+    lab.world.rejoin(lab.machine(3));
+    lab.world.run_for(15s);
+    BOOST_TEST(lab.rights(1) == 70);
+}
+
+BOOST_AUTO_TEST_CASE(a_takeover_waits_until_no_member_has_a_link_to_the_former_incarnation) {
+    shops lab(3);
+    lab.all[0].options.life.loading.links_max_beside_open = 100ms;
+    lab.fill(1, 100);
+    lab[1].cut(2);
+    lab.world.run_for(100ms);
+    lab.world.clog(lab.machine(1), lab.machine(3));
+    BOOST_TEST(lab.sell(1, 30).is_ok());
+    lab.world.run_for(10ms);
+    lab.world.kill(lab.machine(1));
+    lab.world.start(lab.machine(1));
+    lab.world.run_for(3s);
+    BOOST_TEST(!lab[1].is_loading());
+    BOOST_TEST(lab.tea(1)->value() == 100);
+    BOOST_TEST(lab.rights(1) == 0);
+    lab.world.unclog(lab.machine(1), lab.machine(3));
+    lab.world.run_for(8s);
+    BOOST_TEST(lab.rights(1) == 70);
+}
+
+BOOST_AUTO_TEST_CASE(the_first_member_takes_over_from_a_node_that_was_removed_for_good) {
+    shops lab(3);
+    lab.fill(1, 100);
+    lab.world.kill(lab.machine(1));
+    lab.world.run_for(7s);
+    BOOST_TEST(lab[3].remove_member(1));
+    lab.world.run_for(3s);
+    BOOST_TEST(lab.rights(2) == 0);
+    BOOST_TEST(lab[3].remove_member(1, departure::for_good));
+    lab.world.run_for(3s);
+    BOOST_TEST(lab.rights(2) == 100);
+    BOOST_TEST(lab.rights(3) == 0);
+    lab.restart(1, 5s);
+    BOOST_TEST(lab.rights(1) == 0);
+}
+
+BOOST_AUTO_TEST_CASE(a_failure_to_acquire_says_whether_the_stock_is_short_or_who_is_missing) {
+    shops lab(3);
+    lab.fill(1, 2);
+    lab.fill(2, 3);
+    const result<> too_many = lab.sell(3, 6);
+    BOOST_TEST((too_many.error == crdt::errc::insufficient_rights));
+    BOOST_TEST(says(too_many.reason, {"expected at least 6, found 5"}));
+    lab.world.isolate(lab.machine(2));
+    // The larger holder seems to be linked, but must not hold the sale up.
+    BOOST_TEST(lab.sell(3, 1).is_ok());
+    for (const std::int64_t amount : {2, 9}) {
+        const result<> failed = lab.sell(3, amount);
+        BOOST_TEST((failed.error == errc::unavailable));
+        BOOST_TEST(failed.reason.ends_with("Could not reach node 2"), failed.reason);
+    }
+    lab.world.rejoin(lab.machine(2));
+    BOOST_TEST(lab.sell(3, 4).is_ok());
+}
+
+BOOST_AUTO_TEST_CASE(of_two_nodes_that_each_need_the_rights_of_the_other_one_gets_them) {
+    shops lab(2);
+    lab.fill(1, 5);
+    lab.fill(2, 5);
+    std::optional<result<>> sold[2];
+    for (const node_id id : {1, 2}) {
+        lab.machine(id).here().spawn(shops::sell(lab.tea(id), 10, &sold[id - 1]));
+    }
+    BOOST_TEST(lab.world.run_until([&] { return sold[0] && sold[1]; }, 9ms));
+    lab.world.run_for(10s);
+    BOOST_TEST(sold[0]->is_ok() != sold[1]->is_ok());
+    BOOST_TEST((sold[sold[0]->is_ok() ? 1 : 0]->error == crdt::errc::insufficient_rights));
+}
+
+BOOST_AUTO_TEST_CASE(a_large_map_of_counters_does_not_grow_with_restarts) {
+    // More keys than one fold covers.
+    constexpr int keys = 4200;
+    shops lab(2);
+    lab.world.run_for(1s);
+    std::vector<std::size_t> sizes;
+    for (int run = 1; run <= 4; ++run) {
+        lab[1].open<counts>("requests").update([&](auto map) {
+            for (int key = 0; key < keys; ++key) {
+                map.update(std::to_string(key), [](auto count) { count.increment(); });
+            }
+        });
+        lab.world.run_for(100ms);
+        lab.restart(1);
+        const counts& map = *lab[2].open<counts>("requests");
+        BOOST_TEST(std::ranges::count(map, run, [](const auto& each) { return each.value.value(); }) == keys);
+        BOOST_TEST(crdt::is_bottom(counts(map).prepare_fold({1, lab[1].self().incarnation + 1})));
+        sizes.push_back(crdt::encode(map).size());
+    }
+    BOOST_TEST(sizes[3] <= sizes[1]);
+}
+
+BOOST_AUTO_TEST_CASE(rights_and_shares_of_fields_survive_restarts_and_moves_of_their_shards) {
+    state_lab<depot> lab(3);
+    for (node_id id = 1; id <= 3; ++id) {
+        lab.at(id).options.gc.search_interval = 1s;
+    }
+    lab.bootstrap();
+    const auto restock = [](auto items) {
+        items.increment(10);
+    };
+    const auto sell = [](auto items) {
+        items.decrement(3);
+    };
+    const auto visit = [](auto map) {
+        map.update("door", [](auto count) { count.increment(); });
+    };
+    const std::vector<node_id> replicas = lab[1].placed.replicas();
+    const node_id user = replicas[1];
+    lab.apply(user, lab[user].everywhere.update(restock));
+    lab.apply(user, lab[user].placed.update(restock));
+    for (int run = 0; run < 2; ++run) {
+        lab.apply(user, lab[user].visits.update(visit));
+        lab.settle();
+        lab.restart(user);
+        lab.settle();
+        lab.settle();
+        lab.apply(user, lab[user].everywhere.update(sell));
+        lab.apply(user, lab[user].placed.update(sell));
+    }
+    const auto explained = [](const counts& map) {
+        return to_string(crdt::explain(map));
+    };
+    BOOST_TEST(says(lab.value_of(user, lab[user].visits.read(explained)), {"+2 -0", "a fold"}));
+
+    lab.settle();
+    lab.world.kill(lab.machine(user));
+    std::vector<node_id> others{1, 2, 3};
+    std::erase(others, user);
+    for (const node_id id : others) {
+        lab.at(id).options.members = others;
+        lab.restart(id);
+    }
+    lab.world.run_for(30s);
+    lab.apply(others[0], lab[others[0]].everywhere.update(sell));
+    lab.apply(others[0], lab[others[0]].placed.update(sell));
+}
+
+BOOST_AUTO_TEST_CASE(in_random_histories_no_item_is_sold_twice_and_all_can_be_sold) {
+    const std::uint64_t first = from_environment("PHOENIX_TEST_SEED", 1);
+    for (std::uint64_t seed = first; seed < first + from_environment("PHOENIX_TEST_CASES", 6); ++seed) {
+        BOOST_TEST_CONTEXT("PHOENIX_TEST_SEED=" << seed) {
+            sales_history(seed).run();
+        }
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
