@@ -63,6 +63,9 @@ struct shops {
     }
 
     [[nodiscard]] static net::task<> run(net::sim::node& on, shops* lab, shop* of) {
+        if (of->options.id == 0) {
+            co_await net::sleep_until(net::no_deadline);
+        }
         node self(on.here(), of->options);
         const scope_exit gone([of] { of->running = nullptr; });
         of->running = &self;
@@ -126,6 +129,8 @@ public:
         const bool has_fixed_members = random_.below(2) == 0;
         for (shops::shop& each : lab_.all) {
             each.options.directory = has_disks_ ? "/" : "";
+            // Nodes finish loading while a partition lasts.
+            each.options.life.loading.links_max = each.options.life.loading.links_max_beside_open = 100ms;
             for (node_id id = 1; id <= count_ && has_fixed_members; ++id) {
                 each.options.members.push_back(id);
             }
@@ -149,7 +154,7 @@ public:
             steps_left_ = 40;
             pass(std::chrono::microseconds(random_.below(3 * pause_max_us_ + 8000)));
             inject(victim);
-            pass(std::chrono::milliseconds(random_.below(random_.below(3) == 0 ? 3000 : 30)));
+            pass(std::chrono::milliseconds(random_.below(random_.below(2) == 0 ? 1500 : 30)));
         }
         recover();
         std::int64_t left = lab_.tea(1)->value();
@@ -212,11 +217,12 @@ private:
         net::sim::node& other = lab_.machine(pick());
         const std::uint64_t kind = random_.below(8);
         if (kind < 4) {
-            // A restart within a moment meets the frames of the earlier process in the network.
-            if (kind == 0 && &target != &one) {
-                world.clog(target, one);
-                remedies_.emplace_back([&] { world.unclog(target, one); });
-                pass(5ms);
+            // Only `one` gets the last writes of the process. They reach the others late, if at all.
+            const bool has_witness = kind < 2 && &target != &one;
+            if (has_witness) {
+                cut_off(target, one);
+                steps_left_ = 40;
+                pass(std::chrono::microseconds(3 * pause_max_us_ + 8000));
             }
             if (!has_crashes_ || random_.below(4) == 0) {
                 world.stop(target);
@@ -225,6 +231,11 @@ private:
                 pass(100ms);
             } else {
                 random_.below(2) == 0 ? world.kill(target) : world.lose_power(target);
+            }
+            if (has_witness) {
+                heal();
+                world.isolate(one);
+                remedies_.emplace_back([&] { world.rejoin(one); });
             }
             world.start(target);
         } else if (kind == 4) {
@@ -235,6 +246,18 @@ private:
             remedies_.emplace_back([&] { world.heal(one, other); });
         } else {
             heal();
+        }
+    }
+
+    /// Separates two machines from all others.
+    void cut_off(net::sim::node& first, net::sim::node& second) {
+        for (const shops::shop& each : lab_.all) {
+            for (net::sim::node* const near : {&first, &second}) {
+                if (net::sim::node* const far = each.machine; far != &first && far != &second) {
+                    lab_.world.cut(*near, *far);
+                    remedies_.emplace_back([this, near, far] { lab_.world.heal(*near, *far); });
+                }
+            }
         }
     }
 
@@ -338,23 +361,25 @@ BOOST_AUTO_TEST_CASE(a_takeover_waits_for_a_node_that_may_have_the_only_copy_of_
 }
 
 BOOST_AUTO_TEST_CASE(a_takeover_waits_until_no_member_has_a_link_to_the_former_incarnation) {
+    // The last sale of node 1 is still on its way to node 2 when the node starts again on the third machine.
     shops lab(3);
-    lab.all[0].options.life.loading.links_max_beside_open = 100ms;
+    for (shops::shop& each : lab.all) {
+        each.options.peers = {"10.0.0.2:7000"};
+    }
+    lab.all[2].options.id = 0;
     lab.fill(1, 100);
-    lab[1].cut(2);
-    lab.world.run_for(100ms);
-    lab.world.clog(lab.machine(1), lab.machine(3));
+    lab.world.clog(lab.machine(1), lab.machine(2));
     BOOST_TEST(lab.sell(1, 30).is_ok());
     lab.world.run_for(10ms);
     lab.world.kill(lab.machine(1));
-    lab.world.start(lab.machine(1));
-    lab.world.run_for(3s);
-    BOOST_TEST(!lab[1].is_loading());
-    BOOST_TEST(lab.tea(1)->value() == 100);
-    BOOST_TEST(lab.rights(1) == 0);
-    lab.world.unclog(lab.machine(1), lab.machine(3));
+    lab.all[2].options.id = 1;
+    lab.restart(3, 3500ms);
+    BOOST_TEST(!lab[3].is_loading());
+    BOOST_TEST(lab.tea(3)->value() == 100);
+    BOOST_TEST(lab.rights(3) == 0);
+    lab.world.unclog(lab.machine(1), lab.machine(2));
     lab.world.run_for(8s);
-    BOOST_TEST(lab.rights(1) == 70);
+    BOOST_TEST(lab.rights(3) == 70);
 }
 
 BOOST_AUTO_TEST_CASE(the_first_member_takes_over_from_a_node_that_was_removed_for_good) {
