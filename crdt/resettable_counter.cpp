@@ -375,12 +375,22 @@ void resettable_counter_store::editor::complete_fold(const replica_id& here) {
             replaced.push_back(each.under);
         }
     }
+    std::vector<compact_dot> outdated;
+    for (const auto& [under, earlier] : mine_.floors_) {
+        if (mine_.belongs_to_fold(under) && is_former_share(earlier.all.front(), here)) {
+            outdated.push_back(under);
+        }
+    }
     insert(&resettable_counter_store::shares_, edit_.mint(), prepared.value);
-    if (!floors.all.empty()) {
-        insert(&resettable_counter_store::floors_, edit_.mint(), std::move(floors));
+    // Minted in any case, so that belongs_to_fold() cannot mistake a later reset for these floors.
+    if (const compact_dot next = edit_.mint(); !floors.all.empty()) {
+        insert(&resettable_counter_store::floors_, next, std::move(floors));
     }
     for (const compact_dot each : replaced) {
         erase(&resettable_counter_store::shares_, each);
+    }
+    for (const compact_dot each : outdated) {
+        erase(&resettable_counter_store::floors_, each);
     }
 }
 

@@ -102,6 +102,17 @@ BOOST_AUTO_TEST_CASE(counters_at_any_depth_keep_their_values_and_their_size) {
     BOOST_TEST(sizes.back() <= sizes[3]);
 }
 
+BOOST_AUTO_TEST_CASE(a_fold_leaves_no_garbage_in_the_keys) {
+    counts mine;
+    for (std::uint64_t run = 1; run <= 5; ++run) {
+        (void)mine.prepare_fold({1, run});
+        (void)mine.complete_fold({1, run});
+        (void)add(mine, {1, run}, 1);
+    }
+    // The folded share, the totals that it has replaced, and the present share.
+    BOOST_TEST(mine.live().count() == 3U);
+}
+
 BOOST_AUTO_TEST_CASE(a_removal_at_any_moment_of_a_fold_leaves_only_later_counts) {
     for (int moment = 0; moment < 4; ++moment) {
         counts mine = two_shares();
@@ -151,6 +162,53 @@ BOOST_AUTO_TEST_CASE(late_writes_of_an_overtaken_process_count_once) {
     BOOST_TEST(count_of(cluster) == 11);
     cluster.join(late[1]);
     BOOST_TEST(count_of(cluster) == 111);
+}
+
+BOOST_AUTO_TEST_CASE(among_random_folds_and_restarts_exactly_the_increments_that_no_removal_saw_count) {
+    // Each increment is a bit of the count.
+    struct member {
+        replica_id self;
+        counts map = {};
+        std::int64_t added = 0;
+        std::int64_t removed = 0;
+        /// One bit for each member: it has the prepared fold, and this member has its answer.
+        unsigned told = 0;
+        unsigned heard = 0;
+    };
+
+    laws::random_source random(testing::random_seed());
+    BOOST_TEST_MESSAGE("PHOENIX_TEST_SEED=" << testing::random_seed());
+    for (std::size_t run = 0; run < testing::cases_wanted(); ++run) {
+        std::array<member, 3> all{{{{1, 1}}, {{2, 1}}, {{3, 1}}}};
+        for (int step = 0, bit = 0; step < 200 && bit < 62; ++step) {
+            const std::size_t index = random.below(4) % 3;
+            const std::size_t peer = random.below(3);
+            member& one = all[index];
+            if (const std::uint64_t kind = random.below(20); kind < 4) {
+                one.added |= std::int64_t{1} << bit;
+                (void)add(one.map, one.self, std::int64_t{1} << bit++);
+            } else if (kind < 5) {
+                one.removed = one.added;
+                (void)one.map.remove(one.self, 0);
+            } else if (kind < 7) {
+                ++one.self.incarnation;
+                (void)one.map.prepare_fold(one.self);
+                one.told = one.heard = 1U << index;
+            } else if (kind < 8 && all[0].map == all[1].map && all[0].map == all[2].map) {
+                (void)one.map.retire(one.self, counts(one.map));
+            } else {
+                one.map.join(counts(all[peer].map));
+                one.added |= all[peer].added;
+                one.removed |= all[peer].removed;
+                all[peer].told |= 1U << index;
+                one.heard |= one.told & 1U << peer;
+            }
+            if (one.heard == 7) {
+                (void)one.map.complete_fold(one.self);
+            }
+            BOOST_TEST_REQUIRE(count_of(one.map) == (one.added & ~one.removed));
+        }
+    }
 }
 
 BOOST_AUTO_TEST_CASE(folds_satisfy_every_law) {
