@@ -112,8 +112,8 @@ void read_start(byte_reader& in, T& state) {
 /// share. `prepare_fold(here)` creates the share, which does not affect the value yet. Once a replica has joined this
 /// delta, any reset by that replica covers the new share too. `complete_fold(here)` replaces the former shares by the
 /// new share, unless they have changed in the meantime. Call complete_fold() only after all replicas have joined the
-/// first delta, and after this replica has joined everything that they wrote before that. A fold may cover only a part of
-/// a large state, so prepare another one after each that has changed anything.
+/// first delta, and after this replica has joined everything that they wrote before that. A fold may cover only a part
+/// of a large state, so prepare another one after each that has changed anything.
 template <class T>
 concept foldable = removable<T> && requires(T& mine, const replica_id& here) {
     { mine.prepare_fold(here) } -> std::same_as<T>;

@@ -141,10 +141,10 @@ public:
     }
 
     /// Waits until this node holds `amount` rights of a crdt::bounded_counter, and asks the linked nodes for those that
-    /// it lacks. Use the rights before the next `co_await`, since another node may ask for them. Of competing calls, the
-    /// earliest is served first. The result is `rejected` with crdt::errc::insufficient_rights once all members have
-    /// confirmed that they hold too few. After `timeout`, it is `rejected` with errc::unavailable, which names the nodes
-    /// that could not be reached, or else with net::errc::timed_out. Throws crdt::errc::negative_amount.
+    /// it lacks. Use the rights before the next `co_await`, since another node may ask for them. Of competing calls,
+    /// the earliest is served first. The result is `rejected` with crdt::errc::insufficient_rights once all members
+    /// have confirmed that they hold too few. After `timeout`, it is `rejected` with errc::unavailable, which names the
+    /// nodes that could not be reached, or else with net::errc::timed_out. Throws crdt::errc::negative_amount.
     [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, net::nanoseconds timeout) const {
         static_assert(gives_rights<T>, "acquire() expects a crdt::bounded_counter");
         return detail::acquire_rights(owner_, *type_, key_, amount, timeout);

@@ -2,8 +2,8 @@
 //
 // A request is a call of `phoenix.rights`. The receiver transfers rights with an ordinary write, and its reply only
 // shows that it was reached. So a lost or repeated request does no harm. A node keeps the rights that its own earlier
-// requests wait for. The earliest request in the cluster thus only gains rights, and two nodes cannot pass them back and
-// forth for ever. Use the class only on the loop's thread.
+// requests wait for. The earliest request in the cluster thus only gains rights, and two nodes cannot pass them back
+// and forth for ever. Use the class only on the loop's thread.
 #pragma once
 
 #include <phoenix/replication/core/subscription.hpp>
