@@ -54,6 +54,7 @@ concept keeps_tombstones = collectable<T> && T::has_tombstones;
 
 /// `has_writes_of(writer)` is true if the state contains data from that replica, or the record that such data was
 /// removed. A node keeps these records for as long as a former member may return with the removed write.
+/// Without this function, it keeps all records of the type for that long.
 template <class T>
 concept attributable = collectable<T> && requires(const T& value, const replica_id& writer) {
     { value.has_writes_of(writer) } -> std::same_as<bool>;

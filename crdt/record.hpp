@@ -350,6 +350,9 @@ public:
         over_each([&]<std::size_t Index>(auto field) {
             if constexpr (attributable<typename decltype(field)::member_type>) {
                 found = found || (fields_.*field.member).has_writes_of(writer);
+            } else {
+                // A field that cannot tell may have such writes.
+                found = found || !crdt::is_bottom(fields_.*field.member);
             }
         });
         return found;

@@ -378,7 +378,8 @@ public:
         if constexpr (crdt::attributable<T>) {
             return state_.has_writes_of(writer);
         }
-        return false;
+        // A type that cannot tell may have such writes.
+        return true;
     }
 
     bool collect(const crdt::byte_source& stable, const crdt::replica_id& here) override {

@@ -391,6 +391,15 @@ BOOST_AUTO_TEST_CASE(stamps_follow_the_given_wall_time_and_never_go_back) {
     BOOST_TEST(objects.stamp().wall_us == 6'000'000U);
 }
 
+BOOST_AUTO_TEST_CASE(an_object_that_cannot_name_its_writers_may_have_the_writes_of_any) {
+    static_assert(!crdt::attributable<crdt::pn_counter>);
+    object_store objects(types(), self);
+    add(objects, "named", "tea");
+    objects.edit<crdt::pn_counter>("anonymous", [](auto&& count) { count.increment(); });
+    BOOST_TEST(!objects.find_object(sets(), "named")->has_writes_of(other));
+    BOOST_TEST(objects.find_object(types().at<crdt::pn_counter>(), "anonymous")->has_writes_of(other));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication
