@@ -67,7 +67,7 @@ net::task<result<>> fetch_agent(slot_list slots, net::monotonic_time deadline) {
 causal_token token_of_agent(const slot_list& slots) {
     causal_token all;
     for (const std::shared_ptr<field_slot>& slot : slots) {
-        if (const field_cell* const cell = slot->find_cell()) {
+        if (field_cell* const cell = slot->find_cell()) {
             all.merge(cell->token());
         }
     }

@@ -110,8 +110,9 @@ public:
     }
 
     /// Copies the values of all fields in one turn of the loop. The values of the tiers `consensus` and `crdt` may be
-    /// outdated, and a cached field is empty unless this node has a valid copy. Waits only while the node is loading,
-    /// and for the fields of which it is no replica; these are fetched separately. Fails like field::read().
+    /// outdated, and a cached field is empty unless this node has a valid copy. Waits only while the node is loading
+    /// or outside the group of its `consensus` fields, and for the fields of which it is no replica; these are fetched
+    /// separately. Fails like field::read().
     [[nodiscard]] net::task<result<agents::snapshot<State>>>
     snapshot(net::nanoseconds timeout = default_timeout) {
         net::loop& here = co_await net::this_loop();
@@ -143,7 +144,8 @@ public:
     }
 
     /// Like node::token(), for the agent's fields in the tiers `crdt` and `persistent`. Call it right after the reads and
-    /// updates that it is to name, and merge it into the client's token.
+    /// updates that it is to name, and merge it into the client's token. It also names all of this node's updates of the
+    /// open agent since the previous call. Throws errc::unavailable if it cannot, since a shard has left this node.
     [[nodiscard]] causal_token token() { return detail::token_of_agent(field_slots()); }
 
     /// Like node::reach(), for these fields. If this node is no replica, its calls on the open agent then use only

@@ -23,6 +23,13 @@ void check_policies(net::loop& loop, const agents::schema& declared, const node_
         if (rules.durability() != agents::durability_level::memory && options.directory.empty()) {
             throw_error(errc::invalid_options, start + "which needs a disk: set node_options::directory");
         }
+        // The formats are stored with the objects. Without them, a later release could misread the group's fields.
+        if (rules.consistency() == agents::tier::consensus && options.directory.empty() &&
+            !options.raft.directory.empty()) {
+            throw_error(errc::invalid_options,
+                        start + "and raft.directory keeps its values, but not their types and tiers: set "
+                                "node_options::directory, too");
+        }
         if (rules.durability() == agents::durability_level::replicated && !options.members.empty() &&
             options.members.size() < rules.factor()) {
             loop.log(net::log_level::warning, "fields", "durability_unmet",

@@ -100,6 +100,11 @@ public:
             !context.before->is_expired(context.now)) {
             throw has_value();
         }
+        if (context.before != nullptr && !field_.cells->is_removable() &&
+            !field_.cells->summarize(*context.before).is_empty) {
+            // The saved state is joined, so it needs a new generation.
+            field_.cells->remove(context.store, *context.before);
+        }
         cell_change step = context;
         if (deadline_ != saved_field::never || !field_.declared.ttl()) {
             step.deadline = deadline_;
@@ -179,8 +184,10 @@ void expect_applied(const result<>& status, std::string_view key) {
     if (is_agreed && (saved.deadline != saved_field::never || field.declared.ttl())) {
         co_return &restore_result::expired;
     }
-    if (slot->has_value() && !field.cells->is_removable()) {
-        throw refusal(errc::unsupported_type, replication::detail::not_replaceable);
+    // The removal would stay if the previous version of the type then failed to express the saved state.
+    if (slot->has_value() && !field.cells->is_removable() &&
+        slot->context().store.version_of(*field.stored) != field.stored->id()) {
+        throw refusal(errc::unsupported_type, "it cannot be overwritten until the upgrade is finalized");
     }
     std::unique_ptr<field_operation> write = std::make_unique<guarded_restoration>(
         field, write_of(*slot, object.type, saved.state, rules), saved.deadline, rules.overwrite);

@@ -3,6 +3,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
+#include <phoenix/replication/agents/core/raft_backend.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
@@ -179,8 +180,9 @@ bool agent_search::is_turn_over() noexcept {
 
 net::task<> agent_search::next_turn() {
     co_await net::next_turn();
-    if (needs_group() && !context_.group.is_readable()) {
-        co_await context_.group.allow_stale_read(query_.timeout);
+    if (needs_group() && !has_copy_of(context_.group)) {
+        const net::monotonic_time deadline = net::later(context_.loop.now(), query_.timeout);
+        co_await until_copy_of_group(&context_, deadline);
     }
     if (context_.host.is_loading()) {
         throw_error(errc::not_ready, "this node has begun to load again");

@@ -113,6 +113,15 @@ write_receipt cell_home::receipt() const {
     }
 }
 
+bool cell_home::covers(const causal_token& written) const {
+    replication::detail::shard* const copy = space_ != nullptr ? space_->serving_copy(shard_) : nullptr;
+    if (copy == nullptr) {
+        return false;
+    }
+    const causal_token part = written.part(space_->token_part(shard_));
+    return copy->tokens().has_reached(part) || copy->tokens().is_outdated(part);
+}
+
 net::task<result<>> cell_home::reach(causal_token awaited, net::monotonic_time deadline) const {
     if (space_ == nullptr) {
         co_return co_await context_->host.reach(awaited, context_->time_left(deadline));

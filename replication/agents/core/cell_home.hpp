@@ -55,6 +55,8 @@ public:
     /// Throws like node::token(). Returns the token of a new client if there is no such copy.
     [[nodiscard]] causal_token token() const;
     [[nodiscard]] write_receipt receipt() const;
+    /// True if a copy in a keyspace has all writes that a token names, or if their incarnations are retired.
+    [[nodiscard]] bool covers(const causal_token& written) const;
     [[nodiscard]] net::task<result<>> reach(causal_token awaited, net::monotonic_time deadline) const;
     [[nodiscard]] net::task<result<>> read_barrier(consistency_level wanted,
                                                    net::monotonic_time deadline) const;

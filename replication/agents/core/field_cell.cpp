@@ -117,19 +117,40 @@ net::task<result<>> field_cell::reach(causal_token awaited, net::monotonic_time 
     }
 }
 
-causal_token field_cell::token() const {
+causal_token field_cell::token() {
     causal_token issued = is_here() || remote_ == nullptr ? home_.token() : remote_->token();
-    // An old write may have been lost with its replica, and would then make the token unreachable.
-    if (last_write_.token && is_here() != (last_write_.replica == slot_.node()) &&
-        context_.loop.now() - last_write_at_ < default_timeout) {
-        issued.merge(*last_write_.token);
+    const bool lacks_receipt = std::exchange(lacks_receipt_, false);
+    if (lacks_receipt && !is_here()) {
+        throw_error(
+            errc::unavailable,
+            "making a token: expected the copy in which " + key() +
+                " was updated, but its shard has left this node: call token() right after the update");
     }
+    // The copy or the replica behind `issued` need not be the one that has taken the writes.
+    if (!home_.covers(written_)) {
+        issued.merge(written_);
+    }
+    if (lacks_receipt) {
+        written_ = issued;
+    }
+    is_named_ = true;
     return issued;
 }
 
-void field_cell::note_write(write_receipt written) noexcept {
-    last_write_ = std::move(written);
-    last_write_at_ = context_.loop.now();
+void field_cell::note_write(const write_receipt& written) {
+    if (home_.space() == nullptr) {
+        return; // the ordinary objects stay here
+    }
+    // Named writes are kept until now, for other users of the agent. If they were kept for ever, one that was lost
+    // with its replica would make all later tokens unreachable.
+    if (std::exchange(is_named_, false)) {
+        written_ = causal_token();
+    }
+    if (written.token) {
+        written_.merge(*written.token);
+    } else {
+        lacks_receipt_ = true;
+    }
 }
 
 net::task<> field_cell::until_node_loaded(net::monotonic_time deadline) {

@@ -94,10 +94,11 @@ public:
 
     /// See agent::reach() and agent::token().
     [[nodiscard]] net::task<result<>> reach(causal_token awaited, net::monotonic_time deadline);
-    [[nodiscard]] causal_token token() const;
+    [[nodiscard]] causal_token token();
 
-    /// Makes token() name an update that has just ended, even if the shard has come or gone during the update.
-    void note_write(write_receipt written) noexcept;
+    /// Makes token() name an update, even if the shard moves or this node turns to another replica. A receipt without a
+    /// token stands for an update of this node's copy.
+    void note_write(const write_receipt& written);
 
 private:
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
@@ -121,8 +122,11 @@ private:
     std::unique_ptr<remote_cell> remote_;
     bool is_fetched_ = false;
     object_store* draft_ = nullptr;
-    write_receipt last_write_;
-    net::monotonic_time last_write_at_ = {};
+    /// The tokens of the noted writes, and whether token() has been called since the last of them.
+    causal_token written_;
+    bool is_named_ = false;
+    /// True if only this node's copy can name one of them.
+    bool lacks_receipt_ = false;
 
     /// The index of the cell; no_index if there is none.
     std::size_t index_ = no_index;

@@ -2,6 +2,7 @@
 
 #include <phoenix/replication/agents/core/field_cell.hpp>
 #include <phoenix/replication/agents/core/local_backend.hpp>
+#include <phoenix/replication/agents/core/raft_backend.hpp>
 #include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/shard/store/change_feed.hpp>
 
@@ -177,7 +178,7 @@ net::task<> field_watch::fetch(std::shared_ptr<field_watch> self) {
 bool field_watch::is_held() const {
     // Like the subscribers of objects, the watch follows the cell on a node that is still loading.
     return cell_ != nullptr ? cell_->is_known()
-                            : slot_->where() == tier::local || context_.group.is_readable();
+                            : slot_->where() == tier::local || has_copy_of(context_.group);
 }
 
 const local_backend& field_watch::local() const noexcept {

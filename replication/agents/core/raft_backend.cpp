@@ -19,6 +19,10 @@ namespace {
 constexpr std::chrono::milliseconds voters_poll(10);
 constexpr std::chrono::milliseconds turn_poll(1);
 
+constexpr const char* not_in_group =
+    "this node is not in the fields' Raft group: in a new cluster, set bootstrap_expect or "
+    "call node::bootstrap(); or else wait until the group's leader is linked to this node";
+
 /// Limits for the work of building a shared commit in one turn. Each update counts with the size of the whole state.
 constexpr std::size_t shared_updates_max = 256;
 constexpr std::size_t shared_bytes_max = raft::command_bytes_max;
@@ -48,6 +52,25 @@ constexpr std::size_t shared_bytes_max = raft::command_bytes_max;
 
 } // namespace
 
+bool has_copy_of(const raft::group& group) noexcept {
+    const raft::consensus* const core = group.core();
+    return group.is_readable() && group.applied() >= core->log().snapshot().index &&
+           core->log().members_at(group.applied()).has(core->self());
+}
+
+net::task<> until_copy_of_group(field_context* context, net::monotonic_time deadline) {
+    for (;;) {
+        co_await context->group.allow_stale_read(context->time_left(deadline));
+        if (has_copy_of(context->group)) {
+            co_return;
+        }
+        if (context->loop.now() >= deadline) {
+            throw_error(errc::unavailable, not_in_group);
+        }
+        co_await net::sleep_for(voters_poll);
+    }
+}
+
 tier_backend::pending_update raft_backend::update(field_operation& change, consistency_level wanted,
                                                   net::monotonic_time deadline) {
     return commit(&change, wanted, deadline);
@@ -75,12 +98,12 @@ field_source raft_backend::committed_value() {
 }
 
 std::optional<field_source> raft_backend::held() {
-    return context_.group.is_readable() ? std::optional(committed_value()) : std::nullopt;
+    return has_copy_of(context_.group) ? std::optional(committed_value()) : std::nullopt;
 }
 
 net::task<> raft_backend::until_held(net::monotonic_time deadline) {
-    if (!context_.group.is_readable()) {
-        co_await or_refuse(context_.group.allow_stale_read(context_.time_left(deadline)));
+    if (!has_copy_of(context_.group)) {
+        co_await or_refuse(until_copy_of_group(&context_, deadline));
     }
 }
 
@@ -125,10 +148,7 @@ net::task<> raft_backend::until_enough_voters(net::monotonic_time deadline) {
             throw refusal(errc::unavailable, "this node has no link to a peer: see the warnings in its log");
         }
         if (voters == 0) {
-            throw refusal(
-                errc::unavailable,
-                "this node is not in the fields' Raft group: in a new cluster, set bootstrap_expect or "
-                "call node::bootstrap(); or else wait until the group's leader is linked to this node");
+            throw refusal(errc::unavailable, not_in_group);
         }
         throw refusal(errc::unavailable,
                       fmt::format("the replication factor is {}, but the number of voters is {}: start more "

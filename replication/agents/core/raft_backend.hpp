@@ -6,6 +6,13 @@
 
 namespace phoenix::replication::agents::detail {
 
+/// True if this node's copy of the fields' group may be read. It may be outdated, but it includes the entry that has
+/// added this node. Any other copy would show fields as empty that have had a value all along.
+[[nodiscard]] bool has_copy_of(const raft::group& group) noexcept;
+
+/// Waits until has_copy_of(). Throws errc::unavailable at the deadline.
+[[nodiscard]] net::task<> until_copy_of_group(field_context* context, net::monotonic_time deadline);
+
 class raft_backend final : public tier_backend {
 public:
     using tier_backend::tier_backend;

@@ -1,7 +1,6 @@
 #include <phoenix/replication/agents/core/store_backend.hpp>
 
 #include <phoenix/replication/agents/core/cell_operations.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
 
 #include <fmt/format.h>
 
@@ -41,9 +40,12 @@ tier_backend::pending_update store_backend::update(field_operation& change, cons
     if (!change.is_modification && !wanted.is_local()) {
         return apply_again(&change, wanted, deadline);
     }
-    return is_awaited
-               ? pending_update(confirm(cell_.home().receipt(), has_own_delta, promised, wanted, deadline))
-               : std::nullopt;
+    if (is_awaited) {
+        return confirm(cell_.home().receipt(), has_own_delta, promised, wanted, deadline);
+    }
+    // A receipt would close a batch for each update.
+    cell_.note_write({});
+    return std::nullopt;
 }
 
 net::task<result<>> store_backend::apply_when_possible(field_operation* change, consistency_level wanted,
@@ -72,7 +74,6 @@ net::task<result<>> store_backend::apply_again(field_operation* change, consiste
 net::task<result<>> store_backend::confirm(write_receipt written, bool has_own_delta,
                                            consistency_level promised, consistency_level wanted,
                                            net::monotonic_time deadline) {
-    const scope_exit at_end([this, &written] { cell_.note_write(std::move(written)); });
     result<> found;
     const std::size_t disks = std::max<std::size_t>(promised.node_count(), 1);
     if (!promised.is_local()) {
@@ -85,13 +86,14 @@ net::task<result<>> store_backend::confirm(write_receipt written, bool has_own_d
         }
     }
     if (!found) {
-        co_return result<>::unconfirmed(
-            errc::not_durable,
-            fmt::format("expected the update on {} disk{}; {}", disks, disks == 1 ? "" : "s", found.reason));
-    }
-    if (!wanted.is_local()) {
+        found =
+            result<>::unconfirmed(errc::not_durable, fmt::format("expected the update on {} disk{}; {}",
+                                                                 disks, disks == 1 ? "" : "s", found.reason));
+    } else if (!wanted.is_local()) {
         found = co_await cell_.home().acknowledge(*field_.stored, written, has_own_delta, wanted, deadline);
     }
+    // Only now, so that the caller's token() names it whatever other users of the agent have done meanwhile.
+    cell_.note_write(written);
     co_return found;
 }
 

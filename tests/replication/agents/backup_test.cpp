@@ -211,6 +211,20 @@ BOOST_AUTO_TEST_CASE(a_type_without_removal_is_joined_and_any_other_needs_traits
     BOOST_TEST(lab.value_of(3, lab[3].total.read()).value() == 5);
 }
 
+BOOST_FIXTURE_TEST_CASE(a_field_whose_type_has_no_removal_is_overwritten, backup_lab<tally>) {
+    const auto add = [&](node_id id, int amount) {
+        apply(id, (*this)[id].total.update([amount](auto total) { total.increment(amount); }));
+        settle();
+    };
+    add(2, 4);
+    save();
+    add(2, 10);
+    add(3, 20);
+    BOOST_TEST(restore({.overwrite = true}).restored == 1U);
+    add(2, 1);
+    BOOST_TEST(value_of(3, (*this)[3].total.read()).value() == 5);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::agents::backup_tests

@@ -411,6 +411,36 @@ BOOST_AUTO_TEST_CASE(open_fields_follow_their_shard_to_other_nodes) {
     }
 }
 
+BOOST_FIXTURE_TEST_CASE(a_token_names_the_updates_at_a_replica_that_the_node_has_left, factor_lab) {
+    const node_id first = replicas[0];
+    const node_id second = replicas[1];
+    node(first).cut(second);
+    node(user).cut(second);
+    world.run_for(10ms);
+    apply(user, on(user).hits.update(increment));
+    world.isolate(machine(first));
+    node(user).heal(second);
+    world.run_for(1min);
+    apply(user, on(user).hits.update(increment));
+    // The second call stands for another client of the same agent.
+    for (int call = 0; call < 2; ++call) {
+        const causal_token token = on(user).token();
+        BOOST_TEST((finish(second, on(second).reach(token, 100ms)).error == net::errc::timed_out));
+    }
+    apply(user, on(user).hits.update(increment));
+    apply(second, on(second).reach(on(user).token(), 100ms));
+}
+
+BOOST_AUTO_TEST_CASE(a_token_is_refused_once_if_the_shard_has_left_before_an_update_was_named) {
+    factor_lab lab(false);
+    const node_id leaver = lab.replicas[0];
+    agent<worker>& state = lab.on(leaver);
+    lab.apply(leaver, state.number.set(1));
+    BOOST_TEST(lab.finish(leaver, lab.node(leaver).members()->leave()).is_ok());
+    BOOST_TEST(says(error_of([&] { (void)state.token(); }), {"worker.number/7", "right after"}));
+    BOOST_TEST(error_of([&] { (void)state.token(); }) == "no error");
+}
+
 BOOST_AUTO_TEST_CASE(listings_deletions_deadlines_and_tokens_hold_while_shards_move) {
     factor_lab lab(false);
     const node_id user = lab.user;

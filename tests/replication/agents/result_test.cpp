@@ -83,6 +83,32 @@ BOOST_FIXTURE_TEST_CASE(a_read_that_cannot_be_answered_is_rejected_and_does_not_
     BOOST_TEST(ends(fields.agreed.read(10ms), outcome::rejected, errc::unavailable));
 }
 
+BOOST_FIXTURE_TEST_CASE(a_node_outside_the_group_does_not_show_its_fields_as_empty, result_lab) {
+    settle();
+    world.cut(machine(1), machine(2));
+    world.cut(machine(1), machine(3));
+    machine(2).here().spawn(node(2).agents().group().force_bootstrap());
+    apply(2, open<one_of_each>(2).agreed.set(5, 30s));
+    BOOST_TEST(ends(fields.snapshot(1s), outcome::rejected, errc::unavailable));
+    BOOST_TEST(ends(fields.describe(consistency_level::local, 1s), outcome::rejected, errc::unavailable));
+    BOOST_TEST(ends(node(1).agents().list<one_of_each>("", "", 9, consistency_level::local, 1s),
+                    outcome::rejected, errc::unavailable));
+    world.heal(machine(1), machine(2));
+    world.heal(machine(1), machine(3));
+    BOOST_TEST(value_of(1, fields.snapshot(30s))[&one_of_each::agreed] == 5);
+}
+
+BOOST_AUTO_TEST_CASE(consensus_fields_on_a_disk_need_the_directory_of_the_node) {
+    net::loop here;
+    node_options options = testing::sim_lab::options(1);
+    options.listen = {};
+    options.raft.directory = "unused";
+    const auto start = [&] {
+        const node self(here, options, agents::schema().add<one_of_each>("worker"));
+    };
+    BOOST_TEST(testing::says(testing::error_of(start), {"worker.agreed", "node_options::directory"}));
+}
+
 BOOST_FIXTURE_TEST_CASE(a_refused_write_is_rejected_with_its_cause, result_lab) {
     settle();
     auto oversized = node(1).open<crdt::pn_counter>(std::string(2'000'000, 'k'));
