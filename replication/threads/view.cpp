@@ -1,9 +1,9 @@
 #include <phoenix/replication/threads/view.hpp>
 
 #include <phoenix/net/error.hpp>
+#include <phoenix/replication/core/error.hpp>
 
 #include <chrono>
-#include <system_error>
 
 namespace phoenix::replication::detail {
 
@@ -45,16 +45,15 @@ void hazard_table::collect(std::vector<const view_copy*>& announced) const {
     }
 }
 
-result<> forked_refusal() {
-    return result<>::rejected(
-        net::errc::loop_after_fork,
-        "this node_thread belongs to the parent process, and a forked child lacks its thread: "
-        "create the node_thread and its views after fork");
-}
-
-void throw_forked() {
-    const result<> refusal = forked_refusal();
-    throw std::system_error(refusal.error, refusal.reason);
+result<> view_domain::refusal() const {
+    if (!mark.is_set()) {
+        return result<>::rejected(
+            net::errc::loop_after_fork,
+            "this node_thread belongs to the parent process, and a forked child lacks its thread: "
+            "create the node_thread and its views after fork");
+    }
+    return result<>::rejected(errc::stopping, has_failed ? "the node has failed: " + net::message_of(failure)
+                                                         : "the node_thread is stopping or has stopped");
 }
 
 std::uint64_t view_state::now() const noexcept {

@@ -9,7 +9,8 @@
 //
 // A view shows a state that its node has had, usually less than a millisecond ago, and never returns to an earlier one.
 // Expired objects read as empty from their deadline on. Copies of a view are cheap, and share its data. A view may
-// outlive its node, and then keeps the last state. In a forked child, a read throws net::errc::loop_after_fork.
+// outlive its node, and keeps the last state after a stop. If the node has failed, a read throws errc::stopping with the
+// cause. In a forked child, it throws net::errc::loop_after_fork.
 //
 // A view has two copies of its objects. Readers use one, while a background thread updates the other. A reader that
 // keeps its pin for long makes that thread build a further copy, but holds up neither the node nor other readers.
@@ -27,6 +28,7 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <exception>
 #include <functional>
 #include <memory>
 #include <string>
@@ -110,20 +112,22 @@ struct view_domain {
     /// The cluster time minus the machine's steady time, in microseconds and modulo 2^64.
     alignas(false_sharing_bytes) std::atomic<std::uint64_t> clock_offset{0};
     net::detail::fork_mark mark;
-};
+    /// The exception of node::run(). Other threads may read it once `has_failed` is set.
+    std::exception_ptr failure;
+    std::atomic<bool> has_failed{false};
 
-/// Returns the answer to every use of a node_thread or a view in a forked child.
-result<> forked_refusal();
-[[noreturn]] void throw_forked();
+    /// Returns the answer to work that the node can no longer do.
+    [[nodiscard]] result<> refusal() const;
+};
 
 struct view_state {
     /// Returns the cluster time.
     [[nodiscard]] std::uint64_t now() const noexcept;
 
-    /// Returns the table for readers. Throws in a forked child, where nothing updates the view any more.
+    /// Returns the table for readers. Throws in a forked child and after a failure, since nothing updates the view then.
     [[nodiscard]] hazard_table& hazards() const {
-        if (!domain->mark.is_set()) [[unlikely]] {
-            throw_forked();
+        if (!domain->mark.is_set() || domain->has_failed) [[unlikely]] {
+            domain->refusal().throw_if_failed();
         }
         return domain->hazards;
     }

@@ -1,6 +1,8 @@
 // Calls and writes from other threads: each is carried out or refused, and the caller learns which.
 #include <phoenix/net/asio/bridge.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/core/service.hpp>
 
 #include "lab.hpp"
 
@@ -113,6 +115,28 @@ BOOST_AUTO_TEST_CASE(the_failure_of_the_node_reaches_every_caller) {
     BOOST_TEST(error_of([&] { one.stop(); }) == cause);
 }
 
+BOOST_AUTO_TEST_CASE(the_views_of_a_failed_node_throw_the_cause) {
+    struct fuse final : service {
+        net::task<> run() override {
+            co_await blown.wait();
+            throw std::range_error("the fuse has blown");
+        }
+
+        net::event blown;
+    };
+
+    const auto added = std::make_shared<fuse>();
+    node_thread one(options_of(1), quiet({.before_run = [&](node& self) {
+                        self.add(added);
+                    }}));
+    const view<counter> hits = one.view_of<counter>("hits");
+    one.call([&](node&) { added->blown.set(); }).get();
+    BOOST_TEST(eventually([&] { return error_of([&] { return hits->value(); }) == errc::stopping; }));
+    BOOST_CHECK_EXCEPTION(static_cast<void>(hits.read()), std::system_error, [](const std::system_error& e) {
+        return std::string_view(e.what()).find("the fuse has blown") != std::string_view::npos;
+    });
+}
+
 BOOST_AUTO_TEST_CASE(a_stop_lets_tasks_finish_and_cancels_those_that_take_too_long) {
     node_thread one(options_of(1), quiet({.stop_grace = 300ms}));
     std::future<int> quick = one.call([](node&) { return answer_after(10ms); });
@@ -197,6 +221,19 @@ BOOST_AUTO_TEST_CASE(a_failed_write_is_reported_to_the_thread_that_made_it) {
     BOOST_TEST(one.flush().error == errc::handler_failed);
     BOOST_TEST(one.flush().is_ok());
     BOOST_TEST(failures == 2);
+}
+
+BOOST_AUTO_TEST_CASE(a_flush_is_unknown_if_the_failures_of_its_thread_may_be_forgotten) {
+    node_thread one(options_of(1), quiet());
+    const auto fail = [&] {
+        return one.update<counter>("hits", [](auto) { throw std::range_error("mine"); }).is_ok();
+    };
+    BOOST_TEST(fail());
+    for (int thread = 0; thread < 65'536; ++thread) {
+        std::thread([&] { eventually(fail); }).join();
+    }
+    BOOST_TEST((one.flush().outcome == outcome::unknown));
+    BOOST_TEST(one.flush().is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(increments_are_combined_and_overtake_no_earlier_write) {

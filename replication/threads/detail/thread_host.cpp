@@ -123,10 +123,10 @@ void thread_host::run(const node_factory& make_node, std::promise<void>& started
     try {
         loop->run(net::with_scope(&serve, this));
     } catch (...) {
-        failure_ = std::current_exception();
-        has_failed_ = true;
+        domain_->failure = std::current_exception();
+        domain_->has_failed = true;
         loop->log(net::log_level::error, threads_component, "node_failed",
-                  "the node has failed: " + net::message_of(failure_));
+                  "the node has failed: " + net::message_of(domain_->failure));
     }
     refuse_rest();
     views->finish();
@@ -199,8 +199,8 @@ void thread_host::stop() {
     expect_other_thread("stopping a node_thread");
     request_stop();
     ended_.wait();
-    if (has_failed_) {
-        std::rethrow_exception(failure_);
+    if (domain_->has_failed) {
+        std::rethrow_exception(domain_->failure);
     }
 }
 
@@ -224,17 +224,12 @@ void thread_host::signal() noexcept {
 }
 
 result<> thread_host::refusal() const {
-    if (is_forked()) {
-        return forked_refusal();
-    }
-    return result<>::rejected(errc::stopping, has_failed_
-                                                  ? "the node has failed: " + net::message_of(failure_)
-                                                  : "the node_thread is stopping or has stopped");
+    return domain_->refusal();
 }
 
 void thread_host::expect_other_thread(std::string_view action) const {
     if (is_forked()) {
-        throw_forked();
+        refusal().throw_if_failed();
     }
     if (thread_number() == own_thread_) {
         throw_error(
@@ -343,15 +338,31 @@ result<> thread_host::flush(net::nanoseconds timeout) {
         return result<>::unknown(net::errc::timed_out,
                                  "the writes are still queued, or a view does not show them yet");
     }
-    std::unique_lock lock(mutex_);
-    const auto failed = write_failures_.extract(thread_number());
-    lock.unlock();
+    const std::lock_guard lock(mutex_);
+    const std::uint64_t thread = thread_number();
+    const auto failed = write_failures_.extract(thread);
+    if (thread <= forgotten_up_to_) {
+        failures_of(thread) = {};
+        if (failed.empty()) {
+            return result<>::unknown(errc::limit_exceeded,
+                                     "writes of so many threads have failed that those of this thread may be "
+                                     "forgotten: see the log, and let each thread flush() before it ends");
+        }
+    }
     if (failed.empty()) {
         return {};
     }
     auto& [first, count] = failed.mapped();
     first.reason += count > 1 ? fmt::format(" (the first of {} failed writes)", count) : "";
     return first;
+}
+
+thread_host::write_failures& thread_host::failures_of(std::uint64_t thread) {
+    if (write_failures_.size() >= failed_threads_max && !write_failures_.contains(thread)) {
+        forgotten_up_to_ = std::max(forgotten_up_to_, write_failures_.begin()->first);
+        write_failures_.erase(write_failures_.begin());
+    }
+    return write_failures_[thread];
 }
 
 void thread_host::wait_until_caught_up() {
@@ -585,10 +596,7 @@ void thread_host::report(const std::string& key, std::uint64_t thread, const res
     loop_->log(net::log_level::warning, threads_component, "write_failed", text);
     {
         const std::lock_guard lock(mutex_);
-        if (write_failures_.size() >= failed_threads_max && !write_failures_.contains(thread)) {
-            write_failures_.erase(write_failures_.begin());
-        }
-        if (write_failures& failed = write_failures_[thread]; failed.count++ == 0) {
+        if (write_failures& failed = failures_of(thread); failed.count++ == 0) {
             failed.first = {failure.outcome, failure.error, text};
         }
     }

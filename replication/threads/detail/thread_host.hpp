@@ -56,6 +56,9 @@ private:
         std::uint64_t count = 0;
     };
 
+    /// Returns the entry of a thread, and makes room for it. Precondition: `mutex_` is locked.
+    [[nodiscard]] write_failures& failures_of(std::uint64_t thread);
+
     // --- On any thread.
     /// Leaves `work` unchanged if it is refused.
     template <class Work>
@@ -114,15 +117,13 @@ private:
     std::atomic<bool> is_collecting_{false};
     std::atomic<bool> has_requests_{false};
 
-    /// The exception of node::run(). Other threads may read it once `has_failed_` is set.
-    std::exception_ptr failure_;
-    std::atomic<bool> has_failed_{false};
-
     std::mutex mutex_;
     // --- Guarded by `mutex_`.
     std::vector<request> requests_;
     /// By thread_number(), since that thread's last flush().
     std::map<std::uint64_t, write_failures> write_failures_;
+    /// Threads up to this number may have lost their entry. An entry with the count 0 says that a thread has not.
+    std::uint64_t forgotten_up_to_ = 0;
 
     // --- Set before start() returns.
     std::uint64_t own_thread_ = 0;
