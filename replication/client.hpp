@@ -209,8 +209,10 @@ public:
     [[nodiscard]] const value_type* operator->() const { return &read(); }
 
     /// Like object::on_change(). After a switch to another member, it reports the difference between the two copies.
+    /// Throws like read().
     template <class Callback>
     [[nodiscard]] subscription on_change(Callback callback) const {
+        owner_->expect_followed(*type_, key_);
         if constexpr (std::is_invocable_v<Callback&, const value_type&>) {
             return detail::subscribe(
                 owner_->changes(), *type_, key_,

@@ -144,14 +144,15 @@ struct client_type_of<T> : std::type_identity<T> {};
 
 /// Returns the state of the object that stands for a field's value until the cluster time `end`.
 template <class T>
-[[nodiscard]] std::vector<std::byte> encode_for_clients(const T& content, std::uint64_t end) {
+[[nodiscard]] std::vector<std::byte>
+encode_for_clients(const typename agents::detail::field_copy<T>::content& content, std::uint64_t end) {
     if constexpr (!crdt::delta_crdt<T>) {
         // Equal dots must mean equal values, or the client's subscribers could miss a change.
         const crdt::replica_id writer{node_id(1), 1 + (crdt::hash_bytes(crdt::encode(content)) >> 4)};
         value<T> wrapped;
-        value<T> delta;
-        wrapped.edit(writer, delta, [&](auto editor) { editor.set(content, crdt::timestamp()); });
-        return encode_for_clients(wrapped, end);
+        static_cast<void>(
+            wrapped.apply(writer, typename value<T>::operations::set{content, crdt::timestamp()}));
+        return encode_for_clients<value<T>>(wrapped, end);
     } else if constexpr (!std::is_same_v<stored_type<T>, T>) {
         const crdt::replica_id writer{node_id(1), 1};
         stored_type<T> state;
@@ -231,7 +232,7 @@ void offer_field(node& member, agents::field<T> State::* field, decltype(client_
             apply_patch(copy, *patch);
             // A type with deadlines expires at the client.
             const std::uint64_t now = std::is_same_v<stored_type<opened>, opened> ? member.cluster_time() : 0;
-            publish(now < end_of(copy) ? encode_for_clients(value_in(copy), end_of(copy))
+            publish(now < end_of(copy) ? encode_for_clients<T>(copy.kept_value(), end_of(copy))
                                        : std::vector<std::byte>());
         };
         return field_copy::follow(member.open_agent<State>(agent).*field, std::move(on_patch),

@@ -53,6 +53,9 @@ struct copied_cell<T> : std::type_identity<cell<T>> {};
 template <class T>
 class field_copy {
 public:
+    /// A plain value keeps its unknown members, since a client of a later release may know them.
+    using content = std::conditional_t<mergeable<T>, T, crdt::value_slot<T>>;
+
     /// Subscribes to patches that start from an empty copy, and keeps the field open. Calls `on_loaded`, if given,
     /// after the patch with the value that this node holds, if there is one.
     [[nodiscard]] static subscription follow(const field_base& field, patch_callback callback,
@@ -67,15 +70,17 @@ public:
         return follow_field(field, maker, std::move(callback), std::move(on_loaded));
     }
 
-    // --- Overloads of the functions in object_patch.hpp.
-
-    [[nodiscard]] friend const T& value_in(const field_copy& copy) {
+    [[nodiscard]] const content& kept_value() const {
         if constexpr (mergeable<T>) {
-            return copy.is_in_cell_ ? copy.cell_.state() : copy.value_;
+            return is_in_cell_ ? cell_.state() : value_;
         } else {
-            return copy.value_;
+            return value_;
         }
     }
+
+    // --- Overloads of the functions in object_patch.hpp.
+
+    [[nodiscard]] friend const T& value_in(const field_copy& copy) { return copy.kept_value(); }
 
     [[nodiscard]] friend std::uint64_t end_of(const field_copy& copy) {
         if constexpr (mergeable<T>) {
@@ -107,8 +112,8 @@ public:
         if constexpr (mergeable<T>) {
             return replication::detail::unless_empty(crdt::diff_between(value_in(before), value_in(copy)));
         } else if (before.ticket_ != copy.ticket_ ||
-                   crdt::encode(before.value_) != crdt::encode(copy.value_)) {
-            return crdt::value_diff<T>{before.value_, copy.value_};
+                   crdt::encode(value_in(before)) != crdt::encode(value_in(copy))) {
+            return crdt::value_diff<T>{value_in(before), value_in(copy)};
         } else {
             return std::nullopt;
         }
@@ -116,7 +121,7 @@ public:
 
 private:
     struct value_delta final : field_delta {
-        T value = T();
+        content value = content();
         std::optional<std::uint64_t> ticket;
     };
 
@@ -125,7 +130,11 @@ private:
         auto made = std::make_unique<value_delta>();
         if (const T* const value =
                 source != nullptr ? static_cast<slot_of<T>&>(slot).value(*source) : nullptr) {
-            made->value = *value;
+            if constexpr (mergeable<T>) {
+                made->value = *value;
+            } else {
+                made->value = static_cast<slot_of<T>&>(slot).kept_value(*source);
+            }
             made->end = end;
             if (const std::optional<field_conflict> open = slot.conflict(*source)) {
                 made->ticket = open->ticket;
@@ -144,7 +153,7 @@ private:
         if (patch.is_replacement) {
             is_in_cell_ = delta == nullptr;
             cell_ = cell_state();
-            value_ = delta != nullptr ? delta->value : T();
+            value_ = delta != nullptr ? delta->value : content();
             ticket_ = delta != nullptr ? delta->ticket : std::nullopt;
         }
         end_ = delta != nullptr ? delta->end : 0;
@@ -175,7 +184,7 @@ private:
     /// Invariant: `cell_` is empty if this is false, and `value_` is empty otherwise.
     bool is_in_cell_ = false;
     cell_state cell_;
-    T value_ = T();
+    content value_ = content();
     std::uint64_t end_ = 0;
     /// That of the open conflict, if there is one.
     std::optional<std::uint64_t> ticket_;

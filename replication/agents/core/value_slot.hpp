@@ -278,6 +278,14 @@ public:
         return decoded_ ? &*decoded_ : nullptr;
     }
 
+    /// Returns a copy of value() with its unknown members. Precondition: the field is not empty.
+    [[nodiscard]] crdt::value_slot<T> kept_value(const field_source& source) {
+        if (crdt::canonical_value<T> || source.at.where == tier::local) {
+            return *value(source);
+        }
+        return decode<crdt::value_slot<T>>(*bytes_at(source));
+    }
+
     [[nodiscard]] std::vector<T> siblings(const field_source& source) const {
         std::vector<T> all;
         for (const encoded_value& each : siblings_at(source)) {

@@ -339,7 +339,7 @@ BOOST_AUTO_TEST_CASE(a_field_rejects_an_edit_that_could_misplace_members) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_field_rejects_the_write_of_a_client_that_it_would_truncate) {
+BOOST_AUTO_TEST_CASE(a_member_truncates_neither_the_writes_nor_the_reads_of_a_client_of_a_field) {
     using list = value<std::vector<wider::feature>>;
     using state = rollout_state<first::feature>;
     release_lab lab([](schema& kinds) {
@@ -363,6 +363,19 @@ BOOST_AUTO_TEST_CASE(a_field_rejects_the_write_of_a_client_that_it_would_truncat
     };
     BOOST_TEST(to_string(write({true})) == "ok");
     BOOST_TEST(says(to_string(write({true, 20})), {"rejected", "at most 1 members"}));
+
+    // A member also passes on the members that it does not know.
+    lab.at(2).declare = [&](schema& kinds) {
+        kinds = schema(wide);
+        rollout_state<wider::feature>::declare(kinds);
+    };
+    lab.restart(2);
+    for (const int percent : {20, 30}) {
+        const std::vector<wider::feature> stages{{true, percent}};
+        lab.apply(2, lab.open<rollout_state<wider::feature>>(2).merged.set(stages));
+        lab.settle();
+        BOOST_TEST((guest->open<list>("rollout.merged/7")->get_or({}) == stages));
+    }
 }
 
 template <class Feature>

@@ -440,6 +440,8 @@ BOOST_AUTO_TEST_CASE(a_member_bounds_the_placed_objects_and_writes_of_its_client
     BOOST_TEST(!greedy->open<words>("cart:1")->contains(large));
     // A key outside the selection is unknown, not empty.
     BOOST_CHECK_THROW(static_cast<void>(modest->open<words>("cart:0").read()), std::system_error);
+    BOOST_CHECK_THROW(static_cast<void>(modest->open<words>("cart:0").on_change([](const words&) {})),
+                      std::system_error);
     for (const char* const key : {"cart:1", "cart:2", "cart:3"}) {
         lab.put(key, large);
     }
