@@ -8,13 +8,14 @@
 // An entry is hidden while no member has heard from its node for 5 s, and is shown again if the node returns. Presence
 // is not a lock: nodes that are cut off from each other see different entries. docs/guides/presence.md has the details.
 //
-// T needs an encoding (crdt/bytes.hpp), but no registration. Use the same T for a room on all nodes: entries that
-// cannot be decoded are left out. Use all handles only on the loop's thread. They may outlive the node.
+// T needs an encoding (crdt/bytes.hpp), but no registration. Use the same T for a room on all nodes: an entry that
+// cannot be decoded is an error. Use all handles only on the loop's thread. They may outlive the node.
 #pragma once
 
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/subscription.hpp>
 #include <phoenix/replication/presence/presence_registry.hpp>
 
@@ -115,13 +116,12 @@ public:
         return presence_handle<T>(registry_, registry_->join(room_, crdt::encode(value)));
     }
 
-    /// Returns the visible entries of all nodes, ordered by owner and then by the order in which they joined.
+    /// Returns the visible entries of all nodes, ordered by owner and then by the order in which they joined. Throws
+    /// errc::schema_mismatch if one of them is not a T.
     [[nodiscard]] std::vector<presence_entry<T>> entries() const {
         std::vector<presence_entry<T>> found;
         for (const encoded_entry& each : registry_->entries(room_)) {
-            if (auto decoded = presence_entry<T>::decode(each)) {
-                found.push_back(std::move(*decoded));
-            }
+            found.push_back(decode(each));
         }
         return found;
     }
@@ -132,16 +132,24 @@ public:
     /// Calls `callback` with presence_event::joined for each entry that is visible now, and then for every change, here
     /// or on another node. Applying the events in order therefore gives the result of entries(). Calls come at the end
     /// of a turn while the node runs, never from join() or on_change(). The callback may use the node and all handles.
-    /// Its exceptions are logged.
+    /// Its exceptions are logged, and so is each entry that is not a T.
     [[nodiscard]] subscription on_change(callback handler) {
         return registry_->subscribe(room_, [handler = std::move(handler)](const encoded_change& change) {
-            if (const auto decoded = presence_entry<T>::decode(change.entry)) {
-                handler(change.what, *decoded);
-            }
+            handler(change.what, decode(change.entry));
         });
     }
 
 private:
+    [[nodiscard]] static presence_entry<T> decode(const encoded_entry& from) {
+        std::optional<presence_entry<T>> decoded = presence_entry<T>::decode(from);
+        if (!decoded) {
+            throw_error(errc::schema_mismatch, "reading the room " + from.record->room +
+                                                   ": an entry of node " + std::to_string(from.owner.node) +
+                                                   " has another type: use the same type on all nodes");
+        }
+        return *std::move(decoded);
+    }
+
     std::shared_ptr<presence_registry> registry_;
     std::string room_;
 };

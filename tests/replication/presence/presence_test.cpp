@@ -315,13 +315,15 @@ BOOST_FIXTURE_TEST_CASE(memory_is_bounded, presence_lab) {
     BOOST_TEST(hidden_entries(two) == 0);
 }
 
-BOOST_FIXTURE_TEST_CASE(entries_of_another_type_are_left_out, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(an_entry_of_another_type_is_an_error, line_of_three) {
     const auto number = one->open_presence<std::uint64_t>("lobby").join(77);
     lobby_log events(two);
     all.run_for(1s);
     BOOST_TEST(lobby(two).size() == 1U);
-    BOOST_TEST(lobby(two).entries().empty());
+    BOOST_CHECK_EXCEPTION(static_cast<void>(lobby(two).entries()), std::system_error,
+                          [](const std::system_error& e) { return e.code() == errc::schema_mismatch; });
     BOOST_TEST(events.take().empty());
+    BOOST_TEST(two.has_said("entry of node 1"));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_cluster_without_entries_sends_nothing_and_keeps_its_timeouts, line_of_three) {
