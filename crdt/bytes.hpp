@@ -494,6 +494,19 @@ template <class T>
 /// Version of the encoding. encode() writes it as the first byte.
 inline constexpr std::uint8_t bytes_version = 1;
 
+namespace detail {
+
+/// Like encode(), for bytes that are never hashed. It also marks the structs inside a class with a write() of its own.
+template <byte_value T>
+[[nodiscard]] std::vector<std::byte> encode_message(const T& value) {
+    byte_writer out;
+    out.write_byte(bytes_version);
+    write_marked(out, value);
+    return out.take();
+}
+
+} // namespace detail
+
 /// Appends the version and the canonical bytes of `value` to `out`. An earlier release can decode a struct, or a
 /// container of structs, as long as the members that it does not know have their defaults.
 template <byte_value T>

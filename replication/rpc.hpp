@@ -86,8 +86,8 @@ public:
     [[nodiscard]] net::task<result<Reply>> call(node_id peer, const rpc_method<Request, Reply>& method,
                                                 const std::type_identity_t<Request>& request,
                                                 net::nanoseconds timeout) {
-        return decode_reply<Reply>(
-            call_bytes(service_, peer, method.name, method.limits, crdt::encode(request), timeout));
+        return decode_reply<Reply>(call_bytes(service_, peer, method.name, method.limits,
+                                              crdt::detail::encode_message(request), timeout));
     }
 
     /// The interface for Phoenix's own protocols.

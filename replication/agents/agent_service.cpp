@@ -42,7 +42,7 @@ void check_policies(net::loop& loop, const agents::schema& declared, const node_
 }
 
 /// Connects a field_service to its node.
-class hosted_agents final : public agents::detail::field_service {
+class hosted_agents final : public agents::detail::field_service, public detail::rights_exchange::locator {
 public:
     hosted_agents(net::loop& owner, node& host, change_feed& changes, detail::write_tracing& traces,
                   raft::raft_service& groups, const agents::schema& declared)
@@ -84,6 +84,31 @@ private:
         return detail::acknowledge_writes(&node_, type.id(), has_own_delta, wanted, timeout);
     }
 
+    net::task<result<>> acquire(const object_type& type, std::string key, std::int64_t amount,
+                                net::nanoseconds timeout) override {
+        return detail::acquire_rights(&node_, type, std::move(key), amount, timeout);
+    }
+
+    // --- rights_exchange::locator
+    bool is_placed(const object_type& type, std::string_view key) override {
+        const auto* const field = field_of(key);
+        return field != nullptr && field->stored == &type && context().spaces[field->index] != nullptr;
+    }
+
+    detail::shard* copy_of(std::string_view key) override {
+        placement::keyspace& space = *context().spaces[field_of(key)->index];
+        return space.serving_copy(space.shard_of(key));
+    }
+
+    net::task<result<>> read_all(std::string key, net::monotonic_time deadline) override {
+        const auto home = agents::detail::cell_home::of(context(), *field_of(key), key);
+        co_return co_await home.read_barrier(consistency_level::all, deadline);
+    }
+
+    [[nodiscard]] const agents::detail::field_definition* field_of(std::string_view key) const noexcept {
+        return declared().find_field(agents::detail::field_slot::field_in(key));
+    }
+
     node& node_;
     detail::write_tracing& tracing_;
 };
@@ -99,6 +124,7 @@ node::node(net::loop& owner, const node_options& options, const agents::schema& 
                                                        services_->groups(), schema);
     add(added);
     added->take_part_in(services_->backups);
+    impl_->rights().set_locator(*added);
     services_->agents = added.get();
 }
 

@@ -117,6 +117,14 @@ public:
         return set(std::forward<Value>(value), consistency_level::local, timeout);
     }
 
+    /// Like object::acquire(), for a crdt::bounded_counter in the tier `crdt` or `persistent`. Only replicas hold rights,
+    /// so this is rejected with errc::invalid_request on other nodes. Use policy::on_all_nodes() if all must sell.
+    [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, net::nanoseconds timeout = default_timeout)
+        requires gives_rights<T>
+    {
+        return slot().acquire(amount, timeout);
+    }
+
     // --- Reads. If the tier or the level cannot answer in time, they are rejected, with a default-constructed value.
     // The usual errors are errc::not_ready while the node loads, `unavailable` without a quorum, and `level_not_met`.
     // A cache that cannot answer reads as empty. Reads throw errc::unknown_type if the stored value has another type.

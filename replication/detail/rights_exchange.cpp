@@ -1,6 +1,7 @@
 #include <phoenix/replication/detail/rights_exchange.hpp>
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
@@ -49,6 +50,12 @@ net::task<result<>> rights_exchange::acquire(const object_type* type, std::strin
     net::nanoseconds pause = rights_pause_min;
     std::set<node_id> silent;
     for (bool is_fresh = false;;) {
+        if (shard_of(*type, wanted.key) == nullptr) {
+            co_return result<>::rejected(errc::invalid_request,
+                                         fmt::format("acquiring rights of {}: expected a replica of it, "
+                                                     "found node {}: only replicas hold rights",
+                                                     quote_key(wanted.key), data_.self().node));
+        }
         const holdings known = find_holdings(*type, wanted.key);
         if (known.own >= amount) {
             co_return result<>();
@@ -64,13 +71,10 @@ net::task<result<>> rights_exchange::acquire(const object_type* type, std::strin
         }
         if (known.all < amount) {
             // Any member may have created rights that this node has not heard of.
-            auto reading = data_.reads().read_barrier(consistency_level::all, deadline - loop_.now());
+            auto reading = read_all(&wanted, deadline, &silent);
             auto restocking = until_stocked(&wanted);
             const auto first = co_await net::when_any(std::move(reading), std::move(restocking));
-            if (const auto* const read = std::get_if<0>(&first)) {
-                is_fresh = read->is_ok();
-                silent.insert(read->value.missing.begin(), read->value.missing.end());
-            }
+            is_fresh = first.index() == 0 && std::get<0>(first);
             continue;
         }
         if (next_call <= loop_.now()) {
@@ -78,24 +82,43 @@ net::task<result<>> rights_exchange::acquire(const object_type* type, std::strin
             next_call = net::later(loop_.now(), pause);
             pause = std::min(2 * pause, rights_pause_max);
         }
-        const net::monotonic_time until = std::min(next_call, deadline);
+        // A placed copy does not wake this task.
+        const net::monotonic_time until =
+            std::min({next_call, deadline, net::later(loop_.now(), rights_pause_min)});
         co_await data_.ticked().wait_until(until);
     }
 }
 
 net::task<> rights_exchange::until_stocked(const request* wanted) {
     while (find_holdings(*wanted->type, wanted->key).all < wanted->amount) {
-        co_await data_.ticked().wait_until(net::no_deadline);
+        const net::monotonic_time until = net::later(loop_.now(), rights_pause_min);
+        co_await data_.ticked().wait_until(until);
     }
+}
+
+net::task<bool> rights_exchange::read_all(const request* wanted, net::monotonic_time deadline,
+                                          std::set<node_id>* silent) {
+    if (!is_placed(*wanted->type, wanted->key)) {
+        const auto read = co_await data_.reads().read_barrier(consistency_level::all, deadline - loop_.now());
+        silent->insert(read.value.missing.begin(), read.value.missing.end());
+        co_return read.is_ok();
+    }
+    const result<> read = co_await placed_->read_all(wanted->key, deadline);
+    if (!read) {
+        co_await net::sleep_for(rights_pause_min);
+    }
+    co_return read.is_ok();
 }
 
 rights_exchange::holdings rights_exchange::find_holdings(const object_type& type,
                                                          std::string_view key) const {
     holdings known;
-    if (const stored_object* const object = data_.objects().find_object(type, key)) {
-        for (const crdt::held_rights& each : data_.objects().find_rights(object->index())) {
+    shard* const data = shard_of(type, key);
+    if (const stored_object* const object =
+            data != nullptr ? data->objects().find_object(type, key) : nullptr) {
+        for (const crdt::held_rights& each : data->objects().find_rights(object->index())) {
             known.all += each.amount;
-            if (each.holder == data_.self()) {
+            if (each.holder == data->self()) {
                 known.own = each.amount;
             } else {
                 known.others.push_back(each);
@@ -110,7 +133,8 @@ void rights_exchange::ask(request& wanted, const holdings& known, bool is_repeat
                           net::nanoseconds timeout) {
     const std::uint64_t missing = wanted.amount - known.own;
     const codec::rpc_value body{crdt::encode(
-        rights_call(wanted.type->id(), wanted.key, data_.self().incarnation, missing, wanted.since))};
+        rights_call(wanted.type->id(), wanted.key, shard_of(*wanted.type, wanted.key)->self().incarnation,
+                    missing, wanted.since))};
     crdt::detail::wide_sum expected = 0;
     for (const crdt::held_rights& each : known.others) {
         const node_id node = each.holder.node;
@@ -134,9 +158,10 @@ void rights_exchange::ask(request& wanted, const holdings& known, bool is_repeat
 
 void rights_exchange::give(const rpc_call& call, const codec::rpc_value& body) {
     const auto [id, key, incarnation, missing, since] = crdt::decode<rights_call>(body.value);
-    object_store& objects = data_.objects();
-    const object_type* const type = objects.types().find(id);
-    if (const stored_object* const object = type != nullptr ? objects.find_object(*type, key) : nullptr) {
+    const object_type* const type = data_.objects().types().find(id);
+    shard* const data = type != nullptr ? shard_of(*type, key) : nullptr;
+    if (const stored_object* const object =
+            data != nullptr ? data->objects().find_object(*type, key) : nullptr) {
         const std::size_t index = object->index();
         const holdings known = find_holdings(*type, key);
         std::uint64_t spare = std::min<std::uint64_t>(known.own, std::numeric_limits<std::int64_t>::max());
@@ -146,8 +171,8 @@ void rights_exchange::give(const rpc_call& call, const codec::rpc_value& body) {
                 spare -= std::min(spare, each.amount);
             }
         }
-        if (objects.give_rights(index, {{call.caller, incarnation}, std::min(spare, missing)})) {
-            data_.close_batch();
+        if (data->objects().give_rights(index, {{call.caller, incarnation}, std::min(spare, missing)})) {
+            data->close_batch();
         }
     }
     calls_.reply(call.id, codec::rpc_value());
@@ -160,13 +185,14 @@ result<> rights_exchange::describe_timeout(const request& wanted, std::set<node_
     for (const crdt::held_rights& each : known.others) {
         text += fmt::format(", {} with {}", each.amount, to_string(each.holder));
     }
-    for (const node_id node : data_.progress().other_members()) {
+    shard& data = *shard_of(*wanted.type, wanted.key);
+    for (const node_id node : data.progress().other_members()) {
         const auto call = wanted.calls.find(node);
         if (!calls_.link_to(node) || (call != wanted.calls.end() && !call->second.was_reached)) {
             unreachable.insert(node);
         }
     }
-    unreachable.insert(data_.progress().members().find_absent());
+    unreachable.insert(data.progress().members().find_absent());
     unreachable.erase(node_id());
     unreachable.erase(data_.self().node);
     if (unreachable.empty()) {

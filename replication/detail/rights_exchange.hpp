@@ -25,6 +25,21 @@ public:
     /// The arguments must outlive this object, which must outlive its tasks.
     rights_exchange(net::loop& owner, shard& data, rpc_service& calls);
 
+    /// The way to the objects that are not ordinary ones. A copy of their shard can be freed whenever a task waits.
+    class locator {
+    public:
+        virtual ~locator() = default;
+
+        [[nodiscard]] virtual bool is_placed(const object_type& type, std::string_view key) = 0;
+        /// Returns null unless this node serves the object's shard. Precondition: is_placed().
+        [[nodiscard]] virtual shard* copy_of(std::string_view key) = 0;
+        /// Waits until that copy has the writes of all replicas.
+        [[nodiscard]] virtual net::task<result<>> read_all(std::string key, net::monotonic_time deadline) = 0;
+    };
+
+    /// `placed` must stay valid while the node runs.
+    void set_locator(locator& placed) noexcept { placed_ = &placed; }
+
     [[nodiscard]] net::task<result<>> acquire(const object_type* type, std::string key, std::uint64_t amount,
                                               net::nanoseconds timeout);
 
@@ -52,6 +67,18 @@ private:
         std::vector<crdt::held_rights> others;
     };
 
+    [[nodiscard]] bool is_placed(const object_type& type, std::string_view key) const {
+        return placed_ != nullptr && placed_->is_placed(type, key);
+    }
+
+    /// Returns null if this node has no copy of the object's shard.
+    [[nodiscard]] shard* shard_of(const object_type& type, std::string_view key) const {
+        return is_placed(type, key) ? placed_->copy_of(key) : &data_;
+    }
+
+    /// Waits for the writes of all nodes that have the object. Adds those that do not answer to `silent`.
+    [[nodiscard]] net::task<bool> read_all(const request* wanted, net::monotonic_time deadline,
+                                           std::set<node_id>* silent);
     [[nodiscard]] holdings find_holdings(const object_type& type, std::string_view key) const;
     /// Waits until all nodes together seem to hold enough rights.
     [[nodiscard]] net::task<> until_stocked(const request* wanted);
@@ -64,6 +91,7 @@ private:
     net::loop& loop_;
     shard& data_;
     rpc_service& calls_;
+    locator* placed_ = nullptr;
     std::list<request> waiting_;
     subscription serving_;
 };

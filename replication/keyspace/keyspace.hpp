@@ -119,6 +119,11 @@ class space_machine;
 class watch_client;
 struct service_state;
 
+/// True for a refusal that another replica may not repeat: it may run a later release, or hold the rights.
+[[nodiscard]] inline bool is_specific_to_replica(std::error_code refusal) noexcept {
+    return refusal == crdt::errc::unknown_members || refusal == crdt::errc::insufficient_rights;
+}
+
 /// An error of an operation that has begun to edit its object, but has changed nothing.
 struct refused_edit : std::system_error {
     explicit refused_edit(const std::system_error& cause) noexcept : system_error(cause) {}
@@ -165,7 +170,8 @@ public:
     ///
     /// A replica refuses an argument with members that its release lacks, unless they have their defaults. It also
     /// refuses an edit that cannot keep such members (crdt::kept::update()). If nothing has changed by then, the other
-    /// replicas are asked. If they all refuse, the write is rejected with crdt::errc::unknown_members.
+    /// replicas are asked. If they all refuse, the write is rejected with crdt::errc::unknown_members. The same holds for
+    /// crdt::errc::insufficient_rights, so a step of a bounded_counter goes to a replica that has the rights for it.
     template <crdt::delta_crdt T, crdt::byte_value Argument, class Edit>
     [[nodiscard]] operation<T, Argument> define(const std::string& name, Edit edit) {
         return add_operation<T, Argument>(name, [edit](object_store& objects, value_of<T>& state,
@@ -196,7 +202,7 @@ public:
     update(operation<T, Argument> what, std::string key, const std::type_identity_t<Argument>& argument,
            consistency_level wanted, net::nanoseconds timeout, request_options extras = {}) {
         return acknowledgements_of(call_raw(what.id_, operation_kind::update, std::move(key),
-                                            crdt::encode(argument), wanted, timeout, extras));
+                                            crdt::detail::encode_message(argument), wanted, timeout, extras));
     }
 
     /// Like update(), for an operation that only removes data. It is never rejected with errc::memory_full.
@@ -205,7 +211,7 @@ public:
     shrink(operation<T, Argument> what, std::string key, const std::type_identity_t<Argument>& argument,
            consistency_level wanted, net::nanoseconds timeout, request_options extras = {}) {
         return acknowledgements_of(call_raw(what.id_, operation_kind::shrink, std::move(key),
-                                            crdt::encode(argument), wanted, timeout, extras));
+                                            crdt::detail::encode_message(argument), wanted, timeout, extras));
     }
 
     /// Like update(), but removes the content of the object, as far as the replica that carries it out has received it.
@@ -423,7 +429,7 @@ private:
             try {
                 change(state, delta);
             } catch (const std::system_error& e) {
-                if (e.code() == crdt::errc::unknown_members && crdt::is_bottom(delta)) {
+                if (detail::is_specific_to_replica(e.code()) && crdt::is_bottom(delta)) {
                     throw detail::refused_edit(e);
                 }
                 failure = std::current_exception();

@@ -340,6 +340,12 @@ public:
         return with_body(body_.take_over(here, ended));
     }
 
+    cell transfer(const crdt::replica_id& here, const crdt::replica_id& to, std::int64_t amount)
+        requires requires(body& held) { held.transfer(here, to, amount); }
+    {
+        return with_body(body_.transfer(here, to, amount));
+    }
+
     // --- The requirements of sliceable.
 
     [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const

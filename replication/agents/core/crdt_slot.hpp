@@ -6,8 +6,10 @@
 #include <phoenix/replication/types.hpp>
 
 #include <concepts>
+#include <limits>
 #include <memory>
 #include <utility>
+#include <vector>
 
 namespace phoenix::replication::agents::detail {
 
@@ -86,6 +88,24 @@ private:
     private:
         void change(T& state, T& delta, const crdt::replica_id& writer) override {
             replication::detail::write_again(this->slot_, state, writer, delta, saved_);
+            if constexpr (crdt::keeps_rights<T>) {
+                if (this->slot_.where() == tier::consensus) {
+                    take_all_rights(state, delta, writer);
+                }
+            }
+        }
+
+        /// No collector visits the group's state, so the saved rights would stay with their old holders. They pass
+        /// through another node id, since the writers of the group are no successive incarnations.
+        static void take_all_rights(T& state, T& delta, const crdt::replica_id& writer) {
+            const crdt::replica_id go_between{node_id(std::numeric_limits<std::int64_t>::max()),
+                                              writer.incarnation};
+            std::vector<crdt::held_rights> held;
+            state.find_rights(held);
+            for (const crdt::held_rights& each : held) {
+                delta.join(state.take_over(go_between, each.holder));
+            }
+            delta.join(state.take_over(writer, go_between));
         }
 
         T saved_;

@@ -56,6 +56,10 @@ public:
     [[nodiscard]] virtual net::task<result<acknowledgements>>
     acknowledge_writes(const object_type& type, bool has_own_delta, const consistency_level& wanted,
                        net::nanoseconds timeout) = 0;
+
+    /// See object::acquire().
+    [[nodiscard]] virtual net::task<result<>> acquire(const object_type& type, std::string key,
+                                                      std::int64_t amount, net::nanoseconds timeout) = 0;
 };
 
 struct field_context {

@@ -175,6 +175,20 @@ net::task<result<bool>> field_slot::expire_after(std::optional<std::chrono::micr
     }
 }
 
+net::task<result<>> field_slot::acquire(std::int64_t amount, net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+    if (cell_ == nullptr) {
+        co_return named(
+            result<>::rejected(errc::invalid_request,
+                               "this tier has one holder of all rights: call update() without acquire()"));
+    }
+    const result<> loaded = co_await until_held(deadline);
+    if (!loaded) {
+        co_return loaded;
+    }
+    co_return co_await context_.host.acquire(*field_.stored, key_, amount, context_.time_left(deadline));
+}
+
 net::task<result<>> field_slot::keep(std::uint64_t /*ticket*/, std::size_t /*write*/,
                                      net::nanoseconds /*timeout*/) {
     co_return named(result<>::rejected(errc::invalid_request, "the field is a CRDT, and has no conflicts"));

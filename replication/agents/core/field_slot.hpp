@@ -227,6 +227,9 @@ public:
                                                        consistency_level wanted, net::nanoseconds timeout,
                                                        shared_trace trace);
 
+    /// See field::acquire().
+    [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, net::nanoseconds timeout);
+
     /// Returns the context of the enclosing node::traced(), if there is one.
     [[nodiscard]] const shared_trace& current_trace() const noexcept;
 

@@ -13,11 +13,20 @@ namespace phoenix::replication::placement::detail {
 namespace {
 
 /// The errors that a reply can name, by their numbers on the wire, from 1 on.
-[[nodiscard]] std::array<std::error_code, 12> reply_causes() noexcept {
-    return {errc::storage_full,   errc::members_absent,   errc::unsupported_type,
-            errc::limit_exceeded, errc::provisional_time, errc::invalid_token,
-            net::errc::timed_out, errc::conflict,         errc::schema_mismatch,
-            errc::memory_full,    errc::unavailable,      crdt::errc::unknown_members};
+[[nodiscard]] std::array<std::error_code, 13> reply_causes() noexcept {
+    return {errc::storage_full,
+            errc::members_absent,
+            errc::unsupported_type,
+            errc::limit_exceeded,
+            errc::provisional_time,
+            errc::invalid_token,
+            net::errc::timed_out,
+            errc::conflict,
+            errc::schema_mismatch,
+            errc::memory_full,
+            errc::unavailable,
+            crdt::errc::unknown_members,
+            crdt::errc::insufficient_rights};
 }
 
 [[noreturn]] void throw_undefined(const service_state& shared, std::string_view what) {

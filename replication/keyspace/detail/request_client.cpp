@@ -116,10 +116,10 @@ net::task<codec::placement_reply> request_client::call(space_machine& space,
                 span->set_status(reply.status);
                 shared_.request_tick();
             }
-            // Another replica may run a later release. An attempt at the preferred one takes no turn.
+            // An attempt at the preferred one takes no turn.
             const bool has_untried = attempts + (preferred == 0 ? 1 : 0) < space.options().factor;
             if (reply.status == reply_status::refused && has_untried &&
-                cause_of(reply, errc::invalid_request) == crdt::errc::unknown_members) {
+                is_specific_to_replica(cause_of(reply, errc::invalid_request))) {
                 last = std::move(reply);
                 ++attempts;
                 continue;

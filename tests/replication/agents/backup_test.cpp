@@ -1,4 +1,5 @@
 // Backups of the fields of agents, and restores into the same cluster, a new one, and another release.
+#include <phoenix/crdt/bounded_counter.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/rw_set.hpp>
 #include <phoenix/replication/backup.hpp>
@@ -111,6 +112,19 @@ BOOST_AUTO_TEST_CASE(a_restore_undoes_the_removal_of_agents_once_and_revives_no_
     lab.world.run_for(20s);
     lab.expect_filled();
     BOOST_TEST(lab.value_of(1, lab[1].lease.read()) == 0);
+}
+
+struct agreed_stock {
+    field<crdt::bounded_counter<0>> left{policy::consensus};
+};
+
+BOOST_AUTO_TEST_CASE(a_restored_stock_in_the_tier_consensus_can_be_sold) {
+    backup_lab<agreed_stock> lab;
+    lab.apply(1, lab[1].left.update([](auto items) { items.increment(100); }));
+    lab.save();
+    lab.apply(1, lab[1].remove());
+    BOOST_TEST(lab.restore().restored == 1U);
+    lab.apply(2, lab[2].left.update([](auto items) { items.decrement(100); }));
 }
 
 BOOST_AUTO_TEST_CASE(overwrite_replaces_values_and_deadlines_but_no_consensus_field) {

@@ -457,6 +457,19 @@ BOOST_AUTO_TEST_CASE(a_request_is_rejected_only_if_it_sets_an_unknown_member) {
     const auto refused = call(1, {true, 20});
     BOOST_TEST((refused.outcome == outcome::rejected && refused.error == crdt::errc::unknown_members));
     BOOST_TEST(call(2, {true, 20}).value.on);
+
+    struct wrapped_request {
+        wider::feature inner;
+
+        void write(crdt::byte_writer& out) const { crdt::write_value(out, inner); }
+
+        [[nodiscard]] static wrapped_request read(crdt::byte_reader& in) {
+            return {crdt::read_value<wider::feature>(in)};
+        }
+    };
+
+    const rpc_method<wrapped_request, wider::feature> wrapped{"echo"};
+    BOOST_TEST(lab.finish(3, lab.node(3).rpc().call(1, wrapped, wrapped_request{{true}}, 1s)).is_ok());
 }
 
 template <class Feature>

@@ -499,6 +499,62 @@ BOOST_AUTO_TEST_CASE(rights_and_shares_of_fields_survive_restarts_and_moves_of_t
     lab.apply(others[0], lab[others[0]].placed.update(sell));
 }
 
+BOOST_AUTO_TEST_CASE(each_replica_of_a_field_can_acquire_its_rights) {
+    state_lab<depot> lab(3);
+    lab.settle();
+    const auto restock = [](auto items) {
+        items.increment(10);
+    };
+    const auto sell = [](auto items) {
+        items.decrement(7);
+    };
+    const std::vector<node_id> replicas = lab[1].placed.replicas();
+    const node_id stocker = replicas[0];
+    const node_id seller = replicas[1];
+    for (const auto member : {&depot::everywhere, &depot::placed}) {
+        lab.apply(stocker, (lab[stocker].*member).update(restock));
+        agents::field<stock>& items = lab[seller].*member;
+        lab.apply(seller, items.acquire(7));
+        lab.apply(seller, items.update(sell));
+        BOOST_TEST((lab.finish(seller, items.acquire(4)).error == crdt::errc::insufficient_rights));
+        lab.world.isolate(lab.machine(stocker));
+        BOOST_TEST(says(lab.text_of(seller, items.acquire(3, 10s)), {"rejected", "Could not reach"}));
+        lab.world.rejoin(lab.machine(stocker));
+        lab.apply(seller, items.acquire(3, 30s));
+    }
+    const node_id other(1 + 2 + 3 - stocker - seller);
+    BOOST_TEST(says(lab.text_of(other, lab[other].placed.acquire(1)), {"rejected", "only replicas"}));
+}
+
+BOOST_AUTO_TEST_CASE(a_keyspace_passes_a_sale_to_the_replica_that_has_the_rights) {
+    any_state_lab lab(3, [](agents::schema& kinds) {
+        type_registry types;
+        types.add<stock>("stock");
+        kinds = agents::schema(types);
+    });
+    std::vector<placement::keyspace*> spaces;
+    std::optional<placement::operation<stock, std::int64_t>> add;
+    for (node_id id = 1; id <= 3; ++id) {
+        spaces.push_back(&lab.node(id).open_keyspace({.name = "stocks", .shards = 1, .factor = 2}));
+        add = spaces.back()->define<stock, std::int64_t>("add", [](auto items, std::int64_t amount) {
+            amount < 0 ? items.decrement(-amount) : items.increment(amount);
+        });
+    }
+    lab.settle();
+    const auto change = [&](node_id id, std::int64_t amount) {
+        return lab.finish(id, spaces[id - 1]->update(*add, "tea", amount, consistency_level::all, 5s));
+    };
+    for (node_id stocker = 1; stocker <= 3; ++stocker) {
+        BOOST_TEST(change(stocker, 3).is_ok());
+        for (node_id id = 1; id <= 3; ++id) {
+            BOOST_TEST(to_string(change(id, -1)) == "ok");
+        }
+        const auto sold_out = change(stocker, -1);
+        BOOST_TEST(
+            (sold_out.outcome == outcome::rejected && sold_out.error == crdt::errc::insufficient_rights));
+    }
+}
+
 BOOST_AUTO_TEST_CASE(in_random_histories_no_item_is_sold_twice_and_all_can_be_sold) {
     const std::uint64_t first = from_environment("PHOENIX_TEST_SEED", 1);
     for (std::uint64_t seed = first; seed < first + from_environment("PHOENIX_TEST_CASES", 6); ++seed) {
