@@ -145,7 +145,8 @@ public:
 
     /// Like node::token(), for the agent's fields in the tiers `crdt` and `persistent`. Call it right after the reads and
     /// updates that it is to name, and merge it into the client's token. It also names all of this node's updates of the
-    /// open agent since the previous call. Throws errc::unavailable if it cannot, since a shard has left this node.
+    /// open agent since the previous call. Throws errc::unavailable if it cannot, since a shard has left this node,
+    /// until the next update of that field.
     [[nodiscard]] causal_token token() { return detail::token_of_agent(field_slots()); }
 
     /// Like node::reach(), for these fields. If this node is no replica, its calls on the open agent then use only

@@ -342,6 +342,14 @@ BOOST_AUTO_TEST_CASE(a_refund_after_the_window_does_not_block_a_limiter) {
     peer({"DECR", "k"});
     BOOST_TEST(peer.eval(start_at_one) == ":1\r\n");
     BOOST_TEST(peer.eval(start_at_one) == ":2\r\n");
+
+    // A count that was set, or that is still positive, is no such leftover.
+    for (const char* const start : {"SET", "INCRBY"}) {
+        peer({"DEL", "k"});
+        peer({start, "k", "100"});
+        peer({"DECR", "k"});
+        peer.expect_error("redis.call('set', 'k', 5, 'ex', 60)", "--script-overwrite-prefix");
+    }
 }
 
 BOOST_AUTO_TEST_CASE(a_script_that_has_had_an_effect_does_not_invite_a_retry) {

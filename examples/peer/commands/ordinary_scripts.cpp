@@ -91,13 +91,13 @@ private:
                (options.only_new || is_unstarted(request[1], options.unit.has_value()));
     }
 
-    /// True if the key is missing, or was decremented and now gets its first deadline. A limiter leaves such a key
+    /// True if the key is missing, or has only been counted below zero, and now gets its first deadline. A limiter leaves such a key
     /// behind if it takes back a hit after its window has ended. A refusal would then block that key for ever.
     [[nodiscard]] bool is_unstarted(std::string_view key, bool expires) const {
         const redis_value* const found = run_.keys().find(key);
         return type_of(found) == redis_value::type::none ||
                (expires && found->deadline() == never && found->visible() == redis_value::type::string &&
-                found->string().is_decremented());
+                found->string().is_only_decremented());
     }
 
     executor& run_;

@@ -36,8 +36,6 @@ public:
     /// True if some increments or decrements were not reset, even if their sum is 0.
     [[nodiscard]] bool is_present() const noexcept { return !is_bottom() && shares_.is_present(); }
 
-    [[nodiscard]] bool has_decrements() const noexcept { return shares_.sum(shares::down) > 0; }
-
     /// Adds `amount` to the totals of the replica `here`, and joins the change into `delta`. A new share starts
     /// counting from the total `above`. Returns false and changes nothing if a total would exceed 64 bits.
     [[nodiscard]] bool count(const crdt::replica_id& here, std::int64_t amount, counter_totals& delta,

@@ -47,6 +47,9 @@ net::task<result<bool>> cache_backend::expire_after(std::optional<std::chrono::m
     for (;;) {
         std::optional<cache_entry> found =
             co_await context_.cache.get(slot_.key(), context_.time_left(deadline));
+        if (!found && !time) {
+            co_return result<bool>::ok(false);
+        }
         if (!found) {
             // The owner may merely have failed to answer. Its entry must not outlast the time.
             result<> removed = co_await context_.cache.remove(slot_.key(), context_.time_left(deadline));

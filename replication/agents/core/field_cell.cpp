@@ -119,8 +119,8 @@ net::task<result<>> field_cell::reach(causal_token awaited, net::monotonic_time 
 
 causal_token field_cell::token() {
     causal_token issued = is_here() || remote_ == nullptr ? home_.token() : remote_->token();
-    const bool lacks_receipt = std::exchange(lacks_receipt_, false);
-    if (lacks_receipt && !is_here()) {
+    is_named_ = true;
+    if (lacks_receipt_ && !is_here()) {
         throw_error(
             errc::unavailable,
             "making a token: expected the copy in which " + key() +
@@ -130,10 +130,9 @@ causal_token field_cell::token() {
     if (!home_.covers(written_)) {
         issued.merge(written_);
     }
-    if (lacks_receipt) {
+    if (std::exchange(lacks_receipt_, false)) {
         written_ = issued;
     }
-    is_named_ = true;
     return issued;
 }
 
@@ -145,6 +144,7 @@ void field_cell::note_write(const write_receipt& written) {
     // with its replica would make all later tokens unreachable.
     if (std::exchange(is_named_, false)) {
         written_ = causal_token();
+        lacks_receipt_ = false;
     }
     if (written.token) {
         written_.merge(*written.token);

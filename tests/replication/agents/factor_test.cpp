@@ -431,14 +431,14 @@ BOOST_FIXTURE_TEST_CASE(a_token_names_the_updates_at_a_replica_that_the_node_has
     apply(second, on(second).reach(on(user).token(), 100ms));
 }
 
-BOOST_AUTO_TEST_CASE(a_token_is_refused_once_if_the_shard_has_left_before_an_update_was_named) {
+BOOST_AUTO_TEST_CASE(a_token_is_refused_if_the_shard_has_left_before_an_update_was_named) {
     factor_lab lab(false);
     const node_id leaver = lab.replicas[0];
     agent<worker>& state = lab.on(leaver);
     lab.apply(leaver, state.number.set(1));
     BOOST_TEST(lab.finish(leaver, lab.node(leaver).members()->leave()).is_ok());
     BOOST_TEST(says(error_of([&] { (void)state.token(); }), {"worker.number/7", "right after"}));
-    BOOST_TEST(error_of([&] { (void)state.token(); }) == "no error");
+    BOOST_TEST(says(error_of([&] { (void)state.token(); }), {"right after"}));
 }
 
 BOOST_AUTO_TEST_CASE(listings_deletions_deadlines_and_tokens_hold_while_shards_move) {
