@@ -55,8 +55,9 @@ struct stability_barrier {
     any_state saved;
     /// The deltas in `saved`.
     delta_set had;
-    /// The deltas that the other replicas had when they joined `saved`; nothing before that.
-    std::optional<delta_set> answers = {};
+    /// The deltas that the other replicas had when they joined `saved`, and whether they have.
+    delta_set answers = {};
+    bool is_answered = false;
 };
 
 struct twinned_replica {
@@ -309,14 +310,14 @@ private:
     }
 
     void confirm(const twinned_replica& at, std::optional<stability_barrier>& barrier) {
-        if (!barrier || barrier->answers) {
+        if (!barrier || barrier->is_answered) {
             return;
         }
-        barrier->answers.emplace();
+        barrier->is_answered = true;
         for (twinned_replica& each : replicas) {
             if (&each != &at) {
                 catch_up(each, barrier->had);
-                barrier->answers->insert(each.seen.begin(), each.seen.end());
+                barrier->answers.insert(each.seen.begin(), each.seen.end());
             }
         }
     }
@@ -329,10 +330,10 @@ private:
         confirm(at, at.collection);
         const stability_barrier passed = *std::exchange(at.collection, std::nullopt);
         for (twinned_replica& each : replicas) {
-            catch_up(each, *passed.answers);
+            catch_up(each, passed.answers);
         }
         at.settled.insert(passed.had.begin(), passed.had.end());
-        at.settled.insert(passed.answers->begin(), passed.answers->end());
+        at.settled.insert(passed.answers.begin(), passed.answers.end());
         // If a removed object has not changed, a node passes the object itself as the stable state.
         const any_state& stable = is_removed(at.state) && at.state == passed.saved ? at.state : passed.saved;
         const any_state before = at.state;
@@ -383,7 +384,7 @@ private:
     void complete_fold(twinned_replica& at) {
         if (at.fold) {
             confirm(at, at.fold);
-            catch_up(at, *at.fold->answers);
+            catch_up(at, at.fold->answers);
             at.fold.reset();
             write(at, change_kind::complete,
                   [&](any_state& delta) { gc.complete_fold(at.state, at.id, delta); });

@@ -247,7 +247,7 @@ BOOST_AUTO_TEST_CASE(a_member_of_the_group_does_not_found_it_again) {
 BOOST_AUTO_TEST_CASE(commands_that_would_leave_a_field_unusable_are_invalid) {
     using agents::detail::raft_fields;
 
-    struct : agents::detail::raft_field_observer {
+    struct silent_observer final : agents::detail::raft_field_observer {
         void written(std::string_view /*key*/) override {}
 
         void erasing(std::string_view /*key*/, bool /*has_expired*/) override {}

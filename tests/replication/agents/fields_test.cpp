@@ -85,6 +85,11 @@ conflict::context<int> last_bids;
         conflict::state_machine<std::string>{.transitions = {{"closed", "open"}, {"open", "closed"}}});
 }
 
+[[nodiscard]] conflict::strategy<std::string> order_rules() {
+    return conflict::legal_transition<std::string>(
+        {.transitions = {{"new", "paid"}, {"paid", "packed"}, {"packed", "shipped"}}});
+}
+
 struct contested {
     field<std::string> last;
     field<std::string> first{resolved_by(conflict_strategy::first_writer)};
@@ -95,9 +100,7 @@ struct contested {
     field<int> workers{policy::crdt, conflict::configuration<int>(check_workers)};
     field<int> own_workers{policy::local, conflict::configuration<int>(check_workers)};
     field<int> agreed_workers{policy::consensus, conflict::configuration<int>(check_workers)};
-    field<std::string> order{
-        policy::crdt, conflict::legal_transition<std::string>(
-                          {.transitions = {{"new", "paid"}, {"paid", "packed"}, {"packed", "shipped"}}})};
+    field<std::string> order{policy::crdt, order_rules()};
     field<conflict::metric> requests{policy::crdt, conflict::metrics()};
     field<std::string> door{policy::crdt, door_rules()};
     field<conflict::claims> cores{policy::crdt, conflict::resource_allocation({.available = 6})};
