@@ -96,7 +96,7 @@ public:
     gc_cluster(const any_subject& subject, std::size_t size, change_check check)
         : of(subject), gc(subject.gc), check_(check) {
         for (std::size_t number = 0; number < size; ++number) {
-            replicas.push_back({number, replica_number(number), of.bottom(), of.bottom()});
+            replicas.emplace_back(number, replica_number(number), of.bottom(), of.bottom());
             writers.push_back(replica_number(number));
         }
         std::ranges::sort(writers);
