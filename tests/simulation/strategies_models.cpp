@@ -9,6 +9,8 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
+#include <iterator>
 #include <map>
 #include <numeric>
 #include <optional>
@@ -52,14 +54,23 @@ agents::policy chosen_policy;
         [](int id) { return id % 5 != 0 ? std::nullopt : std::optional<std::string>("a multiple of five"); });
 }
 
-/// A user's own three-way merge. It throws, and so leaves the conflict open, unless it has an ancestor.
-[[nodiscard]] conflict::strategy<std::int64_t> own_sum() {
-    return {"own_sum", [](const conflict::context<std::int64_t>& about) {
-                std::int64_t sum = about.ancestor.value();
+template <class Items = value::list>
+[[nodiscard]] value::list items_in(const value& held) {
+    const Items* const items = held.as<Items>();
+    return items != nullptr ? value::list(items->begin(), items->end()) : value::list();
+}
+
+/// A user's own three-way merge of sorted lists. A wrong ancestor makes it lose items or repeat them. It throws,
+/// and so leaves the conflict open, unless it has an ancestor.
+[[nodiscard]] conflict::strategy<value> own_append() {
+    return {"own_append", [](const conflict::context<value>& about) {
+                const value::list common = items_in(about.ancestor.value());
+                value::list all = common;
                 for (const auto& each : about.siblings) {
-                    sum += each.value - *about.ancestor;
+                    std::ranges::set_difference(items_in(each.value), common, std::back_inserter(all));
                 }
-                return conflict::outcome<std::int64_t>::resolved(sum, "the sum of the changes");
+                std::ranges::sort(all);
+                return conflict::outcome<value>::resolved(value(all), "the additions of all sides");
             }};
 }
 
@@ -69,7 +80,7 @@ struct state {
     field<int> manual{with(conflict_strategy::manual)};
     field<int> configuration{with(), no_multiple_of_five()};
     field<int> stage{with(), stages_in_a_row()};
-    field<std::int64_t> custom{with(), own_sum()};
+    field<value> custom{with(), own_append()};
     field<value> integer{with(conflict_strategy::semantic)};
     field<value> real{with(conflict_strategy::vector_clock)};
     field<value> list{with(conflict_strategy::semantic)};
@@ -162,11 +173,11 @@ constexpr std::int64_t count_base = 1000;
 template <class T>
 class count_model : public field_model<T> {
 public:
-    using add_function = void (*)(T&, std::size_t writer);
+    using add_function = std::function<void(T&, std::size_t writer)>;
     using count_function = counts (*)(const T&);
 
     count_model(std::string name, field<T> state::* member, add_function add, count_function count)
-        : field_model<T>(std::move(name), member), add_(add), count_(count) {}
+        : field_model<T>(std::move(name), member), add_(std::move(add)), count_(count) {}
 
 protected:
     net::task<result<>> change(field<T>* target, strategy_client client) override {
@@ -201,40 +212,58 @@ private:
     count_function count_;
 };
 
-/// A strategy that needs an ancestor may leave a conflict open. The writers then decide it by the highest digits.
-class custom_model final : public count_model<std::int64_t> {
+/// A strategy that needs an ancestor may leave a conflict open. The writers then decide it by the union.
+///
+/// Each change adds a mark of its own. A count for each writer would not do: after a restart, a writer may reach
+/// another replica, so two sides can hold different changes of one writer.
+class custom_model final : public count_model<value> {
 public:
     custom_model()
         : count_model(
-              "custom", &state::custom,
-              [](std::int64_t& held, std::size_t writer) { held += unit_of(writer); },
-              [](const std::int64_t& held) { return digits_of(held); }) {}
+              "custom", &state::custom, [this](value& held, std::size_t writer) { add_mark(held, writer); },
+              marks_in) {}
 
 private:
-    net::task<result<>> change(field<std::int64_t>* target, strategy_client client) override {
+    net::task<result<>> change(field<value>* target, strategy_client client) override {
         const auto open = co_await target->conflict();
         if (!open || !open.value) {
             co_return co_await count_model::change(target, client);
         }
-        const std::int64_t decided = highest_digits(open.value->values);
+        const value decided = union_of(open.value->values);
         co_return co_await target->resolve(*open.value, decided);
     }
 
-    void check(const std::int64_t& found, const reading& by) override {
-        const std::optional<agents::conflict_of<std::int64_t>> open = conflict_at(by.source);
-        count_model::check(open ? highest_digits(open->values) : found, by);
+    void check(const value& found, const reading& by) override {
+        const std::optional<agents::conflict_of<value>> open = conflict_at(by.source);
+        count_model::check(open ? union_of(open->values) : found, by);
     }
 
-    [[nodiscard]] static std::int64_t highest_digits(const std::vector<std::int64_t>& values) {
-        std::int64_t sum = 0;
-        for (std::size_t writer = 0; writer < strategy_writers_max; ++writer) {
-            const auto digit = [writer](std::int64_t each) {
-                return digits_of(each)[writer];
-            };
-            sum += digit(std::ranges::max(values, {}, digit)) * unit_of(writer);
-        }
-        return sum;
+    void add_mark(value& held, std::size_t writer) {
+        value::list marks = items_in(held);
+        marks.emplace_back(++mark_count_ * strategy_writers_max + writer);
+        held = value(std::move(marks));
     }
+
+    [[nodiscard]] static counts marks_in(const value& held) {
+        const value::list marks = items_in(held);
+        expect(std::ranges::adjacent_find(marks) == marks.end(), "found a change twice");
+        counts found{};
+        for (const value& each : marks) {
+            ++found[static_cast<std::size_t>(*each.as<std::int64_t>()) % strategy_writers_max];
+        }
+        return found;
+    }
+
+    [[nodiscard]] static value union_of(const std::vector<value>& sides) {
+        value::list all;
+        for (const value& each : sides) {
+            const value::list earlier = std::exchange(all, {});
+            std::ranges::set_union(earlier, items_in(each), std::back_inserter(all));
+        }
+        return value(std::move(all));
+    }
+
+    std::size_t mark_count_ = 0;
 };
 
 [[nodiscard]] counts amounts_of(const conflict::claims& held) {
@@ -283,17 +312,12 @@ public:
 private:
     enum class fate : std::uint8_t { uncertain, present, absent };
 
-    [[nodiscard]] static value::list items_in(const value& held) {
-        return held.as<Items>() != nullptr ? value::list(held.as<Items>()->begin(), held.as<Items>()->end())
-                                           : value::list();
-    }
-
     net::task<result<>> change(field<value>* target, strategy_client client) override {
         const value added(fates_.size());
         fates_.emplace(added, fate::uncertain);
         std::optional<value> removed;
         const auto edit = [&](value& held) {
-            value::list items = items_in(held);
+            value::list items = items_in<Items>(held);
             const auto any_place = [&](std::size_t beyond) {
                 return items.begin() +
                        static_cast<std::ptrdiff_t>(client.random.below(items.size() + beyond));
@@ -326,7 +350,7 @@ private:
     }
 
     void check(const value& found, const reading& by) override {
-        const value::list items = items_in(found);
+        const value::list items = items_in<Items>(found);
         for (const auto& [item, expected] : fates_) {
             const auto count = std::ranges::count(items, item);
             expect(count <= 1, "found an item " + std::to_string(count) + " times");
