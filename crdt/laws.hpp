@@ -90,6 +90,7 @@ template <delta_crdt T>
 /// - start: the bounds never fall, and are neither compared nor encoded.
 /// - keep_only: it drops exactly the live data of the other writers, and neither adds nor drops removals.
 /// - folding: both steps return their deltas, which readers do not see, even with concurrent removals.
+/// - take_over: it moves exactly the rights of the ended replica, and returns its delta.
 template <delta_crdt T>
 [[nodiscard]] std::vector<law> gc_laws(const subject<T>& of) {
     return detail::gc_laws(detail::erase(of));

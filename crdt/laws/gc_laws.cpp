@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <exception>
 #include <initializer_list>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -695,6 +696,38 @@ void finish_folding(gc_cluster& all, random_source& random) {
            {});
 }
 
+using rights_by_holder = std::map<replica_id, std::uint64_t>;
+
+rights_by_holder rights_in(const gc_cluster& all, const any_state& state) {
+    std::vector<held_rights> found;
+    all.gc.find_rights(state, found);
+    rights_by_holder sums;
+    for (const held_rights& each : found) {
+        sums[each.holder] += each.amount;
+    }
+    return sums;
+}
+
+void finish_take_over(gc_cluster& all, random_source& /*random*/) {
+    any_state before = all.of.bottom();
+    for (const twinned_replica& each : all.replicas) {
+        before.join(each.twin);
+    }
+    const rights_by_holder held = rights_in(all, before);
+    for (const auto& [ended, amount] : held) {
+        const replica_id heir = replica_number(all.replicas.size());
+        any_state after = before;
+        any_state delta = all.of.bottom();
+        all.gc.take_over(after, heir, ended, delta);
+        rights_by_holder expected = held;
+        expected.erase(ended);
+        expected[heir] += amount;
+        expect(rights_in(all, after) == expected && (before | delta) == after,
+               "take_over() moves exactly the rights of the ended replica, and returns its delta",
+               {{"before", before}, {"after", after}, {"delta", delta}});
+    }
+}
+
 // --- The laws.
 
 std::vector<step::kind> gc_kinds(const gc_members& gc) {
@@ -754,15 +787,19 @@ std::vector<law> gc_laws(const any_subject& of) {
                         "  add or correct these; a node ignores an incomplete concept",
                         fmt::join(gc.missing, "\n    ")))};
     }
+    std::vector<law> all;
+    if (gc.take_over != nullptr) {
+        all.push_back(gc_law(of, "take_over", nullptr, finish_take_over));
+    }
     if (gc.collect == nullptr && gc.prepare_fold == nullptr) {
-        return {};
+        return all;
     }
     if (gc.looks_same == nullptr && !gc.has_content) {
         return {
             members_law("  expected: a description of the data that readers see, found none: add observe() "
                         "(diff.hpp) to the type")};
     }
-    std::vector<law> all{members_law(std::nullopt)};
+    all.push_back(members_law(std::nullopt));
     if (gc.collect != nullptr) {
         all.push_back(gc_law(of, "collection", check_collection, finish_collection));
         all.push_back(gc_law(of, "twin", check_twin, finish_twin));

@@ -155,6 +155,8 @@ struct gc_members {
     void (*keep_only)(any_state&, std::span<const replica_id>) = nullptr;
     void (*prepare_fold)(any_state&, const replica_id&, any_state&) = nullptr;
     void (*complete_fold)(any_state&, const replica_id&, any_state&) = nullptr;
+    void (*find_rights)(const any_state&, std::vector<held_rights>&) = nullptr;
+    void (*take_over)(any_state&, const replica_id&, const replica_id& ended, any_state&) = nullptr;
 
     /// Compares the data that readers see. Null if neither the type nor the subject describes that data.
     bool (*looks_same)(const any_state&, const any_state&) = nullptr;
@@ -445,6 +447,14 @@ template <lattice T>
         };
         gc.complete_fold = [](state mine, writer here, state delta) {
             typed::in(delta) = typed::in(mine).complete_fold(here);
+        };
+    }
+    if constexpr (keeps_rights<T>) {
+        gc.find_rights = [](value mine, std::vector<held_rights>& found) {
+            typed::in(mine).find_rights(found);
+        };
+        gc.take_over = [](state mine, writer here, writer ended, state delta) {
+            typed::in(delta) = typed::in(mine).take_over(here, ended);
         };
     }
     return gc;

@@ -1,4 +1,5 @@
 // Tests the laws of gc.hpp on a type that uses only public names, with one mistake at a time.
+#include <phoenix/crdt/bounded_counter.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/laws.hpp>
@@ -11,6 +12,7 @@
 #include <string>
 #include <tuple>
 #include <utility>
+#include <vector>
 
 namespace phoenix::crdt {
 
@@ -331,6 +333,33 @@ BOOST_AUTO_TEST_CASE(mistakes_in_folding_are_found) {
     expect_broken<mistake::removal_misses_prepared_share>("folding");
     expect_broken<mistake::completes_despite_changes>("folding");
     expect_broken<mistake::never_completes>("folding");
+}
+
+BOOST_AUTO_TEST_CASE(a_take_over_that_makes_new_rights_is_found) {
+    struct minting {
+        bounded_counter<0> stock;
+
+        void join(const minting& theirs) { stock.join(theirs.stock); }
+
+        [[nodiscard]] bool leq(const minting& theirs) const { return stock.leq(theirs.stock); }
+
+        bool operator==(const minting&) const = default;
+
+        void write(byte_writer& out) const { stock.write(out); }
+
+        static minting read(byte_reader& in) { return {bounded_counter<0>::read(in)}; }
+
+        void find_rights(std::vector<held_rights>& found) const { stock.find_rights(found); }
+
+        minting take_over(const replica_id& here, const replica_id& ended) {
+            return {stock.increment(here, stock.rights(ended))};
+        }
+    };
+
+    const laws::subject<minting> supplies{.mutate = [](minting& state, const replica_id& here, auto&) {
+        return minting{state.stock.increment(here)};
+    }};
+    counterexample(laws::gc_laws(supplies), "take_over", __LINE__);
 }
 
 BOOST_AUTO_TEST_CASE(the_counterexample_is_short_and_shows_the_states) {
