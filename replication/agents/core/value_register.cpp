@@ -344,6 +344,10 @@ written_value next_write(const value_register& stored, const value_rules& rules,
     if (rules.keeps_history) {
         write_history past = history_after(effective_writes(stored, rules), rules, before, node);
         past.kind = kind;
+        if (stored.value() == nullptr && !stored.context().empty()) {
+            // A removal has erased the history. A write that has not seen it derives from another value.
+            past.lineage = crdt::bytes_hash(stored.context()) | 1;
+        }
         made.past = std::make_shared<const write_history>(std::move(past));
     }
     return made;

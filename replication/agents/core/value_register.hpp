@@ -57,8 +57,8 @@ struct write_history {
     write_kind kind = write_kind::set;
     /// The dots of the earlier writes that led to this one.
     crdt::version_vector seen;
-    /// Identifies the writes at which `seen` was cut; 0 if it is complete. Only the clocks of one lineage show all that
-    /// their writes share.
+    /// Identifies the writes at which `seen` was cut, or removed; 0 if it is complete. Only the clocks of one lineage
+    /// show all that their writes share.
     std::uint64_t lineage = 0;
     /// Empty unless the strategy is a function.
     std::vector<value_version> ancestors;

@@ -484,6 +484,23 @@ BOOST_AUTO_TEST_CASE(a_custom_strategy_gets_the_context_of_the_specification) {
     BOOST_TEST((first.time < second.time && first.clock.size() == 2 && first.clock.concurrent(second.clock)));
 }
 
+BOOST_AUTO_TEST_CASE(the_initial_value_is_the_ancestor_only_if_both_sides_saw_the_removal) {
+    apply(3, on(3).bid.set(100));
+    settle();
+    world.isolate(machine(1));
+    apply(1, on(1).bid.set(101));
+    apply(2, on(2).bid.remove());
+    apply(2, on(2).bid.set(1));
+    world.rejoin(machine(1));
+    world.run_for(10s);
+    BOOST_TEST(value_of(3, on(3).bid.read()) == 101);
+    BOOST_TEST((!last_bids.ancestor && last_bids.has_unknown_past));
+
+    apply(3, on(3).bid.remove());
+    race(&contested::bid, 9, 3);
+    BOOST_TEST((last_bids.ancestor == 0));
+}
+
 BOOST_AUTO_TEST_CASE(the_clock_of_a_write_does_not_grow_with_restarts) {
     for (int run = 0; run < 40; ++run) {
         apply(1, on(1).bid.set(run, consistency_level::all, 60s));
