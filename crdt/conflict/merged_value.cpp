@@ -221,6 +221,9 @@ private:
         });
         const double rounded = part.digits.to_real();
         if (is_real || part.digits.has_fraction()) {
+            if (!std::isfinite(rounded)) {
+                add_conflict(part, rule, "expected a total within the range of double, found a larger one");
+            }
             return rounded;
         }
         if (const std::optional<std::int64_t> whole = part.digits.to_integer()) {

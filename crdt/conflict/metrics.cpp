@@ -9,6 +9,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <cstddef>
 #include <limits>
@@ -79,18 +80,17 @@ verdict sum(const std::vector<const metric_counter*>& counters, const metric_cou
                              fmt::format("the total of {} counters", counters.size()));
 }
 
-/// Returns the histogram `grown` minus `ancestor`. If the histogram was reset in between, returns all its counts.
-metric_histogram growth_of(const metric_histogram& grown, const metric_histogram& ancestor) {
+/// Returns the counts that `grown` has gained since `ancestor`; nothing if it has lost counts or bounds.
+std::optional<metric_histogram> growth_of(const metric_histogram& grown, const metric_histogram& ancestor) {
+    if (!std::ranges::includes(grown.bounds, ancestor.bounds)) {
+        return std::nullopt;
+    }
+    const metric_histogram earlier = split(ancestor, grown.bounds);
+    if (!std::ranges::equal(earlier.counts, grown.counts, std::less_equal())) {
+        return std::nullopt;
+    }
     metric_histogram more = grown;
-    if (grown.bounds != ancestor.bounds) {
-        return more;
-    }
-    for (std::size_t i = 0; i < grown.counts.size(); ++i) {
-        if (grown.counts[i] < ancestor.counts[i]) {
-            return grown;
-        }
-        more.counts[i] -= ancestor.counts[i];
-    }
+    std::ranges::transform(grown.counts, earlier.counts, more.counts.begin(), std::minus());
     return more;
 }
 
@@ -102,7 +102,7 @@ verdict merge(const std::vector<const metric_histogram*>& histograms, const metr
     }
     for (const metric_histogram* const each : histograms) {
         each->validate();
-        parts.push_back(ancestor != nullptr ? growth_of(*each, *ancestor) : *each);
+        parts.push_back(ancestor != nullptr ? growth_of(*each, *ancestor).value_or(*each) : *each);
     }
     return verdict::resolved(merged(parts), fmt::format("the total of {} histograms", histograms.size()));
 }
@@ -138,15 +138,23 @@ verdict merge_metrics(context<metric> about) {
     return last_write(about, "not all metrics are of one kind: ");
 }
 
-std::optional<std::string> check_metric(const metric* /*before*/, const metric& after) {
-    try {
-        if (const auto* const histogram = std::get_if<metric_histogram>(&after)) {
-            histogram->validate();
-        }
+std::optional<std::string> check_metric(const metric* before, const metric& after) {
+    const auto* const next = std::get_if<metric_histogram>(&after);
+    if (next == nullptr) {
         return std::nullopt;
+    }
+    try {
+        next->validate();
     } catch (const std::system_error& e) {
         return e.what();
     }
+    // Nothing tells whether the counts of such a write are new, or remain from before.
+    const auto* const held = std::get_if<metric_histogram>(before);
+    if (held != nullptr && held->total() != 0 && next->total() != 0 && !growth_of(*next, *held)) {
+        return "expected a histogram that keeps all bounds and counts, as split() does, found one that has "
+               "lost some: to begin again, write an empty one first";
+    }
+    return std::nullopt;
 }
 
 // --- A metric as a merged_value. A histogram is a map of layers, each with a counter for each bucket.
@@ -164,7 +172,13 @@ metric_histogram sum_of_layers(const value& layers) {
                 static_cast<std::uint64_t>(detail::integer_at(&counts, std::to_string(bucket))));
         }
     }
-    return merged(all);
+    // Splitting rounds. In this order, a new layer with finer bounds splits the sum exactly as its writer did.
+    std::ranges::sort(all, {}, [](const auto& each) { return std::pair(each.bounds.size(), each.bounds); });
+    metric_histogram sum;
+    for (const metric_histogram& each : all) {
+        sum = merged(std::array{sum, each});
+    }
+    return sum;
 }
 
 /// Adds the growth of a histogram to its layers. Moving their counts to one layer instead would double them, if two
@@ -175,18 +189,14 @@ value histogram_to_value(const metric_histogram& after, const value* stored) {
     for (const auto& each : layers) {
         id.first = std::max(id.first, detail::value_from<layer_id>(each.first).first);
     }
-    metric_histogram growth = after;
-    if (!layers.empty()) {
-        const metric_histogram before = sum_of_layers(*stored);
-        if (before.bounds == after.bounds &&
-            std::ranges::equal(before.counts, after.counts, std::less_equal())) {
-            growth = growth_of(after, before);
-        } else {
-            // Subtracting would take the counts below zero, if two writers reset them at once.
-            layers.clear();
-            ++id.first;
-        }
+    const std::optional<metric_histogram> more =
+        layers.empty() ? after : growth_of(after, sum_of_layers(*stored));
+    if (!more) {
+        // Subtracting would take the counts below zero, if two writers reset them at once.
+        layers.clear();
+        ++id.first;
     }
+    const metric_histogram& growth = more ? *more : after;
     value& layer = layers[detail::bytes_of(id)];
     value::map counts = detail::entries_of(&layer);
     for (std::size_t bucket = 0; bucket < growth.counts.size(); ++bucket) {

@@ -13,7 +13,7 @@
 // - Gauges: the latest write (writer_order.hpp).
 // - Histograms: the sum of the siblings, bucket by bucket. If there is an ancestor, its counts are added once, and each
 //   sibling adds only the counts that it has gained since then. A sibling is treated as reset, and added as a whole, if
-//   its bounds differ from the ancestor's, or if any of its buckets has a smaller count than the ancestor's. If the
+//   it lacks a bound of the ancestor, or if any of its buckets has a smaller count than the ancestor's. If the
 //   histograms have different bounds, the result has the union of their bounds. The count of a split bucket is divided
 //   in proportion to the widths of the parts. Counts stay whole numbers, and the total stays exact (apportion.hpp). The
 //   first and the last bucket are open on one side and cannot be split, so their counts go to the first and the last
@@ -25,7 +25,8 @@
 // context::has_unknown_past, counters and histograms stay unresolved.
 //
 // A field with this strategy keeps the metric as a CRDT, so its counts are exact with any number of writers. There, the
-// reset of a histogram and the removal of an element take away what their writer has seen.
+// reset of a histogram and the removal of an element take away what their writer has seen. A write may add counts and
+// bounds (split()) to a histogram, or empty it. The field rejects any other change.
 #pragma once
 
 #include <phoenix/crdt/conflict/strategy.hpp>

@@ -6,7 +6,7 @@
 //   rules.use("title", "first_writer");
 //   const auto found = rules.resolve(about);                                   // selects by about.data_type
 //
-// A new registry contains `last_writer`, `first_writer`, `vector_clock` and `semantic`. A `registry<value>` also has
+// A new registry contains `last_writer`, `first_writer` and `vector_clock`. A `registry<value>` also has `semantic`, and
 // `counter`, `set`, `map` and `list`, each used for the data type of the same name. The data type "register" and
 // unknown data types use `last_writer`. Replicas reach the same decisions only if they have the same rules.
 #pragma once
@@ -33,8 +33,8 @@ public:
         add(last_writer<Value>());
         add(first_writer<Value>());
         add(vector_clock<Value>());
-        add(semantic<Value>());
         if constexpr (std::same_as<Value, value>) {
+            add(semantic<Value>());
             for (strategy<value>& each :
                  std::array{counter_merge(), set_merge(), map_merge(), list_merge()}) {
                 const std::string name = each.name;

@@ -10,7 +10,6 @@
 
 #include <algorithm>
 #include <charconv>
-#include <cmath>
 #include <functional>
 #include <memory>
 #include <utility>
@@ -109,25 +108,37 @@ std::optional<std::string> check_claims(const resource_options& options, const c
     }
 }
 
-// --- Claims as a merged_value. Each name has a counter "claimed", and a register "cut" for the part of it that was not
-// granted. Each writer that sees scaled claims makes the same cut, so subtracting it from the counter would repeat it.
+// --- Claims as a merged_value. Each name has a map of entries, usually one. An entry has three parts:
+//
+// - "claimed" is a counter.
+// - "cut" is a register for the part of it that was not granted. Each writer that sees scaled claims makes the same cut,
+//   so subtracting it from the counter would repeat it.
+// - "intact" is written once. If it is missing, a concurrent release has taken the units to which the cut refers.
 
 /// A new claim has no cut, and must not get one that was meant for an earlier claim with its name.
 outcome<value> smallest_cut(const context<value>& about) {
-    const auto size = [](const sibling<value>& each) {
-        return each.value.as<std::int64_t>() != nullptr
-                   ? std::abs(static_cast<double>(*each.value.as<std::int64_t>()))
-                   : 0;
-    };
-    return outcome<value>::resolved(std::ranges::min(about.siblings, {}, size).value, "the smallest cut");
+    return outcome<value>::resolved(std::ranges::min(about.siblings, {}, &sibling<value>::value).value,
+                                    "the smallest cut");
+}
+
+std::int64_t cut_of(const value& entry) {
+    return detail::find_key(&entry, "intact") != nullptr ? detail::integer_at(&entry, "cut") : 0;
+}
+
+/// Returns the amount before any new scaling. It is negative if concurrent writers have released the same units.
+std::int64_t asked_in(const value::map& entries) {
+    std::int64_t amount = 0;
+    for (const auto& [key, entry] : entries) {
+        add(amount, detail::integer_at(&entry, "claimed"));
+        add(amount, -cut_of(entry));
+    }
+    return amount;
 }
 
 claims claims_from_value(const resource_options& options, const value& stored) {
     claims asked;
-    for (const auto& [name, entry] : detail::entries_of(&stored)) {
-        std::int64_t amount = detail::integer_at(&entry, "claimed");
-        add(amount, -detail::integer_at(&entry, "cut"));
-        if (amount > 0 && detail::find_key(&entry, "claimed") != nullptr) {
+    for (const auto& [name, entries] : detail::entries_of(&stored)) {
+        if (const std::int64_t amount = asked_in(detail::entries_of(&entries)); amount > 0) {
             asked.amounts.emplace(name, amount);
         }
     }
@@ -136,16 +147,33 @@ claims claims_from_value(const resource_options& options, const value& stored) {
     return granted;
 }
 
+/// Returns the entries of a name whose grant changes from `before` to `after`.
+value::map entries_after(value::map entries, std::int64_t before, std::int64_t after) {
+    if (before == 0) {
+        // A key that the writer does not see yet removes the earlier entries. Making up for their remains instead
+        // would go wrong if another writer removed them.
+        std::size_t unused = 0;
+        while (entries.contains(std::to_string(unused))) {
+            ++unused;
+        }
+        entries = {{std::to_string(unused), value()}};
+    }
+    const std::int64_t withheld = asked_in(entries) - before;
+    value& entry = entries.begin()->second;
+    std::int64_t claimed = detail::integer_at(&entry, "claimed");
+    add(claimed, after - before);
+    entry = value(value::map{{"claimed", claimed}, {"cut", cut_of(entry) + withheld}, {"intact", 1}});
+    return entries;
+}
+
 value claims_to_value(const resource_options& options, const claims& after, const value* stored) {
     const claims before = stored != nullptr ? claims_from_value(options, *stored) : claims();
-    value::map entries;
+    value::map names;
     for (const auto& [name, amount] : after.amounts) {
-        std::int64_t claimed = detail::integer_at(detail::find_key(stored, name), "claimed");
-        const std::int64_t cut = claimed - amount_of(before, name);
-        add(claimed, amount - amount_of(before, name));
-        entries.emplace(name, value(value::map{{"claimed", claimed}, {"cut", cut}}));
+        names.emplace(name, value(entries_after(detail::entries_of(detail::find_key(stored, name)),
+                                                amount_of(before, name), amount)));
     }
-    return value(std::move(entries));
+    return value(std::move(names));
 }
 
 } // namespace
@@ -208,9 +236,9 @@ claims share(const claims& asked, std::int64_t available) {
 
 strategy<claims> resource_allocation(const resource_options& options) {
     options.validate();
-    detail::merge_plan plan{
-        .kinds = {value::kind::map},
-        .otherwise = map_merge({.by_key = {{"claimed", counter_merge()}, {"cut", {"cut", smallest_cut}}}})};
+    const strategy<value> entry =
+        map_merge({.by_key = {{"claimed", counter_merge()}, {"cut", {"cut", smallest_cut}}}});
+    detail::merge_plan plan{.kinds = {value::kind::map}, .otherwise = map_merge({.otherwise = entry})};
     plan.translate<claims>(std::bind_front(claims_to_value, options),
                            std::bind_front(claims_from_value, options));
     return {"resource_allocation", std::bind_front(merge_claims, options),

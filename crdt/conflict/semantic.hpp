@@ -24,8 +24,7 @@
 // unresolved. A field of an agent has no such limit: it keeps the value as a CRDT, with the data type of its kind.
 //
 // If any sibling is not of the value::kind that the data type requires, the last writer wins. An ancestor of another
-// kind is ignored. For types other than `value`, semantic<V>() is last_writer<V>(). Source of the list merge:
-// S. Khanna, K. Kunal, B. Pierce, A Formal Investigation of Diff3 (2007).
+// kind is ignored. Source of the list merge: S. Khanna, K. Kunal, B. Pierce, A Formal Investigation of Diff3 (2007).
 #pragma once
 
 #include <phoenix/crdt/conflict/strategy.hpp>
@@ -49,11 +48,11 @@ namespace detail {
 
 template <byte_value Value>
 [[nodiscard]] strategy<Value> semantic() {
-    if constexpr (std::same_as<Value, value>) {
-        return detail::semantic_merge();
-    } else {
-        return {"semantic", last_writer<Value>().decide};
-    }
+    static_assert(
+        std::same_as<Value, value>,
+        "semantic() expects conflict::value, since other types do not show their meaning: use that, "
+        "a CRDT such as a counter, or last_writer()");
+    return detail::semantic_merge();
 }
 
 [[nodiscard]] strategy<value> counter_merge();

@@ -6,10 +6,10 @@
 //
 // A sibling (one of the concurrent writes) is legal if a path of one or more transitions leads to its state from the
 // current one. If the context has no current state, each state of the machine is legal. A sibling is behind another one
-// if a path leads from its state to the other's, but none leads back; paths through the current state do not count. Of
-// the legal siblings that are not behind, the one whose state has the highest priority wins, and among equals the last
-// write (writer_order.hpp). States without an entry in `priority` have priority 0. If no sibling is legal, the machine
-// keeps its current state; without one, the conflict stays unresolved.
+// if a path leads from its state to the other's, but none leads back. Within a cycle, the same holds for the paths that
+// avoid the current state. Of the legal siblings that are not behind, the one whose state has the highest priority wins,
+// and among equals the last write (writer_order.hpp). States without an entry in `priority` have priority 0. If no
+// sibling is legal, the machine keeps its current state; without one, the conflict stays unresolved.
 //
 // A field with this strategy accepts a write only if it takes one transition, or keeps the state. An empty field is in
 // the state `State()`. If the machine has no such state, the first write may choose any of its states.
@@ -97,10 +97,12 @@ template <class State>
                    : outcome<State>::unresolved("expected a sibling with a state of the machine, or "
                                                 "the current state, found neither");
     }
+    const auto is_behind = [&](const State& one, const State& other, const State* avoided) {
+        return machine.has_path(one, other, avoided) && !machine.has_path(other, one, avoided);
+    };
     const sibling_set<State> furthest = legal.where([&](const sibling<State>& each) {
         return std::ranges::none_of(legal, [&](const sibling<State>& other) {
-            return machine.has_path(each.value, other.value, start) &&
-                   !machine.has_path(other.value, each.value, start);
+            return is_behind(each.value, other.value, nullptr) || is_behind(each.value, other.value, start);
         });
     });
     // Among equal priorities, `max_element` returns the first sibling. Sorting makes that one the latest write.

@@ -36,7 +36,11 @@ template <byte_value Value>
 
 template <byte_value Value>
 [[nodiscard]] strategy<Value> vector_clock() {
-    return vector_clock(semantic<Value>());
+    if constexpr (std::same_as<Value, value>) {
+        return vector_clock(semantic<Value>());
+    } else {
+        return vector_clock(last_writer<Value>());
+    }
 }
 
 } // namespace phoenix::crdt::conflict

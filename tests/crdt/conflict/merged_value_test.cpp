@@ -188,6 +188,15 @@ BOOST_AUTO_TEST_CASE(a_total_beyond_64_bits_is_a_conflict_until_the_next_write) 
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_total_beyond_the_range_of_reals_is_a_conflict) {
+    merging_trio all;
+    all.race(0.0, 1e308, 1e308);
+    BOOST_TEST(all.reading(0).conflict.starts_with("expected a total within the range of double"));
+    all.write(0, 0.5);
+    BOOST_TEST((all.exchange() == value(0.5)));
+    BOOST_TEST(all.reading(1).conflict == "");
+}
+
 BOOST_AUTO_TEST_CASE(a_removal_takes_only_what_it_has_seen) {
     merging_trio all;
     all.write(0, 10);
@@ -287,6 +296,31 @@ BOOST_AUTO_TEST_CASE(two_writers_reset_or_extend_a_histogram_at_once) {
     BOOST_TEST((mixed.exchange() == metric(metric_histogram{{0, 2, 4}, {0, 6, 6, 0}})));
 }
 
+BOOST_AUTO_TEST_CASE(writers_that_refine_the_buckets_at_once_keep_the_total) {
+    merging_trio<metric> all(metrics());
+    all.write(0, metric_histogram{{0, 12}, {0, 5, 0}});
+    all.write(1, metric_histogram{{0, 6, 12}, {0, 2, 3, 0}});
+    const auto before = std::get<metric_histogram>(all.exchange());
+    for (std::size_t writer = 0; writer < 3; ++writer) {
+        metric_histogram finer = split(before, std::array<double, 5>{0, 3, 6, 7.0 + double(writer), 12});
+        ++finer.counts[1];
+        all.write(writer, finer);
+        BOOST_TEST(to_string(all.at(writer)) == to_string(finer));
+    }
+    BOOST_TEST(std::get<metric_histogram>(all.exchange()).total() == 13U);
+}
+
+BOOST_AUTO_TEST_CASE(a_histogram_grows_or_is_emptied) {
+    const metric before = metric_histogram{{0, 4}, {0, 8, 0}};
+    const auto complaint = [&](metric_histogram after) {
+        return metrics().check(&before, std::move(after)).value_or("");
+    };
+    BOOST_TEST(complaint({{0, 2, 4}, {0, 4, 5, 0}}) == "");
+    BOOST_TEST(complaint({{9}, {0, 0}}) == "");
+    BOOST_TEST(complaint({{0, 4}, {0, 7, 0}}).starts_with("expected a histogram that"));
+    BOOST_TEST(complaint({{4}, {8, 0}}).starts_with("expected a histogram that"));
+}
+
 BOOST_AUTO_TEST_CASE(gauges_are_not_added_and_sets_are_united) {
     merging_trio<metric> all(metrics());
     BOOST_TEST((all.race(metric_gauge{1}, metric_gauge{2}, metric_gauge{3}) == metric(metric_gauge{3})));
@@ -311,6 +345,22 @@ BOOST_AUTO_TEST_CASE(the_scaling_of_a_released_claim_does_not_cut_a_new_one) {
     all.write(0, {{{"db", 2}, {"web", 6}}});
     all.write(1, {{{"db", 6}, {"web", 5}}});
     BOOST_TEST(to_string(all.exchange()) == "db 2, web 5");
+}
+
+BOOST_AUTO_TEST_CASE(the_scaling_of_a_claim_ends_with_its_release) {
+    merging_trio<claims> all(resource_allocation({.available = 10}));
+    all.race({}, {{{"batch", 8}}}, {{{"web", 8}}});
+    all.write(0, {{{"batch", 5}}});
+    all.write(1, {{{"batch", 3}, {"web", 7}}});
+    BOOST_TEST(to_string(all.exchange()) == "batch 3, web 2");
+}
+
+BOOST_AUTO_TEST_CASE(a_claim_that_was_released_twice_begins_at_zero) {
+    merging_trio<claims> all(resource_allocation({.available = 10}));
+    BOOST_TEST(to_string(all.race({{{"web", 5}}}, {{{"web", 2}}}, {})) == "");
+    all.write(0, {{{"web", 4}}});
+    all.write(1, {{{"batch", 1}}});
+    BOOST_TEST(to_string(all.exchange()) == "batch 1, web 4");
 }
 
 BOOST_AUTO_TEST_CASE(a_rounded_sum_that_stays_as_it_is_does_not_undo_a_removal) {

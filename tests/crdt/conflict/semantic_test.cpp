@@ -280,11 +280,6 @@ BOOST_AUTO_TEST_CASE(the_last_writer_wins_for_registers_and_unknown_types) {
     const auto said = decide(semantic<value>(), conflict_of("tea", {1, 3}));
     BOOST_TEST((said.result() == value(3)));
     BOOST_TEST(said.why() == R"(unknown data type "tea": the last of 2 writes, 2.10:1 at 0.000002+0)");
-    BOOST_TEST(
-        decide(semantic<std::string>(), context<std::string>{.data_type = "counter",
-                                                             .siblings = {written<std::string>(alice, 1, "a"),
-                                                                          written<std::string>(bob, 2, "b")}})
-            .result() == "b");
 }
 
 BOOST_AUTO_TEST_CASE(trap_map_type_conflict) {

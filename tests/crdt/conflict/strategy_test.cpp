@@ -271,6 +271,10 @@ BOOST_AUTO_TEST_CASE(a_state_machine_follows_paths) {
         BOOST_TEST(race(current, "shipped", "paid") == "shipped");
         BOOST_TEST(race(current, "cancelled", "shipped") == "cancelled");
     }
+    // A step back for rework does not undo a final state.
+    order.transitions.emplace("packed", "paid");
+    BOOST_TEST(race("packed", "shipped", "paid") == "shipped");
+    order.transitions.erase({"packed", "paid"});
     // In a cycle, the order of two states depends on where both writers began.
     order.transitions.emplace("shipped", "new");
     BOOST_TEST(race("new", "shipped", "packed") == "shipped");
