@@ -5,6 +5,7 @@
 #include <phoenix/crdt/conflict/resource_allocation.hpp>
 #include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/conflict/state_machine.hpp>
+#include <phoenix/replication/agents/core/field_cell.hpp>
 #include <phoenix/replication/agents/core/value_register.hpp>
 
 #include <algorithm>
@@ -108,6 +109,13 @@ template <class T>
     return found ? std::optional(agents::conflict_of<T>{*found, slot.siblings(*held)}) : std::nullopt;
 }
 
+/// False while another replica answers for this node. It also does so right after a restart, and may then lack the
+/// writes that this node has made in a partition.
+template <class T>
+[[nodiscard]] bool uses_own_copy(const field<T>& source) {
+    return agents::detail::field_access::bound_slot(source)->find_cell()->is_here();
+}
+
 template <class T>
 class field_model : public strategy_model {
 public:
@@ -124,13 +132,12 @@ public:
     net::task<std::string> judge(strategy_client client, bool is_final) final {
         auto agent = client.node.open_agent<state>("7");
         field<T>& target = agent.*member_;
+        const bool began_here = uses_own_copy(target);
         const result<T> read = co_await target.read();
-        const std::vector<node_id> replicas = target.replicas();
-        const bool is_replica = std::ranges::count(replicas, node_id(client.writer + 1)) > 0;
         if (!read) {
             co_return std::string();
         }
-        check(read.value, {target, client.writer, is_replica, is_final});
+        check(read.value, {target, client.writer, began_here && uses_own_copy(target), is_final});
         co_return "<" + conflict::shown(read.value) + ">";
     }
 
@@ -138,7 +145,7 @@ protected:
     struct reading {
         const field<T>& source;
         std::size_t writer;
-        bool is_replica;
+        bool is_own_copy;
         bool is_final;
     };
 
@@ -185,9 +192,11 @@ protected:
             add_(held, client.writer);
         };
         ++possible_[client.writer];
+        const bool began_here = uses_own_copy(*target);
         const result<> done = co_await target->update(add);
         possible_[client.writer] -= done.outcome == outcome::rejected ? 1 : 0;
         confirmed_[client.writer] += done ? 1 : 0;
+        in_own_copy_[client.writer] += done && began_here && uses_own_copy(*target) ? 1 : 0;
         expect(done.error != replication::errc::invalid_request, to_string(done));
         co_return done;
     }
@@ -195,8 +204,8 @@ protected:
     void check(const T& found, const typename field_model<T>::reading& by) override {
         const counts seen = count_(found);
         for (std::size_t writer = 0; writer < seen.size(); ++writer) {
-            const std::int64_t least =
-                by.is_final || (by.is_replica && writer == by.writer) ? confirmed_[writer] : 0;
+            const std::int64_t own = by.is_own_copy && writer == by.writer ? in_own_copy_[writer] : 0;
+            const std::int64_t least = by.is_final ? confirmed_[writer] : own;
             expect(seen[writer] >= least && seen[writer] <= possible_[writer],
                    "expected " + std::to_string(least) + " to " + std::to_string(possible_[writer]) +
                        " changes of node " + std::to_string(writer + 1) + ", found " +
@@ -206,6 +215,7 @@ protected:
 
     counts possible_{};
     counts confirmed_{};
+    counts in_own_copy_{};
 
 private:
     add_function add_;
@@ -379,24 +389,26 @@ private:
             next = stage = skips ? stage + 2 : std::min(stage + 1, last_stage);
             possible_ = std::max(possible_, skips ? 0 : next);
         };
+        const bool began_here = uses_own_copy(*target);
         const result<> done = co_await target->update(advance);
         expect(!done || !skips, "a step without a transition was accepted");
-        confirmed_[client.writer] =
-            done ? std::max(confirmed_[client.writer], next) : confirmed_[client.writer];
+        confirmed_ = done ? std::max(confirmed_, next) : confirmed_;
+        if (done && began_here && uses_own_copy(*target)) {
+            in_own_copy_[client.writer] = next;
+        }
         co_return done;
     }
 
     void check(const int& found, const reading& by) override {
-        const int least = by.is_final     ? std::ranges::max(confirmed_)
-                          : by.is_replica ? confirmed_[by.writer]
-                                          : 0;
+        const int least = by.is_final ? confirmed_ : by.is_own_copy ? in_own_copy_[by.writer] : 0;
         expect(found >= least && found <= possible_, "expected a stage from " + std::to_string(least) +
                                                          " to " + std::to_string(possible_) + ", found " +
                                                          std::to_string(found));
     }
 
     int possible_ = 0;
-    std::array<int, strategy_writers_max> confirmed_{};
+    int confirmed_ = 0;
+    std::array<int, strategy_writers_max> in_own_copy_{};
 };
 
 // --- Strategies that choose a write. Each write has a unique number, and the model knows which others it has seen.
