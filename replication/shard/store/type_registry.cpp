@@ -46,7 +46,8 @@ type_registry::opened_type::~opened_type() {
 }
 
 std::vector<const type_registry::opened_type*>& type_registry::opened_type::list() {
-    static std::vector<const opened_type*> entries;
+    // Never destroyed, since the entries of a shared library may outlive the program's own static objects.
+    static auto& entries = *new std::vector<const opened_type*>();
     return entries;
 }
 
