@@ -3,12 +3,14 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/detail/look_up.hpp>
 #include <phoenix/net/detail/op_awaiter.hpp>
+#include <phoenix/net/detail/require_option.hpp>
 #include <phoenix/net/detail/socket.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/service.hpp>
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <charconv>
 #include <exception>
@@ -19,6 +21,10 @@ namespace phoenix::net {
 
 task<stream> connect(endpoint peer, stream_options options) {
     options.validate();
+    if (options.source && options.source->family() != peer.family()) {
+        detail::refuse_option("stream_options", "source", options.source->to_string(),
+                              "an address of the same family as " + peer.to_string());
+    }
     loop& here = co_await this_loop();
     handle& connection = here.backend().open_stream(peer, options);
     detail::op_awaiter<connect_op> connecting(peer);
@@ -114,6 +120,13 @@ namespace {
 
 task<stream> connect_to_one_of(std::vector<endpoint> addresses, std::string name, stream_options options,
                                nanoseconds per_address) {
+    const auto is_unreachable = [&options](const endpoint& each) {
+        return options.source && options.source->family() != each.family();
+    };
+    // If no address fits the source address, connect() explains the mismatch.
+    if (!std::ranges::all_of(addresses, is_unreachable)) {
+        std::erase_if(addresses, is_unreachable);
+    }
     for (const endpoint& address : addresses) {
         const bool is_last = &address == &addresses.back();
         try {

@@ -11,11 +11,13 @@
 #pragma once
 
 #include <phoenix/net/op.hpp>
+#include <phoenix/net/owned_fd.hpp>
 #include <phoenix/net/time.hpp>
 
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <string>
 #include <string_view>
 
 namespace phoenix::net {
@@ -27,6 +29,7 @@ struct signal_source;
 class loop;
 struct stream_options;
 struct listener_options;
+struct udp_options;
 
 struct driver_capabilities {
     std::string_view name;
@@ -66,8 +69,8 @@ public:
 
     [[nodiscard]] virtual const driver_capabilities& capabilities() const noexcept = 0;
 
-    /// Takes over a connected or listening non-blocking stream socket; the driver closes it.
-    virtual handle& attach(int descriptor) = 0;
+    /// Takes over a non-blocking socket. Throws std::system_error.
+    virtual handle& attach(owned_fd socket) = 0;
 
     /// Opens a socket for a connect_op, with the address family of `peer`. Throws std::system_error.
     virtual handle& open_stream(const endpoint& peer, const stream_options& options) = 0;
@@ -75,15 +78,29 @@ public:
     /// Opens a socket that listens at `local`. Throws std::system_error.
     virtual handle& open_listener(const endpoint& local, const listener_options& options) = 0;
 
-    /// Applies the options to a connection that a listener accepted.
+    /// Opens a UDP socket at `local`. Throws std::system_error.
+    virtual handle& open_udp(const endpoint& local, const udp_options& options) = 0;
+
+    /// Makes a UDP socket join or leave a multicast group. Throws std::system_error.
+    virtual void set_membership(handle& socket, const endpoint& group, const std::string& interface,
+                                bool joins) = 0;
+
+    /// Applies the options to a connection that lacks them. Throws std::system_error.
     virtual void configure(handle& connection, const stream_options& options) = 0;
 
     /// Releases a handle, which the caller must not use any more. With `reset`, output that the kernel has not sent is
     /// dropped, and the peer sees a reset.
     virtual void release(handle& target, bool reset) noexcept = 0;
 
-    /// Frees the address of a listener without waiting for its operations to complete.
-    virtual void stop_listening(handle& target) noexcept = 0;
+    /// Closes a listener or UDP socket without waiting for its operations to complete, so that its address is free.
+    virtual void unbind(handle& target) noexcept = 0;
+
+    /// Ends the sending side of a connection. Returns 0, or a negated errno.
+    [[nodiscard]] virtual int shutdown_send(handle& connection) noexcept = 0;
+
+    /// Returns the number of sent bytes that the peer's machine has not acknowledged yet. As in TCP, the end of the
+    /// stream counts as one byte.
+    [[nodiscard]] virtual std::size_t unacknowledged_bytes(handle& connection) noexcept = 0;
 
     virtual endpoint local_endpoint(handle& target) = 0;
     virtual endpoint peer_endpoint(handle& target) = 0;

@@ -51,7 +51,7 @@ struct endpoint::reader {
         if (!copy_terminated(address, text) || ::inet_pton(AF_INET, text, bytes.data()) != 1) {
             return "expected an IPv4 address such as 127.0.0.1 (for a host name, use resolve)";
         }
-        out = tcp_v4(bytes, port);
+        out = ipv4(bytes, port);
         return nullptr;
     }
 
@@ -75,7 +75,7 @@ struct endpoint::reader {
         if (!copy_terminated(address, text) || ::inet_pton(AF_INET6, text, bytes.data()) != 1) {
             return "expected an IPv6 address such as ::1 or fe80::1%eth0";
         }
-        out = tcp_v6(bytes, port, scope);
+        out = ipv6(bytes, port, scope);
         return nullptr;
     }
 
@@ -141,7 +141,7 @@ std::optional<endpoint> endpoint::try_parse(std::string_view text) noexcept {
     return out;
 }
 
-endpoint endpoint::tcp_v4(std::array<std::uint8_t, 4> address, std::uint16_t port) noexcept {
+endpoint endpoint::ipv4(std::array<std::uint8_t, 4> address, std::uint16_t port) noexcept {
     endpoint out;
     out.storage_.v4 = sockaddr_in{};
     out.storage_.v4.sin_family = AF_INET;
@@ -151,8 +151,8 @@ endpoint endpoint::tcp_v4(std::array<std::uint8_t, 4> address, std::uint16_t por
     return out;
 }
 
-endpoint endpoint::tcp_v6(std::array<std::uint8_t, 16> address, std::uint16_t port,
-                          std::uint32_t scope) noexcept {
+endpoint endpoint::ipv6(std::array<std::uint8_t, 16> address, std::uint16_t port,
+                        std::uint32_t scope) noexcept {
     endpoint out;
     out.storage_.v6 = sockaddr_in6{};
     out.storage_.v6.sin6_family = AF_INET6;
@@ -163,7 +163,7 @@ endpoint endpoint::tcp_v6(std::array<std::uint8_t, 16> address, std::uint16_t po
     return out;
 }
 
-endpoint endpoint::tcp_v4(std::string_view address, std::uint16_t port) {
+endpoint endpoint::ipv4(std::string_view address, std::uint16_t port) {
     endpoint out;
     if (const char* reason = reader::v4(address, port, out)) {
         refuse(address, reason);
@@ -171,7 +171,7 @@ endpoint endpoint::tcp_v4(std::string_view address, std::uint16_t port) {
     return out;
 }
 
-endpoint endpoint::tcp_v6(std::string_view address, std::uint16_t port) {
+endpoint endpoint::ipv6(std::string_view address, std::uint16_t port) {
     endpoint out;
     if (const char* reason = reader::v6(address, port, out)) {
         refuse(address, reason);
@@ -180,19 +180,19 @@ endpoint endpoint::tcp_v6(std::string_view address, std::uint16_t port) {
 }
 
 endpoint endpoint::loopback_v4(std::uint16_t port) noexcept {
-    return tcp_v4({127, 0, 0, 1}, port);
+    return ipv4({127, 0, 0, 1}, port);
 }
 
 endpoint endpoint::loopback_v6(std::uint16_t port) noexcept {
-    return tcp_v6({0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1}, port, 0);
+    return ipv6({0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1}, port, 0);
 }
 
 endpoint endpoint::any_v4(std::uint16_t port) noexcept {
-    return tcp_v4({0, 0, 0, 0}, port);
+    return ipv4({0, 0, 0, 0}, port);
 }
 
 endpoint endpoint::any_v6(std::uint16_t port) noexcept {
-    return tcp_v6(std::array<std::uint8_t, 16>{}, port, 0);
+    return ipv6(std::array<std::uint8_t, 16>{}, port, 0);
 }
 
 endpoint endpoint::unix_path(std::string_view path) {
@@ -213,13 +213,13 @@ endpoint endpoint::from_native(const sockaddr* address, socklen_t size) {
         sockaddr_in v4;
         std::memcpy(&v4, address, sizeof v4);
         const auto bytes = std::bit_cast<std::array<std::uint8_t, 4>>(v4.sin_addr);
-        return tcp_v4(bytes, ntohs(v4.sin_port));
+        return ipv4(bytes, ntohs(v4.sin_port));
     }
     if (family == AF_INET6 && size >= sizeof(sockaddr_in6)) {
         sockaddr_in6 v6;
         std::memcpy(&v6, address, sizeof v6);
         const auto bytes = std::bit_cast<std::array<std::uint8_t, 16>>(v6.sin6_addr);
-        return tcp_v6(bytes, ntohs(v6.sin6_port), v6.sin6_scope_id);
+        return ipv6(bytes, ntohs(v6.sin6_port), v6.sin6_scope_id);
     }
     if (family == AF_UNIX) {
         endpoint out;
@@ -253,7 +253,7 @@ address_family endpoint::family() const noexcept {
     }
 }
 
-bool endpoint::is_tcp() const noexcept {
+bool endpoint::is_ip() const noexcept {
     return family() == address_family::v4 || family() == address_family::v6;
 }
 
@@ -271,7 +271,7 @@ std::uint16_t endpoint::port() const noexcept {
 }
 
 endpoint endpoint::with_port(std::uint16_t port) const noexcept {
-    PHOENIX_ASSERT(is_tcp(), "only a TCP endpoint has a port", family());
+    PHOENIX_ASSERT(is_ip(), "only an IP endpoint has a port", family());
     endpoint out = *this;
     if (family() == address_family::v4) {
         out.storage_.v4.sin_port = htons(port);

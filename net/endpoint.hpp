@@ -47,13 +47,13 @@ public:
     [[nodiscard]] static std::optional<endpoint> try_parse(std::string_view text) noexcept;
 
     /// `address` is in network byte order, `port` in host byte order.
-    [[nodiscard]] static endpoint tcp_v4(std::array<std::uint8_t, 4> address, std::uint16_t port) noexcept;
-    [[nodiscard]] static endpoint tcp_v6(std::array<std::uint8_t, 16> address, std::uint16_t port,
-                                         std::uint32_t scope = 0) noexcept;
+    [[nodiscard]] static endpoint ipv4(std::array<std::uint8_t, 4> address, std::uint16_t port) noexcept;
+    [[nodiscard]] static endpoint ipv6(std::array<std::uint8_t, 16> address, std::uint16_t port,
+                                       std::uint32_t scope = 0) noexcept;
 
-    /// `address` has no port and no brackets: tcp_v4("10.0.0.1", 80), tcp_v6("fe80::1%eth0", 80). Throws like parse().
-    [[nodiscard]] static endpoint tcp_v4(std::string_view address, std::uint16_t port);
-    [[nodiscard]] static endpoint tcp_v6(std::string_view address, std::uint16_t port);
+    /// `address` has no port and no brackets: ipv4("10.0.0.1", 80), ipv6("fe80::1%eth0", 80). Throws like parse().
+    [[nodiscard]] static endpoint ipv4(std::string_view address, std::uint16_t port);
+    [[nodiscard]] static endpoint ipv6(std::string_view address, std::uint16_t port);
 
     [[nodiscard]] static endpoint loopback_v4(std::uint16_t port) noexcept;
     [[nodiscard]] static endpoint loopback_v6(std::uint16_t port) noexcept;
@@ -70,13 +70,13 @@ public:
     [[nodiscard]] static endpoint from_native(const sockaddr* address, socklen_t size);
 
     [[nodiscard]] address_family family() const noexcept;
-    [[nodiscard]] bool is_tcp() const noexcept;
+    [[nodiscard]] bool is_ip() const noexcept;
 
     [[nodiscard]] bool is_unix() const noexcept { return family() == address_family::local; }
 
     /// Returns 0 if the endpoint has no port.
     [[nodiscard]] std::uint16_t port() const noexcept;
-    /// Returns the same address with another port. Precondition: is_tcp().
+    /// Returns the same address with another port. Precondition: is_ip().
     [[nodiscard]] endpoint with_port(std::uint16_t port) const noexcept;
     /// The index of the interface of a link-local IPv6 address; otherwise 0.
     [[nodiscard]] std::uint32_t scope() const noexcept;

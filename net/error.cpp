@@ -75,7 +75,7 @@ constexpr row table[] = {
     {EAFNOSUPPORT, retry::never,
      "address family not supported: the kernel has no such protocol (is IPv6 disabled?)"},
     {EPROTONOSUPPORT, retry::never, "protocol not supported by this kernel"},
-    {EPROTOTYPE, retry::never, "wrong protocol: the socket at that path is not a stream socket"},
+    {EPROTOTYPE, retry::never, "wrong protocol: the socket is not a stream socket"},
     {ENOPROTOOPT, retry::never, "socket option not known to this kernel"},
     {EOPNOTSUPP, retry::never, "operation not supported by this kind of socket or file system"},
     {EDESTADDRREQ, retry::never, "destination address required: the socket is not connected"},

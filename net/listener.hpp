@@ -10,12 +10,20 @@
 #include <phoenix/net/core/listener_core.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/owned_fd.hpp>
 #include <phoenix/net/socket_options.hpp>
 #include <phoenix/net/stream.hpp>
 
 #include <utility>
 
 namespace phoenix::net {
+
+/// A listening socket that belongs to no loop, and may move to another thread. New connections wait in its backlog.
+struct released_listener {
+    owned_fd socket;
+    /// A connection that was taken from the backlog, but not returned by accept(). Usually empty.
+    owned_fd accepted = {};
+};
 
 class listener {
 public:
@@ -24,6 +32,12 @@ public:
     /// Binds and listens. Throws std::system_error if the address is in use (see until_free.hpp) or not available, or
     /// if an option is invalid.
     listener(loop& owner, const endpoint& local, const listener_options& options = {});
+
+    /// Takes over a listening socket: the result of release(), or one from elsewhere, such as `{owned_fd(3)}` from
+    /// systemd. Makes it nonblocking and close-on-exec. Its connections get the options `accepted`. Throws
+    /// std::system_error, and closes the socket, if it is no stream socket that listens, or if the loop is simulated.
+    [[nodiscard]] static listener adopt(loop& owner, released_listener released,
+                                        const stream_options& accepted = {});
 
     listener(listener&& other) noexcept : core_(std::exchange(other.core_, nullptr)) {}
 
@@ -42,19 +56,29 @@ public:
     [[nodiscard]] accept_awaiter accept() noexcept;
 
     /// Stops listening, and closes connections that were not accepted. A coroutine in accept() gets errc::closed. A new
-    /// listener with `reuse_address` can use the address immediately. The path of a Unix socket is not removed.
+    /// listener with `reuse_address` can use the address immediately. The path of a Unix socket is not removed. If
+    /// another process has a copy of the descriptor, as systemd does, the socket goes on listening there.
     void close() noexcept {
         if (core_ != nullptr) {
             std::exchange(core_, nullptr)->abandon();
         }
     }
 
+    /// Closes this listener but not its socket, which another loop can adopt(). A coroutine in accept() gets
+    /// errc::closed. Throws errc::closed, EMFILE, or errc::not_supported in a simulation, and then has no effect.
+    [[nodiscard]] released_listener release();
+
     [[nodiscard]] bool is_open() const noexcept { return core_ != nullptr; }
 
     /// Throws errc::closed if the listener is not open.
     [[nodiscard]] endpoint local_endpoint() const;
 
+    /// The kernel's descriptor, or -1 if there is none.
+    [[nodiscard]] int native_descriptor() const noexcept;
+
 private:
+    explicit listener(detail::listener_core* core) noexcept : core_(core) {}
+
     detail::listener_core* core_;
 };
 

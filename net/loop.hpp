@@ -340,6 +340,13 @@ public:
         }
     }
 
+    [[nodiscard]] std::size_t lingering() const noexcept { return lingering_; }
+
+    /// False if only closed streams and listeners could still keep the loop, or the io_context around it, from ending.
+    [[nodiscard]] bool has_tasks() const noexcept {
+        return !destroying_ && (main_strand_ != nullptr || !roots_.empty());
+    }
+
     [[nodiscard]] bool is_at_rest() const noexcept { return roots_.empty() && lingering_ == 0; }
 
     /// Counts a stream, listener or file until the driver has finished with it. Such objects must not outlive the loop.

@@ -1,7 +1,6 @@
 #include <phoenix/net/signals.hpp>
 
 #include <phoenix/net/core/signal_source.hpp>
-#include <phoenix/net/detail/socket.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/stream.hpp>
@@ -67,8 +66,8 @@ public:
         if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends.data()) != 0) {
             throw_error(make_error(errno), "open a socket for signals");
         }
-        reading_ = detail::owned_fd(ends[0]);
-        writing_ = detail::owned_fd(ends[1]);
+        reading_ = owned_fd(ends[0]);
+        writing_ = owned_fd(ends[1]);
         for (std::atomic<int>& each : wakers) {
             int free = 0;
             if (each.compare_exchange_strong(free, ends[1] + 1)) {
@@ -89,12 +88,11 @@ public:
         }
     }
 
-    /// Returns the reading end, which the caller must close.
-    [[nodiscard]] int release() noexcept { return reading_.release(); }
+    [[nodiscard]] owned_fd take_reading_end() noexcept { return std::move(reading_); }
 
 private:
-    detail::owned_fd reading_;
-    detail::owned_fd writing_;
+    owned_fd reading_;
+    owned_fd writing_;
     std::atomic<int>* index_ = nullptr;
 };
 
@@ -143,7 +141,7 @@ task<int> until_signal(std::vector<int> signals) {
         co_return co_await until_own_signal(*own, std::move(signals));
     }
     waker awake;
-    stream wakes(here, here.backend().attach(awake.release()), stream_options());
+    stream wakes = stream::adopt(here, {awake.take_reading_end()});
     std::for_each(signals.begin(), signals.end(), install_handler);
     expected_signals expected(arrived, signals);
     int signal = expected.take();

@@ -20,6 +20,7 @@ constexpr std::int64_t keepalive_count_max = 127;    // MAX_TCP_KEEPCNT
 constexpr std::int64_t user_timeout_max_ms = std::numeric_limits<int>::max();
 constexpr std::int64_t close_timeout_max_ms = 3'600'000;
 constexpr std::int64_t backlog_max = 65535;
+constexpr std::int64_t udp_payload_max = 65527;
 
 void in_range(std::string_view owner, std::string_view field, std::int64_t value, std::int64_t low,
               std::int64_t high, std::string_view unit = "") {
@@ -64,6 +65,18 @@ void listener_options::validate() const {
     in_range("listener_options", "backlog", backlog, 1, backlog_max);
     in_range("listener_options", "permissions", permissions.value_or(0), 0, 0777);
     validate_stream(accepted, "listener_options.accepted");
+    if (accepted.source || accepted.prepare) {
+        detail::refuse_option("listener_options.accepted", accepted.source ? "source" : "prepare", "set",
+                              "none: it applies only to outgoing connections");
+    }
+}
+
+void udp_options::validate() const {
+    constexpr std::string_view owner = "udp_options";
+    size_in_range(owner, "datagram_bytes_max", datagram_bytes_max, 1, udp_payload_max, false);
+    size_in_range(owner, "receive_buffer_bytes", receive_buffer_bytes, buffer_min, bytes_max, true);
+    size_in_range(owner, "send_buffer_bytes", send_buffer_bytes, buffer_min, bytes_max, true);
+    in_range(owner, "multicast_hops", multicast_hops, 0, 255);
 }
 
 } // namespace phoenix::net

@@ -1,6 +1,7 @@
 #include <phoenix/net/stream.hpp>
 
 #include <phoenix/net/detail/op_awaiter.hpp>
+#include <phoenix/net/detail/socket.hpp>
 #include <phoenix/net/error.hpp>
 
 #include <fmt/format.h>
@@ -25,6 +26,45 @@ stream::stream(loop& owner, handle& connection, const stream_options& options) t
 } catch (...) {
 
     owner.backend().release(connection, true);
+}
+
+stream stream::adopt(loop& owner, released_stream connection, const stream_options& options) {
+    options.validate();
+    detail::prepare_adopted(connection.socket.get(), false);
+    stream adopted(owner, owner.backend().attach(std::move(connection.socket)), options);
+    owner.backend().configure(adopted.core_->connection(), options);
+    if (!connection.unread.empty()) {
+        adopted.put_back(connection.unread);
+    }
+    return adopted;
+}
+
+task<released_stream> stream::release() {
+    if (is_open() && native_descriptor() < 0) {
+        throw_error(errc::not_supported, "release a stream: simulated nodes have no descriptors");
+    }
+    for (;;) {
+        co_await flush();
+        opened(core_).receiver().interrupt();
+        if (core_->is_at_rest()) {
+            break;
+        }
+        co_await core_->next_change();
+    }
+    // The kernel reports an error only once, so the next owner would take a broken connection for an ended one.
+    detail::stream_receiver& input = core_->receiver();
+    input.throw_if_failed();
+    // The duplicate keeps the connection open while the driver closes its own descriptor in the usual way.
+    released_stream released{detail::duplicate(native_descriptor())};
+    while (input.is_ready()) {
+        const std::span<const std::byte> data = input.take();
+        if (data.empty()) {
+            break;
+        }
+        released.unread.insert(released.unread.end(), data.begin(), data.end());
+    }
+    let_go(detail::close_mode::detach);
+    co_return released;
 }
 
 task<> stream::read_exactly(std::span<std::byte> out) {
@@ -52,9 +92,8 @@ task<> stream::shutdown_send() {
     core_->sender().close();
     try {
         co_await flush();
-        detail::op_awaiter<shutdown_op> ending;
-        ending.target = &opened(core_).connection();
-        const int result = co_await ending;
+        detail::stream_core& core = opened(core_);
+        const int result = core.owner().backend().shutdown_send(core.connection());
         if (result < 0) {
             throw_error(detail::result_error(result), "shut down the sending side");
         }
@@ -70,10 +109,10 @@ task<> stream::close() {
     try {
         co_await flush();
     } catch (...) {
-        let_go(false);
+        let_go();
         throw;
     }
-    let_go(false);
+    let_go();
 }
 
 endpoint stream::local_endpoint() const {

@@ -27,10 +27,11 @@ class basic_reactor_socket final : public reactor_socket {
     using error_code = typename traits::error_code;
 
 public:
-    basic_reactor_socket(Context& context, reactor_events& events, int descriptor, int domain)
+    basic_reactor_socket(Context& context, reactor_events& events, int descriptor)
         : events_(events), socket_(context) {
         error_code error;
-        socket_.assign(typename traits::protocol(domain, 0), descriptor, error);
+        // Asio needs the family only for calls that this class does not make.
+        socket_.assign(typename traits::protocol(AF_UNSPEC, 0), descriptor, error);
         if (error) {
             // epoll reports ENOSPC at `fs.epoll.max_user_watches`. Users would suspect a full disk, so report ENOBUFS.
             throw std::system_error(error.value() == ENOSPC ? ENOBUFS : error.value(),
@@ -182,19 +183,17 @@ public:
 
     [[nodiscard]] bool is_stopped() const noexcept override { return context_.stopped(); }
 
-    [[nodiscard]] std::unique_ptr<reactor_socket> adopt(int descriptor, int domain) override {
-        return std::make_unique<basic_reactor_socket<Context>>(context_, *state_->events, descriptor, domain);
+    [[nodiscard]] std::unique_ptr<reactor_socket> adopt(int descriptor) override {
+        return std::make_unique<basic_reactor_socket<Context>>(context_, *state_->events, descriptor);
     }
 
-    void run_one(nanoseconds timeout) override {
+    void run_one(bool waits) override {
         std::optional<borrowed_run> borrowed;
         if (!owns_context()) {
             borrowed.emplace(context_);
         }
-        if (timeout == nanoseconds::max()) {
+        if (waits) {
             context_.run_one();
-        } else if (timeout > nanoseconds(0)) {
-            context_.run_one_for(timeout);
         } else {
             context_.poll_one();
         }
@@ -211,15 +210,7 @@ public:
         }
         state_->armed = deadline;
         timer_.expires_at(std::chrono::steady_clock::time_point(deadline.time_since_epoch()));
-        timer_.async_wait([state = state_, deadline](const typename traits::error_code& canceled) {
-            if (state->events != nullptr && !canceled) {
-                // The timer may have been armed again after this handler was queued.
-                if (state->armed == deadline) {
-                    state->armed = no_deadline;
-                }
-                state->events->on_timer();
-            }
-        });
+        timer_.async_wait(timer_handler{state_, deadline});
     }
 
     void hold(bool busy) override {
@@ -238,6 +229,25 @@ public:
     }
 
 private:
+    struct timer_handler {
+        using allocator_type = frame_allocator<void>;
+
+        [[nodiscard]] allocator_type get_allocator() const noexcept { return {}; }
+
+        void operator()(const typename traits::error_code& canceled) const noexcept {
+            if (state->events != nullptr && !canceled) {
+                // The timer may have been armed again after this handler was queued.
+                if (state->armed == deadline) {
+                    state->armed = no_deadline;
+                }
+                state->events->on_timer();
+            }
+        }
+
+        std::shared_ptr<reactor_state> state;
+        monotonic_time deadline;
+    };
+
     /// Makes the program's io_context wait for events, even if it was stopped or has no work.
     class borrowed_run {
     public:

@@ -14,6 +14,7 @@
 #include <system_error>
 #include <utility>
 
+#include <poll.h>
 #include <sys/socket.h>
 
 namespace phoenix::net::detail {
@@ -59,15 +60,13 @@ public:
         return reactor_->owns_context() ? owner : guest;
     }
 
-    handle& attach(int descriptor) override {
-        const address_family family = detail::local_endpoint(descriptor).family();
-        return adopt(owned_fd(descriptor), family);
+    handle& attach(owned_fd socket) override {
+        std::unique_ptr<reactor_socket> attached = reactor_->adopt(socket.get());
+        static_cast<void>(socket.release());
+        return *attached.release();
     }
 
-    void stop_listening(handle& target) noexcept override {
-        // Closes the socket, because shutdown() would also stop the listener in a forked process that shares it.
-        static_cast<reactor_socket&>(target).close();
-    }
+    void unbind(handle& target) noexcept override { static_cast<reactor_socket&>(target).close(); }
 
     [[nodiscard]] int native_descriptor(handle& target) const noexcept override {
         return static_cast<reactor_handle&>(target).descriptor();
@@ -108,21 +107,14 @@ private:
         return static_cast<reactor_socket&>(*operation.target);
     }
 
-    handle& adopt(owned_fd descriptor, address_family family) override {
-        std::unique_ptr<reactor_socket> socket = reactor_->adopt(descriptor.get(), native_family(family));
-        static_cast<void>(descriptor.release());
-        socket->family = family;
-        return *socket.release();
-    }
-
     handle& attach_file(int descriptor) override { return *new reactor_file(descriptor); }
 
     void close(handle& target) noexcept override { delete &static_cast<reactor_handle&>(target); }
 
     [[nodiscard]] bool send(send_op& operation);
     [[nodiscard]] bool connect(connect_op& operation);
-    [[nodiscard]] bool accept(accept_op& operation);
-    [[nodiscard]] bool try_accept(accept_op& operation) noexcept;
+    [[nodiscard]] bool poll(poll_op& operation);
+    [[nodiscard]] bool when_readable(op& operation);
 
     static void start(op& operation) noexcept {
         operation.state = op_state::in_flight;
@@ -152,19 +144,24 @@ bool asio_driver::submit(op& operation) noexcept {
         case op_kind::connect:
             return connect(static_cast<connect_op&>(operation));
         case op_kind::accept:
-            return accept(static_cast<accept_op&>(operation));
-        case op_kind::shutdown:
-            return done_inline(operation,
-                               ::shutdown(native_descriptor(*operation.target), SHUT_WR) == 0 ? 0 : -errno);
+        case op_kind::recv_from:
+            return when_readable(operation);
+        case op_kind::send_to:
+            return done_inline(operation, attempt(operation));
+        case op_kind::poll:
+            return poll(static_cast<poll_op&>(operation));
         case op_kind::resolve:
             return submit_to_resolver(static_cast<resolve_op&>(operation));
         default:
             return done_inline(operation, -EOPNOTSUPP);
         }
+    } catch (const std::system_error& refused) {
+        // epoll refused a watcher.
+        return done_inline(operation, -refused.code().value());
     } catch (...) {
         // Asio could not allocate memory for a handler.
         if (operation.state == op_state::in_flight) {
-            --operation.target->in_flight;
+            operation_ended(operation.target);
         }
         return done_inline(operation, -ENOMEM);
     }
@@ -202,31 +199,32 @@ bool asio_driver::connect(connect_op& operation) {
     return false;
 }
 
-bool asio_driver::accept(accept_op& operation) {
-    if (try_accept(operation)) {
-        operation.state = op_state::done;
-        return true;
+bool asio_driver::poll(poll_op& operation) {
+    pollfd asked{.fd = operation.descriptor, .events = operation.events, .revents = 0};
+    // This also answers for regular files, which epoll refuses.
+    if (::poll(&asked, 1, 0) > 0) {
+        return done_inline(operation, (asked.revents & POLLNVAL) != 0 ? -EBADF : 0);
     }
+    // Asio must not see the descriptor itself. It would make it nonblocking, also for other processes that share a
+    // terminal or pipe. And epoll would refuse a second wait, or a descriptor that the program's Asio uses.
+    owned_fd watcher = open_watcher(operation.descriptor, operation.events);
+    if (!watcher) {
+        return done_inline(operation, -errno);
+    }
+    operation.target = &attach(std::move(watcher));
+    operation.target->released = true;
     start(operation);
     socket_of(operation).wait_until_ready(operation, direction::in);
     return false;
 }
 
-bool asio_driver::try_accept(accept_op& operation) noexcept {
-    owned_fd accepted(
-        ::accept4(native_descriptor(*operation.target), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
-    if (!accepted) {
-        operation.result = -errno;
-        return errno != EAGAIN && errno != EWOULDBLOCK;
+bool asio_driver::when_readable(op& operation) {
+    if (const int result = attempt(operation); result != -EAGAIN) {
+        return done_inline(operation, result);
     }
-    try {
-        operation.accepted = &adopt(std::move(accepted), socket_of(operation).family);
-        operation.result = 0;
-    } catch (const std::system_error& refused) {
-        // epoll refused the descriptor.
-        operation.result = -refused.code().value();
-    }
-    return true;
+    start(operation);
+    socket_of(operation).wait_until_ready(operation, direction::in);
+    return false;
 }
 
 void asio_driver::cancel(op& operation) noexcept {
@@ -246,31 +244,21 @@ void asio_driver::cancel(op& operation) noexcept {
 void asio_driver::on_result(op& operation, int result) noexcept {
     if (result == 0 && operation.kind == op_kind::connect) {
         result = -socket_error(native_descriptor(*operation.target)).value();
-    } else if (result == 0 && operation.kind == op_kind::accept) {
-        auto& accepting = static_cast<accept_op&>(operation);
-        if (!try_accept(accepting)) {
-            // The connection was lost, or another process accepted it.
-            if (operation.state != op_state::cancelling) {
-                socket_of(operation).wait_until_ready(operation, direction::in);
-                return;
-            }
-            accepting.result = -ECANCELED;
-        }
-        result = accepting.result;
+    } else if (result == 0 && (operation.kind == op_kind::accept || operation.kind == op_kind::recv_from)) {
+        result = attempt(operation);
     }
     complete(operation, result);
     loop_->poll();
 }
 
 void asio_driver::turn(monotonic_time deadline) {
-    nanoseconds timeout(0);
-    if (deadline == no_deadline) {
-        timeout = nanoseconds::max();
-    } else if (deadline > monotonic_time()) {
-        timeout = deadline - now();
-    }
     try {
-        reactor_->run_one(timeout);
+        const bool waits = deadline > monotonic_time() && (deadline == no_deadline || deadline > now());
+        if (waits && deadline != no_deadline) {
+            // Asio's timers are precise. The timeout of its waits is rounded up to milliseconds.
+            reactor_->arm(deadline);
+        }
+        reactor_->run_one(waits);
     } catch (...) {
         // An exception from one of the host's handlers must not end the loop's tasks.
         loop_->log(log_level::error, "net.asio", "handler_threw",

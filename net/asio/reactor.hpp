@@ -35,8 +35,6 @@ public:
     virtual void wait_until_ready(op& operation, direction which) = 0;
     virtual void cancel(direction which) noexcept = 0;
     virtual void close() noexcept = 0;
-
-    address_family family = address_family::none;
 };
 
 /// The calls that a reactor makes, on the thread that runs its io_context.
@@ -71,12 +69,11 @@ public:
     [[nodiscard]] virtual bool runs_in_this_thread() const noexcept = 0;
     [[nodiscard]] virtual bool is_stopped() const noexcept = 0;
 
-    /// Takes over a socket of the family `domain`, such as AF_INET. On failure, throws std::system_error and leaves the
-    /// descriptor open.
-    [[nodiscard]] virtual std::unique_ptr<reactor_socket> adopt(int descriptor, int domain) = 0;
+    /// Takes over a socket or an epoll instance. On failure, throws std::system_error and leaves it open.
+    [[nodiscard]] virtual std::unique_ptr<reactor_socket> adopt(int descriptor) = 0;
 
-    /// Runs at most one handler, and passes on its exception. A timeout of nanoseconds::max() means none.
-    virtual void run_one(nanoseconds timeout) = 0;
+    /// Runs at most one handler, and passes on its exception. With `waits`, waits until there is one.
+    virtual void run_one(bool waits) = 0;
 
     /// See the functions of `driver` with the same names.
     virtual void arm(monotonic_time deadline) = 0;

@@ -3,8 +3,9 @@
 namespace phoenix::net::detail {
 
 bool arrival_source::wait(arrival_waiter& waiter) noexcept {
-    PHOENIX_ASSERT(waiter_ == nullptr,
-                   "only one coroutine at a time may read from a stream or accept from a listener");
+    PHOENIX_ASSERT(
+        waiter_ == nullptr,
+        "only one coroutine at a time may read from a stream, accept from a listener, or receive datagrams");
     do {
         request_more();
     } while (is_settled() && !is_ready());
@@ -16,8 +17,9 @@ bool arrival_source::wait(arrival_waiter& waiter) noexcept {
 }
 
 void arrival_source::wait_for_turn(arrival_waiter& waiter) noexcept {
-    PHOENIX_ASSERT(waiter_ == nullptr,
-                   "only one coroutine at a time may read from a stream or accept from a listener");
+    PHOENIX_ASSERT(
+        waiter_ == nullptr,
+        "only one coroutine at a time may read from a stream, accept from a listener, or receive datagrams");
     waiter_ = &waiter;
     wake_waiter();
 }

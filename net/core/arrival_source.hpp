@@ -1,4 +1,4 @@
-// The common base of stream_receiver and listener_core. An "arrival" is a piece of data or an accepted connection.
+// The base of all that receives from a socket. An "arrival" is a piece of data, a datagram or an accepted connection.
 //
 // Arrivals wait in a queue. The source owns the operation that receives them; the waiting coroutine does not. So a
 // cancelled wait loses nothing. With some drivers, one operation delivers many pieces of data. Such an operation is

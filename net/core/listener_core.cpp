@@ -32,21 +32,16 @@ bool is_of_one_connection(int result) noexcept {
 
 } // namespace
 
-listener_core::listener_core(loop& owner, handle& source, const stream_options& accepted_options)
-    : arrival_source(owner), source_(source), accepted_options_(accepted_options), accept_(*this, source) {
-    owner.owned_begins();
-}
+listener_core::listener_core(loop& owner, handle& socket, const stream_options& accepted_options,
+                             bool configures)
+    : bound_source(owner, socket), accepted_options_(accepted_options), configures_(configures),
+      accept_(*this, socket) {}
 
 handle& listener_core::take() {
     if (accepted_ == nullptr) {
         throw_error(result_error(std::exchange(failure_, 0)), "accept");
     }
     return *std::exchange(accepted_, nullptr);
-}
-
-void listener_core::wait_was_cancelled() noexcept {
-    // An operation in progress would keep Asio's io_context::run() from returning. Cancelling it loses no connection.
-    cancel_operation();
 }
 
 void listener_core::request_more() noexcept {
@@ -61,41 +56,16 @@ void listener_core::take_result(const op& ended) noexcept {
         PHOENIX_ASSERT(accepted_ == nullptr, "a listener accepts again only after its connection was taken");
         accepted_ = accept_.accepted;
         if (is_stopped()) {
-            drop_accepted();
+            closing();
         }
     } else if (ended.result != -ECANCELED && !is_of_one_connection(ended.result)) {
         failure_ = ended.result;
     }
 }
 
-void listener_core::drop_accepted() noexcept {
+void listener_core::closing() noexcept {
     if (accepted_ != nullptr) {
         loop_.backend().release(*std::exchange(accepted_, nullptr), false);
-    }
-}
-
-void listener_core::abandon() noexcept {
-    loop_.assert_here();
-    if (!loop_.backend().is_usable()) [[unlikely]] {
-        // A forked child leaks this object, since its operations belong to the parent and never complete here.
-        drop_accepted();
-        loop_.backend().release(source_, false);
-        return;
-    }
-    loop_.backend().stop_listening(source_);
-    loop_.linger_begins();
-    stop_waiter(make_error_code(errc::closed));
-    drop_accepted();
-    cancel_operation();
-    finish_if_done();
-}
-
-void listener_core::finish_if_done() noexcept {
-    if (is_stopped() && is_at_rest()) {
-        loop_.linger_ended();
-        loop_.owned_ended();
-        loop_.backend().release(source_, false);
-        delete this;
     }
 }
 

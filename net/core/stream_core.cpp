@@ -2,45 +2,120 @@
 
 #include <phoenix/net/error.hpp>
 
+#include <algorithm>
+#include <chrono>
+
 namespace phoenix::net::detail {
 
-void stream_core::abandon(bool reset) noexcept {
+namespace {
+
+// The kernel has no event for acknowledgements, so a closed stream checks them at growing intervals.
+constexpr nanoseconds first_check = std::chrono::milliseconds(1);
+constexpr nanoseconds longest_check = std::chrono::milliseconds(100);
+
+// A peer that takes this much gets more time. With less, a hostile peer could hold the stream almost for ever.
+constexpr std::uint64_t progress_bytes = std::uint64_t{64} * 1024;
+
+// Once its output is acknowledged, a stream lingers only for the sake of a peer that sends before it reads. It stops
+// doing so if more streams than this linger, so that such peers cannot use up the descriptors.
+constexpr std::size_t patient_streams_max = 64;
+
+} // namespace
+
+event::awaiter stream_core::next_change() noexcept {
+    PHOENIX_ASSERT(phase_ <= phase::watched, "only an open stream is watched", phase_);
+    phase_ = phase::watched;
+    changed_.reset();
+    return changed_.wait();
+}
+
+void stream_core::abandon(close_mode mode) noexcept {
     loop_.assert_here();
-    if (!loop_.backend().is_usable()) [[unlikely]] {
+    driver& backend = loop_.backend();
+    if (!backend.is_usable()) [[unlikely]] {
         // A forked child leaks this object, since its operations, waiters and output belong to the parent.
-        loop_.backend().release(connection_, false);
+        backend.release(connection_, false);
         return;
     }
-    PHOENIX_ASSERT(!abandoned_, "a stream is closed once");
-    const std::error_code closed = make_error_code(errc::closed);
-    abandoned_ = true;
+    PHOENIX_ASSERT(phase_ <= phase::watched, "a stream is closed once", phase_);
+    PHOENIX_ASSERT(mode != close_mode::detach || is_at_rest(), "a stream is detached only at rest");
     loop_.linger_begins();
-    receiver_.stop(closed);
+    changed_.set();
     sender_.close();
-    // If output is dropped, the peer must see a reset instead of the end of the stream.
-    reset_ = reset || sender_.error() || (close_timeout_ == nanoseconds(0) && !sender_.is_done());
-    if (reset_) {
-        sender_.abort(closed);
-    } else if (!sender_.is_done()) {
+    // An adopted socket may have output of its previous owner.
+    const bool has_output =
+        !sender_.is_done() || sender_.sent_bytes() > 0 || backend.unacknowledged_bytes(connection_) > 0;
+    if (mode != close_mode::deliver || !has_output || close_timeout_ == nanoseconds(0)) {
+        end(mode == close_mode::reset);
+    } else {
+        phase_ = phase::sending;
         // Reads the driver's clock. The loop's cached time may be stale, and would then shorten the timeout.
-        loop_.arm(*this, loop_.backend().now() + close_timeout_);
+        const monotonic_time now = backend.now();
+        deadline_ = now + close_timeout_;
+        check_interval_ = first_check;
+        milestone_ = progress_bytes;
+        loop_.arm(*this, now + first_check);
     }
-    finish_if_done();
+    advance();
 }
 
-void stream_core::close_timed_out(timer& self) noexcept {
-    auto& here = static_cast<stream_core&>(self);
-    here.reset_ = true;
-    here.sender_.abort(make_error_code(errc::closed));
-    here.finish_if_done();
+void stream_core::advance() noexcept {
+    if (phase_ == phase::watched) {
+        phase_ = phase::open;
+        changed_.set();
+        return;
+    }
+    if (phase_ != phase::ending) {
+        // Input is discarded from the start, since the peer may not read before it has sent everything.
+        receiver_.discard();
+        if (sender_.error() || (sender_.is_done() && receiver_.has_ended())) {
+            end(false);
+        } else if (sender_.is_done() && phase_ == phase::sending) {
+            phase_ = phase::lingering;
+            if (loop_.backend().shutdown_send(connection_) != 0) {
+                end(false);
+            }
+        }
+    }
+    if (phase_ == phase::ending && is_at_rest()) {
+        loop_.linger_ended();
+        loop_.owned_ended();
+        loop_.backend().release(connection_, reset_);
+        delete this;
+    }
 }
 
-void stream_core::destroy() noexcept {
+void stream_core::end(bool reset) noexcept {
+    phase_ = phase::ending;
     loop_.disarm(*this);
-    loop_.linger_ended();
-    loop_.owned_ended();
-    loop_.backend().release(connection_, reset_ || sender_.error());
-    delete this;
+    receiver_.stop(make_error_code(errc::closed));
+    // If output is dropped, the peer must see a reset instead of the end of the stream.
+    reset_ = reset || sender_.error() || !sender_.is_done();
+    if (reset_) {
+        sender_.abort(make_error_code(errc::closed));
+    }
+}
+
+void stream_core::check_delivery(timer& self) noexcept {
+    auto& here = static_cast<stream_core&>(self);
+    driver& backend = here.loop_.backend();
+    const monotonic_time now = backend.now();
+    const std::uint64_t sent = here.sender_.sent_bytes();
+    const std::uint64_t unacknowledged = backend.unacknowledged_bytes(here.connection_);
+    if (here.loop_.has_tasks() && sent >= here.milestone_ + unacknowledged) {
+        here.milestone_ = sent - unacknowledged + progress_bytes;
+        here.deadline_ = now + here.close_timeout_;
+    }
+    // The peer's kernel delays the acknowledgement of the stream's end, which counts as one byte.
+    const bool is_delivered = here.phase_ == phase::lingering && unacknowledged <= 1;
+    const bool is_patient = here.loop_.has_tasks() && here.loop_.lingering() <= patient_streams_max;
+    if ((is_delivered && !is_patient) || now >= here.deadline_ || !backend.runs_here()) {
+        here.end(false);
+    } else {
+        here.check_interval_ = std::min(2 * here.check_interval_, longest_check);
+        here.loop_.arm(here, std::min(now + here.check_interval_, here.deadline_));
+    }
+    here.advance();
 }
 
 } // namespace phoenix::net::detail

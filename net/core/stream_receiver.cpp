@@ -43,10 +43,14 @@ bool stream_receiver::next_data() {
         unread_ = std::span<const std::byte>(current_->data, current_->size);
         return true;
     }
+    throw_if_failed();
+    return false;
+}
+
+void stream_receiver::throw_if_failed() const {
     if (end_ == end_kind::failed) {
         throw_error(result_error(failure_), "receive");
     }
-    return false;
 }
 
 lent_buffer& stream_receiver::pop_buffer() noexcept {
@@ -54,6 +58,7 @@ lent_buffer& stream_receiver::pop_buffer() noexcept {
     lent_buffer& buffer = *first_;
     first_ = buffer.next;
     --queued_;
+    queued_bytes_ -= buffer.size;
     return buffer;
 }
 
@@ -103,7 +108,7 @@ void stream_receiver::wait_was_cancelled() noexcept {
 }
 
 bool stream_receiver::is_full() const noexcept {
-    return queued_ >= most_queued_buffers;
+    return queued_ >= most_queued_buffers || (avoids_lending_ && !stream_.is_settled());
 }
 
 void stream_receiver::finish_if_done() noexcept {
@@ -117,9 +122,7 @@ void stream_receiver::request_more() noexcept {
         return;
     }
     driver& backend = loop_.backend();
-    // If other streams took the free buffers at the last attempt, they would probably do so again.
-    const bool was_starved = std::exchange(is_starved_, false);
-    if (backend.capabilities().recv_stream && backend.can_lend() && !was_starved) {
+    if (backend.capabilities().recv_stream && backend.can_lend() && !avoids_lending_) {
         drop_own_buffer();
         has_borrowed_ = false;
         submit(stream_);
@@ -137,7 +140,8 @@ void stream_receiver::take_result(const op& ended) noexcept {
     } else if (ended.kind == op_kind::recv) {
         note_received(ended.result);
     } else {
-        is_starved_ = ended.result == -ENOBUFS && !has_borrowed_;
+        // If other streams took the free buffers, they would probably do so again.
+        avoids_lending_ |= ended.result == -ENOBUFS && !has_borrowed_;
         note_end(ended.result);
     }
 }
@@ -170,6 +174,7 @@ void stream_receiver::note_received(int result) noexcept {
         return;
     }
     own_received_ = static_cast<std::uint32_t>(result);
+    avoids_lending_ = own_received_ == once_.buffer.size();
     if (own_received_ > small_own_buffer_bytes) {
         short_receives_ = 0;
     } else if (own_is_large_) {
@@ -196,7 +201,7 @@ void stream_receiver::note_end(int result) noexcept {
 
 void stream_receiver::arrived(recv_stream_op& self, lent_buffer& buffer) noexcept {
     auto& here = static_cast<stream_receiver&>(static_cast<own<recv_stream_op>&>(self).source);
-    if (here.is_stopped()) {
+    if (here.drops_input_) {
         here.loop_.backend().give_back(buffer);
         return;
     }
@@ -204,18 +209,41 @@ void stream_receiver::arrived(recv_stream_op& self, lent_buffer& buffer) noexcep
     (here.first_ != nullptr ? here.last_->next : here.first_) = &buffer;
     here.last_ = &buffer;
     ++here.queued_;
+    here.queued_bytes_ += buffer.size;
     here.has_borrowed_ = true;
+    if (here.queued_bytes_ > here.loop_.options().write_block_bytes) [[unlikely]] {
+        here.avoids_lending_ = here.own_was_filled_ = true;
+    }
     here.has_arrived();
 }
 
-void stream_receiver::stop(std::error_code reason) noexcept {
-    stop_waiter(reason);
+void stream_receiver::drop_received() noexcept {
+    drops_input_ = true;
     unread_ = {};
     own_received_ = 0;
     release_current();
     while (first_ != nullptr) {
         loop_.backend().give_back(pop_buffer());
     }
+}
+
+void stream_receiver::discard() noexcept {
+    dismiss_waiter(make_error_code(errc::closed));
+    drop_received();
+    while (can_request() && !has_ended() && loop_.backend().runs_here()) {
+        request_more();
+        drop_received();
+    }
+}
+
+void stream_receiver::interrupt() noexcept {
+    dismiss_waiter(make_error_code(errc::closed));
+    cancel_operation();
+}
+
+void stream_receiver::stop(std::error_code reason) noexcept {
+    stop_waiter(reason);
+    drop_received();
     if (is_settled()) {
         drop_own_buffer();
     } else {

@@ -2,6 +2,9 @@
 //
 // Some drivers lend their own buffers (recv_stream_op in net/op.hpp), and one receive can fill many such buffers. If
 // none can be lent, the stream uses a buffer of its own, which stays small as long as little data arrives.
+//
+// A receive into lent buffers takes as many of them as the socket can fill, and would leave none for other streams. So
+// a stream that receives in bulk uses its own buffer too. Each busy stream then gets one block in each turn.
 #pragma once
 
 #include <phoenix/net/core/arrival_source.hpp>
@@ -38,6 +41,19 @@ public:
     /// last buffer were taken. If no memory is left, the data is lost, and the stream fails with ENOMEM.
     void put_back(std::span<const std::byte> data) noexcept;
 
+    /// Drops the received data, and goes on receiving only to drop more. A waiting reader fails with errc::closed. Must
+    /// be called again after each operation.
+    void discard() noexcept;
+
+    /// Ends the operation in progress, without a loss of data. A waiting reader fails with errc::closed.
+    void interrupt() noexcept;
+
+    /// True if no more data can arrive: the peer has ended its side, or the connection has failed.
+    [[nodiscard]] bool has_ended() const noexcept { return end_ != end_kind::open; }
+
+    /// Throws the error of a failed connection, even if there is unread data.
+    void throw_if_failed() const;
+
     /// Stops receiving. If a reader is waiting, it fails with `reason`.
     void stop(std::error_code reason) noexcept;
 
@@ -57,6 +73,7 @@ private:
     [[nodiscard]] bool next_data();
     [[nodiscard]] lent_buffer& pop_buffer() noexcept;
     void release_current() noexcept;
+    void drop_received() noexcept;
     void note_received(int result) noexcept;
     void note_end(int result) noexcept;
     void use_own_buffer(bool large);
@@ -71,10 +88,13 @@ private:
     lent_buffer* first_ = nullptr;
     lent_buffer* last_ = nullptr;
     std::uint32_t queued_ = 0;
+    std::uint32_t queued_bytes_ = 0;
     // True if the latest `stream_` operation got at least one buffer.
     bool has_borrowed_ = false;
-    // True if that operation got no buffer, and ended because none was free.
-    bool is_starved_ = false;
+    // True if the next receive uses the stream's own buffer, although the driver may have some to lend.
+    bool avoids_lending_ = false;
+    // True after discard() and stop().
+    bool drops_input_ = false;
 
     std::byte* own_buffer_ = nullptr;
     std::uint32_t own_received_ = 0;

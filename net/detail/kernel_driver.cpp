@@ -1,8 +1,11 @@
 #include <phoenix/net/detail/kernel_driver.hpp>
 
 #include <phoenix/net/detail/file_calls.hpp>
+#include <phoenix/net/detail/udp_calls.hpp>
+#include <phoenix/net/error.hpp>
 #include <phoenix/net/socket_options.hpp>
 
+#include <cerrno>
 #include <utility>
 
 #include <unistd.h>
@@ -15,17 +18,24 @@ void kernel_driver::bind(loop& owner) {
 }
 
 handle& kernel_driver::open_stream(const endpoint& peer, const stream_options& options) {
-    owned_fd socket = open_stream_socket(peer.family());
-    apply(socket.get(), options, peer.family());
-    return adopt(std::move(socket), peer.family());
+    return attach(detail::open_stream(peer, options));
 }
 
 handle& kernel_driver::open_listener(const endpoint& local, const listener_options& options) {
-    return adopt(detail::open_listener(local, options), local.family());
+    return attach(detail::open_listener(local, options));
+}
+
+handle& kernel_driver::open_udp(const endpoint& local, const udp_options& options) {
+    return attach(detail::open_udp(local, options));
+}
+
+void kernel_driver::set_membership(handle& socket, const endpoint& group, const std::string& interface,
+                                   bool joins) {
+    detail::set_membership(native_descriptor(socket), group, interface, joins);
 }
 
 void kernel_driver::configure(handle& connection, const stream_options& options) {
-    configure_accepted(native_descriptor(connection), options);
+    apply(native_descriptor(connection), options, local_endpoint(connection).family());
 }
 
 void kernel_driver::release(handle& target, bool reset) noexcept {
@@ -43,12 +53,44 @@ void kernel_driver::release(handle& target, bool reset) noexcept {
     }
 }
 
+int kernel_driver::shutdown_send(handle& connection) noexcept {
+    if (!is_usable()) [[unlikely]] {
+        return -static_cast<int>(errc::loop_after_fork);
+    }
+    return ::shutdown(native_descriptor(connection), SHUT_WR) == 0 ? 0 : -errno;
+}
+
+std::size_t kernel_driver::unacknowledged_bytes(handle& connection) noexcept {
+    return detail::unacknowledged_bytes(native_descriptor(connection));
+}
+
 endpoint kernel_driver::local_endpoint(handle& target) {
     return detail::local_endpoint(native_descriptor(target));
 }
 
 endpoint kernel_driver::peer_endpoint(handle& target) {
     return detail::peer_endpoint(native_descriptor(target));
+}
+
+int kernel_driver::attempt(op& operation) noexcept {
+    const int descriptor = native_descriptor(*operation.target);
+    if (operation.kind == op_kind::recv_from) {
+        return receive_datagrams(descriptor, static_cast<recv_from_op&>(operation));
+    }
+    if (operation.kind == op_kind::send_to) {
+        return send_datagrams(descriptor, static_cast<send_to_op&>(operation));
+    }
+    PHOENIX_ASSERT(operation.kind == op_kind::accept, "this operation cannot be attempted", operation.kind);
+    owned_fd connection(::accept4(descriptor, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
+    if (!connection) {
+        return -errno;
+    }
+    try {
+        static_cast<accept_op&>(operation).accepted = &attach(std::move(connection));
+        return 0;
+    } catch (const std::system_error& refused) {
+        return -refused.code().value();
+    }
 }
 
 bool kernel_driver::submit_to_threads(file_op& operation) noexcept {

@@ -20,8 +20,13 @@ public:
 
     handle& open_stream(const endpoint& peer, const stream_options& options) override;
     handle& open_listener(const endpoint& local, const listener_options& options) override;
+    handle& open_udp(const endpoint& local, const udp_options& options) override;
+    void set_membership(handle& socket, const endpoint& group, const std::string& interface,
+                        bool joins) override;
     void configure(handle& connection, const stream_options& options) override;
     void release(handle& target, bool reset) noexcept override;
+    [[nodiscard]] int shutdown_send(handle& connection) noexcept override;
+    [[nodiscard]] std::size_t unacknowledged_bytes(handle& connection) noexcept override;
     endpoint local_endpoint(handle& target) override;
     endpoint peer_endpoint(handle& target) override;
 
@@ -36,8 +41,6 @@ public:
     void random_bytes(std::span<std::byte> out) override { machine::random_bytes(out); }
 
 protected:
-    virtual handle& adopt(owned_fd socket, address_family family) = 0;
-
     /// Takes over the descriptor of a file that a thread has opened.
     virtual handle& attach_file(int descriptor) = 0;
 
@@ -49,6 +52,9 @@ protected:
         operation.state = op_state::done;
         return true;
     }
+
+    /// Performs an accept_op, recv_from_op or send_to_op without waiting. Returns its result, which may be -EAGAIN.
+    [[nodiscard]] int attempt(op& operation) noexcept;
 
     [[nodiscard]] bool submit_to_resolver(resolve_op& operation) noexcept {
         return resolver_->submit(operation);

@@ -8,7 +8,12 @@
 #include <cerrno>
 #include <string>
 
+#include <fcntl.h>
+#include <linux/sockios.h>
 #include <netinet/tcp.h>
+#include <poll.h>
+#include <sys/epoll.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,10 +21,11 @@ namespace phoenix::net::detail {
 
 namespace {
 
-void set(int fd, int level, int option, int value, const char* name) {
-    if (::setsockopt(fd, level, option, &value, sizeof value) != 0) {
-        throw_error(make_error(errno), fmt::format("setsockopt {} to {}", name, value));
-    }
+/// Returns -1 if the descriptor has no such option.
+int socket_option(int fd, int option) noexcept {
+    int value = 0;
+    socklen_t size = sizeof value;
+    return ::getsockopt(fd, SOL_SOCKET, option, &value, &size) == 0 ? value : -1;
 }
 
 /// Returns the reason why a Unix socket cannot use `path`, or null if the path is free or has only a stale socket.
@@ -31,7 +37,7 @@ const char* why_occupied(const endpoint& where, const char* path) {
     if (!S_ISSOCK(status.st_mode)) {
         return "the path exists and is not a socket: move it away or choose another";
     }
-    const owned_fd probe = open_stream_socket(address_family::local);
+    const owned_fd probe = open_socket(address_family::local);
     if (::connect(probe.get(), where.data(), where.size()) == 0 || errno != ECONNREFUSED) {
         return "another listener uses the socket at the path, or this process may not connect to it";
     }
@@ -65,12 +71,6 @@ endpoint name_of(int fd, int (*call)(int, sockaddr*, socklen_t*), const char* wh
 
 } // namespace
 
-void owned_fd::reset() noexcept {
-    if (fd_ >= 0) {
-        ::close(std::exchange(fd_, -1)); // Linux closes it even if this fails with EINTR
-    }
-}
-
 int native_family(address_family family) noexcept {
     PHOENIX_ASSERT(family != address_family::none, "the endpoint has no address: assign one first", family);
     switch (family) {
@@ -86,37 +86,105 @@ int native_family(address_family family) noexcept {
     return AF_UNSPEC;
 }
 
-owned_fd open_stream_socket(address_family family) {
-    owned_fd fd{::socket(native_family(family), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)};
+owned_fd open_socket(address_family family, int type) {
+    owned_fd fd{::socket(native_family(family), type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)};
     if (!fd) {
         throw_error(make_error(errno), "open a socket");
     }
     return fd;
 }
 
+owned_fd open_stream(const endpoint& peer, const stream_options& options) {
+    owned_fd fd = open_socket(peer.family());
+    apply(fd.get(), options, peer.family());
+    if (options.prepare) {
+        options.prepare(fd.get());
+    }
+    if (!options.source) {
+        return fd;
+    }
+    if (options.source->port() != 0) {
+        // The port's previous connection may be in TIME_WAIT.
+        set_option(fd.get(), SOL_SOCKET, SO_REUSEADDR, 1, "SO_REUSEADDR");
+    } else if (options.source->is_ip()) {
+        // Lets connect() choose the port. bind() would reserve one for this connection alone, whatever its peer, so
+        // that ports would run out early. Some sandboxes lack the option.
+        const int on = 1;
+        static_cast<void>(::setsockopt(fd.get(), IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof on));
+    }
+    bind_to(fd.get(), *options.source);
+    return fd;
+}
+
+void prepare_adopted(int fd, bool listens) {
+    const std::string what = fmt::format("adopt the descriptor {}", fd);
+    const int type = socket_option(fd, SO_TYPE);
+    if (type < 0) {
+        const std::error_code error = make_error(errno);
+        throw_error(error, error == std::errc::not_a_socket ? what + " (readable() takes any kind)" : what);
+    }
+    if (type != SOCK_STREAM) {
+        throw_error(make_error(EPROTOTYPE), what);
+    }
+    if ((socket_option(fd, SO_ACCEPTCONN) == 1) != listens) {
+        throw_error(make_error(EINVAL), what + (listens ? ": expected a socket that listens"
+                                                        : ": expected a connection, found a listener"));
+    }
+    if (::fcntl(fd, F_SETFL, ::fcntl(fd, F_GETFL) | O_NONBLOCK) != 0 ||
+        ::fcntl(fd, F_SETFD, FD_CLOEXEC) != 0) {
+        throw_error(make_error(errno), what);
+    }
+}
+
+owned_fd duplicate(int fd) {
+    owned_fd copy(::fcntl(fd, F_DUPFD_CLOEXEC, 0));
+    if (!copy) {
+        throw_error(make_error(errno), "duplicate a socket");
+    }
+    return copy;
+}
+
+void set_option(int fd, int level, int option, int value, const char* name) {
+    if (::setsockopt(fd, level, option, &value, sizeof value) != 0) {
+        throw_error(make_error(errno), fmt::format("setsockopt {} to {}", name, value));
+    }
+}
+
+void bind_to(int fd, const endpoint& local) {
+    if (::bind(fd, local.data(), local.size()) != 0) {
+        const std::error_code error = make_error(errno);
+        throw_error(error, "bind " + local.to_string() + hint_at_interface(local, error));
+    }
+}
+
+void set_buffer_sizes(int fd, std::size_t receive_bytes, std::size_t send_bytes) {
+    if (receive_bytes != 0) {
+        set_option(fd, SOL_SOCKET, SO_RCVBUF, static_cast<int>(receive_bytes), "SO_RCVBUF");
+    }
+    if (send_bytes != 0) {
+        set_option(fd, SOL_SOCKET, SO_SNDBUF, static_cast<int>(send_bytes), "SO_SNDBUF");
+    }
+}
+
 void apply(int fd, const stream_options& options, address_family family) {
-    if (options.receive_buffer_bytes != 0) {
-        set(fd, SOL_SOCKET, SO_RCVBUF, static_cast<int>(options.receive_buffer_bytes), "SO_RCVBUF");
-    }
-    if (options.send_buffer_bytes != 0) {
-        set(fd, SOL_SOCKET, SO_SNDBUF, static_cast<int>(options.send_buffer_bytes), "SO_SNDBUF");
-    }
+    set_buffer_sizes(fd, options.receive_buffer_bytes, options.send_buffer_bytes);
     if (family != address_family::v4 && family != address_family::v6) {
         return;
     }
     if (options.nodelay) {
-        set(fd, IPPROTO_TCP, TCP_NODELAY, 1, "TCP_NODELAY");
+        set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1, "TCP_NODELAY");
     }
     if (options.keepalive) {
-        set(fd, IPPROTO_TCP, TCP_KEEPIDLE, static_cast<int>(options.keepalive->idle.count()), "TCP_KEEPIDLE");
-        set(fd, IPPROTO_TCP, TCP_KEEPINTVL, static_cast<int>(options.keepalive->interval.count()),
-            "TCP_KEEPINTVL");
-        set(fd, IPPROTO_TCP, TCP_KEEPCNT, options.keepalive->count, "TCP_KEEPCNT");
-        set(fd, SOL_SOCKET, SO_KEEPALIVE, 1, "SO_KEEPALIVE");
+        set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, static_cast<int>(options.keepalive->idle.count()),
+                   "TCP_KEEPIDLE");
+        set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, static_cast<int>(options.keepalive->interval.count()),
+                   "TCP_KEEPINTVL");
+        set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, options.keepalive->count, "TCP_KEEPCNT");
+        set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1, "SO_KEEPALIVE");
     }
     if (options.user_timeout.count() != 0) {
-        set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(options.user_timeout.count()),
-            "TCP_USER_TIMEOUT");
+        set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(options.user_timeout.count()),
+                   "TCP_USER_TIMEOUT");
     }
 }
 
@@ -125,40 +193,48 @@ bool accepted_needs_apply(const stream_options& options, address_family family) 
            (options.receive_buffer_bytes != 0 || options.send_buffer_bytes != 0);
 }
 
-void configure_accepted(int fd, const stream_options& options) {
-    // TCP sockets inherit all options. Skip local_endpoint(), a system call, unless a Unix socket would lack some.
-    if (accepted_needs_apply(options, address_family::local)) {
-        const address_family family = local_endpoint(fd).family();
-        if (accepted_needs_apply(options, family)) {
-            apply(fd, options, family);
-        }
-    }
-}
-
 void reset_on_close(int fd) noexcept {
     const linger at_once{.l_onoff = 1, .l_linger = 0};
     static_cast<void>(::setsockopt(fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once));
 }
 
-void stop_listening(int fd) noexcept {
-    static_cast<void>(::shutdown(fd, SHUT_RDWR));
+std::size_t unacknowledged_bytes(int fd) noexcept {
+    int bytes = 0;
+    if (::ioctl(fd, SIOCOUTQ, &bytes) != 0 || bytes <= 0) {
+        return 0;
+    }
+    // A Unix socket counts what its peer has not read. But that data is in the peer's queue already.
+    return socket_option(fd, SO_DOMAIN) == AF_UNIX ? 0 : static_cast<std::size_t>(bytes);
+}
+
+owned_fd open_watcher(int fd, short events) noexcept {
+    static_assert(POLLIN == int{EPOLLIN} && POLLOUT == int{EPOLLOUT});
+    owned_fd watcher(::epoll_create1(EPOLL_CLOEXEC));
+    epoll_event wanted{.events = static_cast<std::uint32_t>(events), .data = {}};
+    if (watcher && ::epoll_ctl(watcher.get(), EPOLL_CTL_ADD, fd, &wanted) != 0) {
+        watcher.reset(); // succeeds, and so leaves errno as it is
+    }
+    return watcher;
 }
 
 owned_fd open_listener(const endpoint& where, const listener_options& options) {
     options.validate();
-    owned_fd fd = open_stream_socket(where.family());
-    if (where.is_tcp()) {
+    owned_fd fd = open_socket(where.family());
+    if (where.is_ip()) {
         if (options.reuse_address) {
-            set(fd.get(), SOL_SOCKET, SO_REUSEADDR, 1, "SO_REUSEADDR");
+            set_option(fd.get(), SOL_SOCKET, SO_REUSEADDR, 1, "SO_REUSEADDR");
         }
         if (options.reuse_port) {
-            set(fd.get(), SOL_SOCKET, SO_REUSEPORT, 1, "SO_REUSEPORT");
+            set_option(fd.get(), SOL_SOCKET, SO_REUSEPORT, 1, "SO_REUSEPORT");
         }
     }
     if (where.family() == address_family::v6) {
-        set(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, options.v6_only ? 1 : 0, "IPV6_V6ONLY");
+        set_option(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, options.v6_only ? 1 : 0, "IPV6_V6ONLY");
     }
     apply(fd.get(), options.accepted, where.family());
+    if (options.prepare) {
+        options.prepare(fd.get());
+    }
 
     int bound = ::bind(fd.get(), where.data(), where.size());
     if (bound != 0 && errno == EADDRINUSE && where.is_unix() && !where.is_abstract()) {
@@ -212,13 +288,6 @@ std::error_code socket_error(int fd) noexcept {
         return make_error(errno);
     }
     return make_error(value);
-}
-
-std::error_code shutdown(int fd, shutdown_side side) noexcept {
-    const int direction = side == shutdown_side::receive ? SHUT_RD
-                          : side == shutdown_side::send  ? SHUT_WR
-                                                         : SHUT_RDWR;
-    return make_error(::shutdown(fd, direction) == 0 ? 0 : errno);
 }
 
 } // namespace phoenix::net::detail

@@ -1,57 +1,44 @@
 // Socket calls that never wait for a peer: open, bind, listen, options and names.
 //
-//   detail::owned_fd fd = detail::open_listener(where, options);
+//   owned_fd fd = detail::open_listener(where, options);
 //   const endpoint bound = detail::local_endpoint(fd.get());
-//   driver.attach(fd.release());
+//   driver.attach(std::move(fd));
 //
 // Sockets are nonblocking and close-on-exec. Functions that are not noexcept throw std::system_error, which
 // names the failed action. Thread-safe.
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/owned_fd.hpp>
 #include <phoenix/net/socket_options.hpp>
 
+#include <cstddef>
 #include <string>
 #include <system_error>
-#include <utility>
 
 namespace phoenix::net::detail {
-
-class owned_fd {
-public:
-    owned_fd() noexcept = default;
-
-    explicit owned_fd(int fd) noexcept : fd_(fd) {}
-
-    owned_fd(owned_fd&& other) noexcept : fd_(other.release()) {}
-
-    owned_fd& operator=(owned_fd&& other) noexcept {
-        if (this != &other) {
-            reset();
-            fd_ = other.release();
-        }
-        return *this;
-    }
-
-    ~owned_fd() { reset(); }
-
-    /// -1 if empty.
-    [[nodiscard]] int get() const noexcept { return fd_; }
-
-    explicit operator bool() const noexcept { return fd_ >= 0; }
-
-    [[nodiscard]] int release() noexcept { return std::exchange(fd_, -1); }
-
-    void reset() noexcept;
-
-private:
-    int fd_ = -1;
-};
 
 /// Precondition: `family` is not `none`.
 [[nodiscard]] int native_family(address_family family) noexcept;
 
-[[nodiscard]] owned_fd open_stream_socket(address_family family);
+/// `type` is SOCK_STREAM or SOCK_DGRAM.
+[[nodiscard]] owned_fd open_socket(address_family family, int type = SOCK_STREAM);
+
+/// Opens a socket that is ready to connect to `peer`: it has the options, and is bound to their source address.
+[[nodiscard]] owned_fd open_stream(const endpoint& peer, const stream_options& options);
+
+/// Checks that a socket from outside is a stream socket of the expected kind. Makes it nonblocking and close-on-exec.
+void prepare_adopted(int fd, bool listens);
+
+[[nodiscard]] owned_fd duplicate(int fd);
+
+void bind_to(int fd, const endpoint& local);
+
+/// A size of 0 leaves the buffer as it is.
+void set_buffer_sizes(int fd, std::size_t receive_bytes, std::size_t send_bytes);
+
+/// `name` is the name of the option, for the error.
+void set_option(int fd, int level, int option, int value, const char* name);
 
 /// Applies `options`, which must be valid. Buffer sizes take full effect only if they are set before connect or listen.
 void apply(int fd, const stream_options& options, address_family family);
@@ -60,15 +47,15 @@ void apply(int fd, const stream_options& options, address_family family);
 /// the listener. TCP sockets inherit all these options. Unix sockets do not inherit buffer sizes.
 [[nodiscard]] bool accepted_needs_apply(const stream_options& options, address_family family) noexcept;
 
-/// Sets the options that an accepted socket has not inherited.
-void configure_accepted(int fd, const stream_options& options);
-
 /// Makes close() drop unsent data and reset the connection.
 void reset_on_close(int fd) noexcept;
 
-/// Makes a listener refuse connections, even if operations keep the socket open. Another listener can then use the same
-/// TCP port, provided that both listeners have the option `reuse_address`.
-void stop_listening(int fd) noexcept;
+/// See driver::unacknowledged_bytes().
+[[nodiscard]] std::size_t unacknowledged_bytes(int fd) noexcept;
+
+/// Opens an epoll instance that is readable while `fd` has one of the `events` (POLLIN, POLLOUT). It does not keep
+/// `fd` open. On failure, returns an empty object and sets errno.
+[[nodiscard]] owned_fd open_watcher(int fd, short events) noexcept;
 
 /// Opens a socket, applies the options (including `options.accepted`), binds it and listens. If the path of a Unix
 /// socket exists, this function connects to the path to find out if the socket is stale. If a server is listening
@@ -89,9 +76,5 @@ void stop_listening(int fd) noexcept;
 
 /// Returns and clears the socket's pending error, such as the result of a nonblocking connect.
 [[nodiscard]] std::error_code socket_error(int fd) noexcept;
-
-enum class shutdown_side { receive, send, both };
-/// Returns ENOTCONN if the peer has reset the connection. Most callers can ignore this error.
-[[nodiscard]] std::error_code shutdown(int fd, shutdown_side side) noexcept;
 
 } // namespace phoenix::net::detail

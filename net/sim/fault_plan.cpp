@@ -90,6 +90,8 @@ fault_plan fault_plan::drawn_from(std::uint64_t seed, nanoseconds length) {
     drawn.buggify_sites = static_cast<std::uint32_t>(random.below(500'000));
     drawn.buggify_rate = static_cast<std::uint32_t>(random.below(100'000));
     drawn.resolve_error_rate = static_cast<std::uint32_t>(random.below(200'000));
+    drawn.datagram_loss_rate = static_cast<std::uint32_t>(random.below(200'000));
+    drawn.datagram_repeat_rate = static_cast<std::uint32_t>(random.below(100'000));
     return drawn;
 }
 
@@ -102,6 +104,8 @@ void fault_plan::validate() const {
     constexpr std::uint64_t all = 1'000'000;
     detail::require_option_in_range(owner, "clock_drift", clock_drift, 0, all / 10);
     detail::require_option_in_range(owner, "resolve_error_rate", resolve_error_rate, 0, all);
+    detail::require_option_in_range(owner, "datagram_loss_rate", datagram_loss_rate, 0, all);
+    detail::require_option_in_range(owner, "datagram_repeat_rate", datagram_repeat_rate, 0, all);
     detail::require_option_in_range(owner, "buggify_sites", buggify_sites, 0, all);
     detail::require_option_in_range(owner, "buggify_rate", buggify_rate, 0, all);
 }

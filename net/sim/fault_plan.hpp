@@ -59,6 +59,11 @@ struct fault_plan {
     /// Probability that the lookup of a host name fails temporarily (EAI_AGAIN), in millionths.
     std::uint32_t resolve_error_rate = 0;
 
+    /// Probabilities that a UDP datagram between two machines is lost, or arrives twice, in millionths. Each datagram has
+    /// a delay of its own, so plan::jitter and plan::tail reorder them. A cut or clogged link loses them.
+    std::uint32_t datagram_loss_rate = 0;
+    std::uint32_t datagram_repeat_rate = 0;
+
     /// Probability that a call site of loop::buggify() is enabled, in millionths. Only at an enabled site can buggify()
     /// return true and make the program take a rare path.
     std::uint32_t buggify_sites = 0;

@@ -58,7 +58,8 @@ std::string details_of(const journal_entry& entry) {
     case happening::sent:
     case happening::arrived:
     case happening::lost:
-        return fmt::format("message {}, {} bytes, {}{}", number, entry.bytes, connection_of(entry.connection),
+        return fmt::format("message {}, {} bytes, {}{}", number, entry.bytes,
+                           entry.connection == 0 ? "UDP" : connection_of(entry.connection),
                            entry.what == happening::sent ? "" : ", after " + in_milliseconds(entry.duration));
     case happening::file:
         return text + ", after " + in_milliseconds(entry.duration);

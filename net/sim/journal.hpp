@@ -73,7 +73,7 @@ struct journal_entry {
     node_number peer = 0;
     std::uint64_t number = 0;
     std::uint64_t bytes = 0;
-    /// The connection of a message.
+    /// The connection of a message; 0 for a datagram.
     std::uint64_t connection = 0;
     nanoseconds duration{0};
     /// Valid only during the call of the journal_sink. May contain any bytes, line breaks included.

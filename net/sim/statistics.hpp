@@ -24,11 +24,13 @@ struct statistics {
     std::uint64_t slow_readers = 0;
     std::uint64_t clock_jumps = 0;
     std::uint64_t resolve_errors = 0;
+    std::uint64_t lost_datagrams = 0;
+    std::uint64_t repeated_datagrams = 0;
     std::uint64_t buggified = 0;
 
     [[nodiscard]] std::uint64_t faults() const noexcept {
         return cuts + clogs + resets + silences + kills + power_losses + pauses + slow_readers + clock_jumps +
-               resolve_errors;
+               resolve_errors + lost_datagrams + repeated_datagrams;
     }
 };
 

@@ -13,9 +13,6 @@ void tls_options::validate() const {
         detail::refuse_option(owner, "handshake_timeout", fmt::format("{} ms", handshake_timeout.count()),
                               "1 ms to 1 h");
     }
-    if (linger < 0ms || linger > 1h) {
-        detail::refuse_option(owner, "linger", fmt::format("{} ms", linger.count()), "0 to 1 h");
-    }
     detail::require_option_in_range(owner, "records_per_key", records_per_key, 32, std::uint64_t{1} << 24);
     detail::require_option_in_range(owner, "protocols.size()", protocols.size(), 0, 64);
     for (const std::string& each : protocols) {

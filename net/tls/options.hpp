@@ -32,8 +32,6 @@ struct tls_options {
     bool resumes_sessions = true;
     /// 1 ms to 1 h.
     std::chrono::milliseconds handshake_timeout{10'000};
-    /// How long a stream that is closed waits for the peer to close its side; 0 to 1 h. See tls_stream::close().
-    std::chrono::milliseconds linger{5'000};
     /// With TLS 1.3, the key for sending is replaced after this many records; 32 to 2^24. RFC 8446, section 5.5, limits
     /// an AES-GCM key to 2^24.5 records.
     std::uint32_t records_per_key = std::uint32_t{1} << 23;

@@ -9,7 +9,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <new>
 #include <system_error>
 
 namespace phoenix::net {
@@ -21,10 +20,6 @@ using shared_connection = std::shared_ptr<tls_connection>;
 
 /// The largest remainder of a cancelled write that is still queued, as in `stream`.
 constexpr std::size_t cancelled_bytes_max = std::size_t{16} << 20;
-
-/// Limits on the sockets of one context that linger in the background. Refused peers cannot use up the higher limit.
-constexpr std::size_t lingering_max = 256;
-constexpr std::size_t lingering_refused_max = 32;
 
 tls_connection& opened(tls_connection* connection) {
     if (connection == nullptr || !connection->socket.is_open()) {
@@ -160,74 +155,15 @@ tls_connection& opened(const shared_connection& connection) {
 
 // --- Closing.
 
-[[nodiscard]] task<> discard_input(stream* from) {
-    co_await from->shutdown_send();
-    for (;;) {
-        const std::span<const std::byte> bytes = co_await from->read_some();
-        if (bytes.empty()) {
-            co_return;
-        }
-    }
-}
-
-/// Keeps the socket open until the peer closes its side. Errors only end the wait.
-[[nodiscard]] task<> linger(stream socket, nanoseconds timeout) {
-    try {
-        co_await with_deadline(discard_input(&socket), timeout);
-    } catch (const std::system_error& e) {
-        if (is_canceled(e.code())) {
-            throw;
-        }
-    }
-}
-
-/// Counts a socket in tls_setup::lingering.
-class lingering_socket {
-public:
-    explicit lingering_socket(std::shared_ptr<detail::tls_setup> setup) noexcept : setup_(std::move(setup)) {
-        ++setup_->lingering;
-    }
-
-    lingering_socket(lingering_socket&&) noexcept = default;
-
-    ~lingering_socket() {
-        if (setup_) {
-            --setup_->lingering;
-        }
-    }
-
-private:
-    std::shared_ptr<detail::tls_setup> setup_;
-};
-
-[[nodiscard]] task<> linger_in_background(stream socket, nanoseconds timeout,
-                                          [[maybe_unused]] lingering_socket counted) {
-    co_await linger(std::move(socket), timeout);
-}
-
 void close_in_background(const shared_connection& gone) noexcept {
     if (gone == nullptr || !gone->socket.is_open()) {
         return;
     }
-    loop& owner = gone->socket.owner();
-    if (!owner.backend().is_usable()) {
-        // In a forked child, the connection belongs to the parent.
-        const stream released = std::move(gone->socket);
-        return;
+    // In a forked child, the connection belongs to the parent.
+    if (gone->socket.owner().backend().is_usable()) {
+        gone->end_output();
     }
-    gone->end_output();
-    const std::shared_ptr<detail::tls_setup>& setup = gone->engine.setup();
-    const bool lingers =
-        gone->needs_linger() &&
-        setup->lingering < (gone->engine.has_failed() ? lingering_refused_max : lingering_max);
-    stream socket = gone->take_socket();
-    try {
-        if (lingers) {
-            owner.spawn(
-                linger_in_background(std::move(socket), setup->options().linger, lingering_socket(setup)));
-        }
-    } catch (const std::bad_alloc&) { // NOLINT(bugprone-empty-catch): the socket is closed without lingering
-    }
+    const stream closed = std::move(gone->socket);
 }
 
 } // namespace
@@ -355,11 +291,7 @@ task<> tls_stream::close() {
         close_in_background(closing);
         throw;
     }
-    const bool lingers = opened(closing).needs_linger();
-    stream socket = closing->take_socket();
-    if (lingers) {
-        co_await linger(std::move(socket), closing->engine.options().linger);
-    }
+    const stream closed = std::move(opened(closing).socket);
 }
 
 bool tls_stream::is_open() const noexcept {

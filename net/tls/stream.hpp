@@ -52,7 +52,8 @@ public:
     tls_stream(tls_stream&& other) noexcept = default;
     tls_stream& operator=(tls_stream&& other) noexcept;
 
-    /// Does the work of close() in the background, but lingers only while the loop runs, and for at most 256 streams of a context. The peer sees a clean end, so call reset() first if the data is incomplete.
+    /// Does the work of close() in the background. The peer sees a clean end, so call reset() first if the data is
+    /// incomplete.
     ~tls_stream();
 
     [[nodiscard]] bool is_open() const noexcept;
@@ -89,8 +90,7 @@ public:
     /// Sends close_notify. Even a cancelled call may have ended the sending side.
     [[nodiscard]] task<> shutdown_send();
 
-    /// Sends close_notify, and then discards the peer's data until the peer closes its side, or for tls_options::linger.
-    /// Otherwise, a session ticket could arrive unread, and make the kernel drop data that it has not sent yet.
+    /// Sends close_notify, and then closes the stream below, as stream::close() does.
     [[nodiscard]] task<> close();
 
     void reset() noexcept;

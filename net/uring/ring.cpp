@@ -24,6 +24,11 @@ constexpr std::uint32_t completions_per_entry = 8;
 constexpr std::uint32_t needed_features =
     IORING_FEAT_NODROP | IORING_FEAT_EXT_ARG | IORING_FEAT_CQE_SKIP | IORING_FEAT_SUBMIT_STABLE;
 
+// IORING_FEAT_NO_IOWAIT and IORING_ENTER_NO_IOWAIT of Linux 6.15. Without the flag, the kernel counts a wait with
+// pending operations as I/O wait, so that monitoring takes an idle loop for a stalled disk.
+constexpr std::uint32_t feature_no_iowait = 1U << 17;
+constexpr unsigned enter_no_iowait = 1U << 7;
+
 constexpr std::size_t huge_page_bytes = std::size_t{2} << 20;
 /// The number of receive buffers that the kernel is given initially.
 constexpr std::uint32_t first_buffers = 16;
@@ -94,6 +99,9 @@ ring::ring(std::uint32_t entries) {
         ::io_uring_queue_exit(&ring_);
         refuse(EINVAL, "io_uring_setup");
     }
+    if ((parameters.features & feature_no_iowait) != 0) {
+        wait_flags_ |= enter_no_iowait;
+    }
     unregistered_ = ring_;
 }
 
@@ -127,7 +135,21 @@ void ring::enable() {
     enabled_ = true;
     thread_ = ::gettid();
     // Saves the kernel a descriptor lookup in each call. A failure is harmless.
-    static_cast<void>(::io_uring_register_ring_fd(&ring_));
+    if (::io_uring_register_ring_fd(&ring_) == 1) {
+        wait_flags_ |= IORING_ENTER_REGISTERED_RING;
+    }
+}
+
+int ring::submit_and_wait(const __kernel_timespec* timeout) noexcept {
+    // Publishes the prepared entries. liburing does that only inside its own calls of io_uring_enter.
+    io_uring_sq& queue = ring_.sq;
+    queue.sqe_head = queue.sqe_tail;
+    io_uring_smp_store_release(queue.ktail, queue.sqe_tail);
+    io_uring_getevents_arg limits{};
+    limits.ts = reinterpret_cast<std::uintptr_t>(timeout);
+    // The function that liburing offers for this call takes the pointer as a signal mask.
+    return ::io_uring_enter2(static_cast<unsigned>(ring_.enter_ring_fd), ::io_uring_sq_ready(&ring_), 1,
+                             wait_flags_, reinterpret_cast<sigset_t*>(&limits), sizeof limits);
 }
 
 buffer_ring::buffer_ring(ring& owner, std::uint32_t count, std::uint32_t bytes_each)

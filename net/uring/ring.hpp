@@ -37,6 +37,10 @@ public:
     /// True on any thread before enable() is called. Afterwards, true only on the thread that called enable().
     [[nodiscard]] bool runs_here() const noexcept;
 
+    /// Submits the prepared entries, and waits for a completion or for `timeout`, unless that is null. Returns the
+    /// result of io_uring_enter. Unlike liburing's waits, this one does not count as waiting for a disk.
+    [[nodiscard]] int submit_and_wait(const __kernel_timespec* timeout) noexcept;
+
     /// Closes the ring. May be called on any thread, even while socket operations are in flight. Afterwards, the kernel
     /// no longer uses the memory of these operations, but may keep their sockets and the ring open until the thread
     /// that called enable() ends.
@@ -51,6 +55,7 @@ private:
     /// ring's own thread; elsewhere, it may belong to another ring.
     io_uring unregistered_{};
     fork_mark mark_;
+    unsigned wait_flags_ = IORING_ENTER_GETEVENTS | IORING_ENTER_EXT_ARG;
     bool enabled_ = false;
     bool given_up_ = false;
     int thread_ = 0;

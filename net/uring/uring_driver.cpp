@@ -17,7 +17,6 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <sys/types.h>
@@ -37,25 +36,13 @@ class uring_handle final : public handle, public detail::pooled {
 public:
     explicit uring_handle(int descriptor) noexcept : descriptor(descriptor) {}
 
-    const int descriptor;
-    /// Only for listeners: an epoll instance that contains the socket. The ring polls it instead of the socket. An
+    /// -1 after unbind().
+    int descriptor;
+    /// Only for listeners and UDP: an epoll instance that contains the socket. The ring polls it instead of the socket. An
     /// operation keeps its file open, and the kernel cancels the operations of a dead process only some 10 ms later. A
     /// restarted program would find its address in use. An epoll instance does not keep its members open.
-    detail::owned_fd watcher;
+    owned_fd watcher;
 };
-
-/// Creates the watcher of a listener, unless it has one. Returns 0, or a negated errno.
-[[nodiscard]] int watch(uring_handle& listener) noexcept {
-    if (!listener.watcher) {
-        detail::owned_fd watcher(::epoll_create1(EPOLL_CLOEXEC));
-        epoll_event readable{.events = EPOLLIN, .data = {}};
-        if (!watcher || ::epoll_ctl(watcher.get(), EPOLL_CTL_ADD, listener.descriptor, &readable) != 0) {
-            return -errno;
-        }
-        listener.watcher = std::move(watcher);
-    }
-    return 0;
-}
 
 int descriptor_of(const op& operation) noexcept {
     return static_cast<const uring_handle&>(*operation.target).descriptor;
@@ -168,7 +155,11 @@ public:
         return all;
     }
 
-    handle& attach(int descriptor) override { return *new uring_handle(descriptor); }
+    handle& attach(owned_fd socket) override {
+        handle& attached = *new uring_handle(socket.get());
+        static_cast<void>(socket.release());
+        return attached;
+    }
 
     void release(handle& target, bool reset) noexcept override {
         if (!is_usable()) [[unlikely]] {
@@ -178,8 +169,8 @@ public:
         kernel_driver::release(target, reset);
     }
 
-    void stop_listening(handle& target) noexcept override {
-        detail::stop_listening(native_descriptor(target));
+    void unbind(handle& target) noexcept override {
+        ::close(std::exchange(static_cast<uring_handle&>(target).descriptor, -1));
     }
 
     [[nodiscard]] int native_descriptor(handle& target) const noexcept override {
@@ -211,18 +202,12 @@ public:
     }
 
 private:
-    handle& adopt(detail::owned_fd socket, address_family) override {
-        handle& adopted = attach(socket.get());
-        static_cast<void>(socket.release());
-        return adopted;
-    }
-
-    handle& attach_file(int descriptor) override { return attach(descriptor); }
+    handle& attach_file(int descriptor) override { return *new uring_handle(descriptor); }
 
     void close(handle& target) noexcept override;
 
-    [[nodiscard]] bool submit_accept(accept_op& operation) noexcept;
-    [[nodiscard]] int try_accept(accept_op& operation) noexcept;
+    [[nodiscard]] bool submit_when_readable(op& operation) noexcept;
+    [[nodiscard]] bool submit_poll(op& operation, int descriptor, short events) noexcept;
     [[nodiscard]] bool submit_file(file_op& operation) noexcept;
     void start(op& operation, io_uring_sqe& entry) noexcept;
     [[nodiscard]] io_uring_sqe& next_entry() noexcept;
@@ -252,7 +237,7 @@ private:
 
     ring ring_;
     detail::buffer_ring buffers_;
-    detail::owned_fd wake_;
+    owned_fd wake_;
     bool wake_is_armed_ = false;
     const std::uint32_t buffer_bytes_;
     std::vector<lent_buffer> lent_;
@@ -297,18 +282,24 @@ bool uring_driver::submit(op& operation) noexcept {
     if (is_file_kind(operation.kind)) {
         return submit_file(static_cast<file_op&>(operation));
     }
-    if (operation.kind == op_kind::accept) {
-        return submit_accept(static_cast<accept_op&>(operation));
+    switch (operation.kind) {
+    case op_kind::accept:
+    case op_kind::recv_from:
+        return submit_when_readable(operation);
+    case op_kind::send_to:
+        return done_inline(operation, attempt(operation));
+    case op_kind::poll: {
+        const auto& polling = static_cast<poll_op&>(operation);
+        return submit_poll(operation, polling.descriptor, polling.events);
+    }
+    default:
+        break;
     }
     const int descriptor = descriptor_of(operation);
-    if (operation.kind == op_kind::shutdown) {
-        // Calls shutdown() directly: io_uring would run it on a worker thread, racing with later operations.
-        return done_inline(operation, ::shutdown(descriptor, SHUT_WR) == 0 ? 0 : -errno);
-    }
     io_uring_sqe& entry = next_entry();
     switch (operation.kind) {
     case op_kind::recv: {
-        // A stream uses a buffer of its own only if none could be lent.
+        // A stream uses a buffer of its own if none could be lent, or if it receives in bulk.
         buffers_.note_demand(operation.target);
         auto& receiving = static_cast<recv_op&>(operation);
         ::io_uring_prep_recv(&entry, descriptor, receiving.buffer.data(), receiving.buffer.size(), 0);
@@ -358,28 +349,23 @@ void uring_driver::start(op& operation, io_uring_sqe& entry) noexcept {
     operation_begins(operation.target);
 }
 
-bool uring_driver::submit_accept(accept_op& operation) noexcept {
-    if (const int result = try_accept(operation); result != -EAGAIN) {
+bool uring_driver::submit_when_readable(op& operation) noexcept {
+    if (const int result = attempt(operation); result != -EAGAIN) {
         return done_inline(operation, result);
     }
-    auto& listener = static_cast<uring_handle&>(*operation.target);
-    if (const int result = watch(listener); result != 0) {
-        return done_inline(operation, result);
+    auto& socket = static_cast<uring_handle&>(*operation.target);
+    if (!socket.watcher) {
+        socket.watcher = detail::open_watcher(socket.descriptor, POLLIN);
     }
-    io_uring_sqe& entry = next_entry();
-    ::io_uring_prep_poll_add(&entry, listener.watcher.get(), POLLIN);
-    start(operation, entry);
-    return false;
+    return socket.watcher ? submit_poll(operation, socket.watcher.get(), POLLIN)
+                          : done_inline(operation, -errno);
 }
 
-int uring_driver::try_accept(accept_op& operation) noexcept {
-    const int connection =
-        ::accept4(descriptor_of(operation), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
-    if (connection < 0) {
-        return -errno;
-    }
-    operation.accepted = &attach(connection);
-    return 0;
+bool uring_driver::submit_poll(op& operation, int descriptor, short events) noexcept {
+    io_uring_sqe& entry = next_entry();
+    ::io_uring_prep_poll_add(&entry, descriptor, static_cast<unsigned>(events));
+    start(operation, entry);
+    return false;
 }
 
 bool uring_driver::submit_file(file_op& operation) noexcept {
@@ -435,11 +421,9 @@ void uring_driver::submit_late_cancels() noexcept {
 }
 
 void uring_driver::close(handle& target) noexcept {
-    const int descriptor = native_descriptor(target);
-    if (ring_.is_lost() || !loop_->on_own_thread()) {
-        ::close(descriptor);
-    } else {
-        to_close_.push_back(descriptor);
+    owned_fd closed(native_descriptor(target));
+    if (closed && !ring_.is_lost() && loop_->on_own_thread()) {
+        to_close_.push_back(closed.release());
     }
     delete &static_cast<uring_handle&>(target);
 }
@@ -535,7 +519,7 @@ void uring_driver::check_entered(int result) noexcept {
 void uring_driver::enter(monotonic_time deadline) noexcept {
     io_uring& native = ring_.native();
     if (deadline == no_deadline) {
-        check_entered(::io_uring_submit_and_wait(&native, 1));
+        check_entered(ring_.submit_and_wait(nullptr));
         return;
     }
     nanoseconds left = time_left(deadline);
@@ -550,9 +534,8 @@ void uring_driver::enter(monotonic_time deadline) noexcept {
         left = time_left(deadline);
     }
     const auto seconds = std::chrono::floor<std::chrono::seconds>(left);
-    __kernel_timespec timeout{.tv_sec = seconds.count(), .tv_nsec = (left - seconds).count()};
-    io_uring_cqe* first = nullptr;
-    check_entered(::io_uring_submit_and_wait_timeout(&native, &first, 1, &timeout, nullptr));
+    const __kernel_timespec timeout{.tv_sec = seconds.count(), .tv_nsec = (left - seconds).count()};
+    check_entered(ring_.submit_and_wait(&timeout));
     has_timed_out_ = ::io_uring_cq_ready(&native) == 0;
 }
 
@@ -602,11 +585,12 @@ void uring_driver::handle_completion(const io_uring_cqe& entry) noexcept {
         sent(static_cast<send_op&>(operation), entry.res);
         break;
     case op_kind::accept:
-        complete(operation, entry.res < 0 ? entry.res : try_accept(static_cast<accept_op&>(operation)));
+    case op_kind::recv_from:
+        complete(operation, entry.res < 0 ? entry.res : attempt(operation));
         break;
     case op_kind::open_file:
         if (entry.res >= 0) {
-            static_cast<open_file_op&>(operation).opened = &attach(entry.res);
+            static_cast<open_file_op&>(operation).opened = &attach_file(entry.res);
         }
         [[fallthrough]];
     default:

@@ -24,7 +24,7 @@ std::vector<net::endpoint> session_acceptor::local_endpoints() const {
 }
 
 bool session_acceptor::is_local(const net::endpoint& source, const net::endpoint& target) const {
-    if (!target.is_tcp()) {
+    if (!target.is_ip()) {
         return true;
     }
     // For a target on the same machine, the kernel chooses that address or the loopback address as the source.

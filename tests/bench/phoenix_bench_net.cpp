@@ -156,7 +156,7 @@ void run_contest(bench_run* run, const void* context) {
     std::vector<stream> streams;
     streams.reserve(descriptors.size());
     for (const int descriptor : descriptors) {
-        streams.emplace_back(here, here.backend().attach(descriptor), stream_options());
+        streams.push_back(stream::adopt(here, {owned_fd(descriptor)}));
     }
     bench_start(run);
     if (run->options.role == bench_server) {

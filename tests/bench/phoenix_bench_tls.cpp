@@ -402,9 +402,8 @@ net::task<> send_over_stream(const side* own, net::stream socket) {
 
 template <net::task<> (*Run)(const side*, net::stream)>
 void on_loop(const side& own) {
-    checked(::fcntl(own.socket, F_SETFL, O_NONBLOCK), "fcntl");
     net::loop loop;
-    loop.run(Run(&own, net::stream(loop, loop.backend().attach(own.socket), {})));
+    loop.run(Run(&own, net::stream::adopt(loop, {net::owned_fd(own.socket)})));
 }
 
 struct variant {

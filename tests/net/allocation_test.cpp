@@ -212,7 +212,8 @@ task<> count_allocations(work steady, std::size_t& count, std::string& where) {
     loop& here = co_await this_loop();
     stream_pair ends(here);
     co_await steady(ends, steady_count / 10);
-    co_await steady(ends, steady_count / 10);
+    // Enough small writes to fill both the kernel's buffer and the stream's queue.
+    co_await steady(ends, steady_count / 4);
     allocation_count taken;
     co_await steady(ends, steady_count);
     count = taken.stop();

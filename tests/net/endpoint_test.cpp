@@ -81,7 +81,7 @@ BOOST_AUTO_TEST_CASE(the_scope_of_a_v6_address_may_be_an_interface_name) {
     BOOST_TEST(endpoint::parse("[fe80::1%lo]:80").scope() == index);
     BOOST_TEST(endpoint::parse("[fe80::1%lo]:80").to_string() ==
                "[fe80::1%" + std::to_string(index) + "]:80");
-    BOOST_TEST(endpoint::tcp_v6("fe80::1%lo", 80).scope() == index);
+    BOOST_TEST(endpoint::ipv6("fe80::1%lo", 80).scope() == index);
 }
 
 BOOST_AUTO_TEST_CASE(invalid_text_is_refused) {
@@ -176,37 +176,37 @@ BOOST_AUTO_TEST_CASE(abstract_names_may_hold_any_byte) {
 }
 
 BOOST_AUTO_TEST_CASE(factories_and_parse_return_equal_endpoints) {
-    BOOST_TEST(endpoint::tcp_v4({10, 1, 2, 3}, 65535) == endpoint::parse("10.1.2.3:65535"));
-    BOOST_TEST(endpoint::tcp_v4("10.1.2.3", 5) == endpoint::parse("10.1.2.3:5"));
-    BOOST_TEST(endpoint::tcp_v6({0xfe, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1}, 80, 7) ==
+    BOOST_TEST(endpoint::ipv4({10, 1, 2, 3}, 65535) == endpoint::parse("10.1.2.3:65535"));
+    BOOST_TEST(endpoint::ipv4("10.1.2.3", 5) == endpoint::parse("10.1.2.3:5"));
+    BOOST_TEST(endpoint::ipv6({0xfe, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1}, 80, 7) ==
                endpoint::parse("[fe80::1%7]:80"));
-    BOOST_TEST(endpoint::tcp_v6("fe80::1%7", 80) == endpoint::parse("[fe80::1%7]:80"));
+    BOOST_TEST(endpoint::ipv6("fe80::1%7", 80) == endpoint::parse("[fe80::1%7]:80"));
     BOOST_TEST(endpoint::loopback_v4(80) == endpoint::parse("127.0.0.1:80"));
     BOOST_TEST(endpoint::loopback_v6(80) == endpoint::parse("[::1]:80"));
     BOOST_TEST(endpoint::any_v4(80) == endpoint::parse("0.0.0.0:80"));
     BOOST_TEST(endpoint::any_v6(80) == endpoint::parse("[::]:80"));
     BOOST_TEST(endpoint::unix_path("/run/x") == endpoint::parse("unix:/run/x"));
     BOOST_TEST(endpoint::unix_path("@x") == endpoint::parse("unix:@x"));
-    BOOST_CHECK_THROW(static_cast<void>(endpoint::tcp_v4("::1", 80)), std::system_error);
-    BOOST_CHECK_THROW(static_cast<void>(endpoint::tcp_v6("127.0.0.1", 80)), std::system_error);
+    BOOST_CHECK_THROW(static_cast<void>(endpoint::ipv4("::1", 80)), std::system_error);
+    BOOST_CHECK_THROW(static_cast<void>(endpoint::ipv6("127.0.0.1", 80)), std::system_error);
 }
 
 BOOST_AUTO_TEST_CASE(properties_identify_the_family) {
     const endpoint v4 = endpoint::loopback_v4(80);
     BOOST_TEST((v4.family() == address_family::v4));
-    BOOST_TEST(v4.is_tcp());
+    BOOST_TEST(v4.is_ip());
     BOOST_TEST(!v4.is_unix());
     BOOST_TEST(v4.port() == 80);
     BOOST_TEST(v4.unix_name().empty());
     const endpoint v6 = endpoint::parse("[fe80::1%9]:8080");
     BOOST_TEST((v6.family() == address_family::v6));
-    BOOST_TEST(v6.is_tcp());
+    BOOST_TEST(v6.is_ip());
     BOOST_TEST(v6.port() == 8080);
     BOOST_TEST(v6.scope() == 9u);
     const endpoint path = endpoint::unix_path("/run/x");
     BOOST_TEST((path.family() == address_family::local));
     BOOST_TEST(path.is_unix());
-    BOOST_TEST(!path.is_tcp());
+    BOOST_TEST(!path.is_ip());
     BOOST_TEST(!path.is_abstract());
     BOOST_TEST(path.port() == 0);
     BOOST_TEST(path.unix_name() == "/run/x");

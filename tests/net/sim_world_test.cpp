@@ -206,11 +206,10 @@ BOOST_AUTO_TEST_CASE(connecting_to_a_missing_peer_fails_as_with_a_real_kernel) {
     sim::node& other = all.add_node();
     BOOST_TEST(code_of_dialling(all, one, other.address().with_port(port)) == make_error(ECONNREFUSED));
     BOOST_TEST(code_of_dialling(all, one, endpoint::loopback_v4(port)) == make_error(ECONNREFUSED));
-    BOOST_TEST(code_of_dialling(all, one, endpoint::tcp_v4({11, 0, 0, 1}, port)) == make_error(ENETUNREACH));
+    BOOST_TEST(code_of_dialling(all, one, endpoint::ipv4({11, 0, 0, 1}, port)) == make_error(ENETUNREACH));
     const nanoseconds before = all.elapsed();
     // There was never a machine at this address.
-    BOOST_TEST(code_of_dialling(all, one, endpoint::tcp_v4({10, 0, 0, 99}, port)) ==
-               make_error(EHOSTUNREACH));
+    BOOST_TEST(code_of_dialling(all, one, endpoint::ipv4({10, 0, 0, 99}, port)) == make_error(EHOSTUNREACH));
     // A machine without power does not answer at all.
     all.lose_power(other);
     BOOST_TEST(code_of_dialling(all, one, other.address().with_port(port)) == make_error(ETIMEDOUT));

@@ -30,7 +30,6 @@ namespace {
 
 using namespace phoenix::net;
 using namespace std::chrono_literals;
-using detail::owned_fd;
 
 bool contains(std::string_view text, std::string_view part) {
     return text.find(part) != std::string_view::npos;
@@ -80,7 +79,7 @@ struct connection {
 
     explicit connection(const owned_fd& listener) {
         const endpoint where = detail::local_endpoint(listener.get());
-        client = detail::open_stream_socket(where.family());
+        client = detail::open_socket(where.family());
         const int result = ::connect(client.get(), where.data(), where.size());
         BOOST_TEST_REQUIRE((result == 0 || errno == EINPROGRESS));
         wait_for(listener, POLLIN);
@@ -174,7 +173,7 @@ BOOST_AUTO_TEST_CASE(sockets_are_nonblocking_and_close_on_exec) {
         if (is_left_out(family)) {
             continue;
         }
-        const owned_fd fd = detail::open_stream_socket(family);
+        const owned_fd fd = detail::open_socket(family);
         BOOST_TEST((::fcntl(fd.get(), F_GETFL) & O_NONBLOCK) != 0);
         BOOST_TEST((::fcntl(fd.get(), F_GETFD) & FD_CLOEXEC) != 0);
         BOOST_TEST(option(fd, SOL_SOCKET, SO_DOMAIN) == detail::native_family(family));
@@ -183,7 +182,7 @@ BOOST_AUTO_TEST_CASE(sockets_are_nonblocking_and_close_on_exec) {
 }
 
 BOOST_AUTO_TEST_CASE(owned_fd_closes_once_and_can_be_released) {
-    owned_fd fd = detail::open_stream_socket(address_family::v4);
+    owned_fd fd = detail::open_socket(address_family::v4);
     const int number = fd.get();
     owned_fd other = std::move(fd);
     BOOST_TEST(fd.get() == -1);
@@ -192,7 +191,7 @@ BOOST_AUTO_TEST_CASE(owned_fd_closes_once_and_can_be_released) {
     BOOST_TEST(::fcntl(number, F_GETFD) != -1);
     fd.reset();
     BOOST_TEST(::fcntl(number, F_GETFD) == -1);
-    owned_fd given = detail::open_stream_socket(address_family::v4);
+    owned_fd given = detail::open_socket(address_family::v4);
     const owned_fd taken{given.release()};
     given.reset();
     BOOST_TEST(::fcntl(taken.get(), F_GETFD) != -1);
@@ -208,7 +207,7 @@ BOOST_AUTO_TEST_CASE(options_reach_the_socket) {
         if (is_left_out(family)) {
             continue;
         }
-        const owned_fd fd = detail::open_stream_socket(family);
+        const owned_fd fd = detail::open_socket(family);
         detail::apply(fd.get(), o, family);
         BOOST_TEST(option(fd, IPPROTO_TCP, TCP_NODELAY) == 1);
         BOOST_TEST(option(fd, SOL_SOCKET, SO_KEEPALIVE) == 1);
@@ -222,8 +221,8 @@ BOOST_AUTO_TEST_CASE(options_reach_the_socket) {
 }
 
 BOOST_AUTO_TEST_CASE(defaults_keep_the_settings_of_the_kernel_except_nodelay) {
-    const owned_fd plain = detail::open_stream_socket(address_family::v4);
-    const owned_fd fd = detail::open_stream_socket(address_family::v4);
+    const owned_fd plain = detail::open_socket(address_family::v4);
+    const owned_fd fd = detail::open_socket(address_family::v4);
     detail::apply(fd.get(), {}, address_family::v4);
     BOOST_TEST(option(fd, IPPROTO_TCP, TCP_NODELAY) == 1);
     for (const int name : {SO_KEEPALIVE, SO_RCVBUF, SO_SNDBUF}) {
@@ -231,7 +230,7 @@ BOOST_AUTO_TEST_CASE(defaults_keep_the_settings_of_the_kernel_except_nodelay) {
     }
     stream_options delayed;
     delayed.nodelay = false;
-    const owned_fd slow = detail::open_stream_socket(address_family::v4);
+    const owned_fd slow = detail::open_socket(address_family::v4);
     detail::apply(slow.get(), delayed, address_family::v4);
     BOOST_TEST(option(slow, IPPROTO_TCP, TCP_NODELAY) == 0);
 }
@@ -241,7 +240,7 @@ BOOST_AUTO_TEST_CASE(tcp_options_are_ignored_on_unix_sockets) {
     o.keepalive = keepalive_options{};
     o.user_timeout = 9s;
     o.send_buffer_bytes = 30000;
-    const owned_fd fd = detail::open_stream_socket(address_family::local);
+    const owned_fd fd = detail::open_socket(address_family::local);
     BOOST_CHECK_NO_THROW(detail::apply(fd.get(), o, address_family::local));
     BOOST_TEST(option(fd, SOL_SOCKET, SO_SNDBUF) == 60000);
 }
@@ -377,7 +376,7 @@ BOOST_AUTO_TEST_CASE(unix_socket_whose_backlog_is_full_is_never_removed) {
     std::vector<owned_fd> waiting;
     const endpoint where = socket_in(f);
     do {
-        waiting.push_back(detail::open_stream_socket(address_family::local));
+        waiting.push_back(detail::open_socket(address_family::local));
     } while (::connect(waiting.back().get(), where.data(), where.size()) == 0);
     BOOST_TEST(errno == EAGAIN);
     BOOST_TEST(contains(listen_refusal(where, o, std::errc::address_in_use), "another listener"));
@@ -409,7 +408,7 @@ BOOST_AUTO_TEST_CASE(socket_error_returns_the_result_of_a_connect) {
     owned_fd listener = detail::open_listener(endpoint::loopback_v4(0), {});
     const endpoint where = detail::local_endpoint(listener.get());
     listener.reset();
-    const owned_fd client = detail::open_stream_socket(address_family::v4);
+    const owned_fd client = detail::open_socket(address_family::v4);
     const int result = ::connect(client.get(), where.data(), where.size());
     if (result != 0 && errno == EINPROGRESS) {
         wait_for(client, POLLOUT);
@@ -419,26 +418,6 @@ BOOST_AUTO_TEST_CASE(socket_error_returns_the_result_of_a_connect) {
         BOOST_TEST(errno == ECONNREFUSED);
     }
     BOOST_TEST((detail::socket_error(-1) == std::errc::bad_file_descriptor));
-}
-
-BOOST_AUTO_TEST_CASE(shutdown_closes_only_the_given_side) {
-    const owned_fd listener = detail::open_listener(endpoint::loopback_v4(0), {});
-    const connection c(listener);
-    BOOST_TEST(!detail::shutdown(c.client.get(), detail::shutdown_side::send));
-    wait_for(c.accepted, POLLIN);
-    char byte = 0;
-    BOOST_TEST(::recv(c.accepted.get(), &byte, 1, 0) == 0);
-    BOOST_TEST(::send(c.accepted.get(), "x", 1, MSG_NOSIGNAL) == 1); // the other direction is still open
-    wait_for(c.client, POLLIN);
-    BOOST_TEST(::recv(c.client.get(), &byte, 1, 0) == 1);
-    BOOST_TEST(!detail::shutdown(c.accepted.get(), detail::shutdown_side::both));
-    const owned_fd unconnected = detail::open_stream_socket(address_family::v4);
-    BOOST_TEST(
-        (detail::shutdown(unconnected.get(), detail::shutdown_side::send) == std::errc::not_connected));
-    const connection d(listener);
-    BOOST_TEST(!detail::shutdown(d.client.get(), detail::shutdown_side::receive));
-    BOOST_TEST(::recv(d.client.get(), &byte, 1, 0) == 0);
-    BOOST_TEST(::send(d.client.get(), "x", 1, MSG_NOSIGNAL) == 1);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -31,8 +31,8 @@ private:
     }
 
     stream_pair(loop& owner, const stream_options& options, std::array<int, 2> ends)
-        : left(owner, owner.backend().attach(ends[0]), options),
-          right(owner, owner.backend().attach(ends[1]), options) {}
+        : left(stream::adopt(owner, {owned_fd(ends[0])}, options)),
+          right(stream::adopt(owner, {owned_fd(ends[1])}, options)) {}
 };
 
 } // namespace phoenix::net::testing

@@ -510,15 +510,18 @@ task<> skip_text(tls_stream& from, std::size_t size) {
 
 task<> refuse_many(tls_lab& lab) {
     std::vector<stream> strangers;
-    for (int count = 0; count < 40; ++count) {
+    for (int count = 0; count < 100; ++count) {
         connection ends = co_await connect_pair(lab.door);
-        co_await ends.client.write("hello");
+        // A handshake message of an unknown type, which the server answers with an alert.
+        co_await ends.client.write(std::string_view("\x16\x03\x01\0\x04\x63\0\0\0", 9));
         co_await settle(tls_stream::accept(std::move(ends.server), *lab.server_context), lab.server);
         strangers.push_back(std::move(ends.client));
     }
-    BOOST_TEST(lab.server_context->setup()->lingering == 32U);
+    loop& here = co_await this_loop();
+    co_await sleep_for(200ms);
+    BOOST_TEST(here.lingering() == 64U);
     co_await sleep_for(6s);
-    BOOST_TEST(lab.server_context->setup()->lingering == 0U);
+    BOOST_TEST(here.lingering() == 0U);
 }
 
 task<> say_and_wait(stream socket, std::string text) {
@@ -675,14 +678,6 @@ task<> read_through_slow_relay(tls_lab& lab, std::function<void()> before_read) 
 }
 
 } // namespace
-
-BOOST_AUTO_TEST_CASE(close_waits_for_a_silent_peer_only_as_long_as_it_may_linger) {
-    scene in(tls_options{.linger = 2s});
-    in.greet();
-    const monotonic_time began = in.around->here().now();
-    in.around->run(in.lab.client->close());
-    BOOST_TEST(std::chrono::floor<std::chrono::seconds>(in.around->here().now() - began).count() == 2);
-}
 
 BOOST_AUTO_TEST_CASE(a_task_that_reads_on_after_the_end_does_not_block_the_loop) {
     scene in;

@@ -465,7 +465,7 @@ BOOST_AUTO_TEST_CASE(failed_logins_are_forgotten_in_time_and_the_memory_for_them
             return static_cast<std::uint8_t>(value);
         };
         throttle.count_failure(
-            client_source(net::endpoint::tcp_v4({11, 0, byte(number >> 8), byte(number)}, 1)), now);
+            client_source(net::endpoint::ipv4({11, 0, byte(number >> 8), byte(number)}, 1)), now);
     }
     BOOST_TEST(!throttle.applies_to(guesser, now));
 }

@@ -141,7 +141,7 @@ void access_flags::apply_addresses(const CLI::App& app, port_options& ports) con
             ports.tls.push_back(*address);
         }
         for (const net::endpoint& each : ports.plain) {
-            if (port && each.is_tcp() &&
+            if (port && each.is_ip() &&
                 std::ranges::find(ports.tls, each.with_port(*port)) == ports.tls.end()) {
                 ports.tls.push_back(each.with_port(*port));
             }

@@ -254,7 +254,7 @@ private:
 };
 
 void metrics_server::check(const net::endpoint& address) {
-    if (!address.is_tcp()) {
+    if (!address.is_ip()) {
         throw std::runtime_error(
             "--metrics: expected an IP address and a port, such as 127.0.0.1:9121, found " +
             address.to_string());

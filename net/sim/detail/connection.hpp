@@ -62,6 +62,11 @@ public:
     [[nodiscard]] int end_sending();
     void release(bool reset);
 
+    /// See driver::unacknowledged_bytes(). Data counts as acknowledged as soon as it arrives.
+    [[nodiscard]] std::size_t unacknowledged_bytes() const noexcept {
+        return out_ != nullptr ? out_->bytes_in_flight() : 0;
+    }
+
     /// The operations that are waiting on this side; each pointer is null if no such operation is waiting.
     recv_op* receiving = nullptr;
     send_op* sending = nullptr;

@@ -26,6 +26,14 @@ bool one_way::was_forgotten() const noexcept {
     return power_losses_there_ != there_.power_losses.size();
 }
 
+std::size_t one_way::bytes_in_flight() const noexcept {
+    std::size_t bytes = 0;
+    for (const message& each : messages_) {
+        bytes += each.what.what == parcel::kind::end ? 1 : each.what.data.size();
+    }
+    return bytes;
+}
+
 bool one_way::has_lost_power() const noexcept {
     return power_losses_ != here_.power_losses.size();
 }

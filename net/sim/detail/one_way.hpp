@@ -77,6 +77,9 @@ public:
 
     [[nodiscard]] bool is_standing_still() const noexcept { return stands_still_; }
 
+    /// The end of the stream counts as one byte.
+    [[nodiscard]] std::size_t bytes_in_flight() const noexcept;
+
     /// Stops retransmission, because the sender has reset the connection.
     void end_retries() noexcept { retries_ = false; }
 

@@ -1,31 +1,34 @@
 #include <phoenix/net/sim/detail/port_table.hpp>
 
-#include <phoenix/net/sim/detail/address.hpp>
+#include <phoenix/net/detail/address.hpp>
 #include <phoenix/net/sim/random.hpp>
 
 #include <algorithm>
+#include <iterator>
 
 namespace phoenix::net::sim {
 
 namespace {
 
+using net::detail::is_any;
+
 constexpr std::uint16_t first_free = 32'768;
 constexpr std::uint16_t last_free = 60'999;
 
-bool hears_v4(const listening& who) noexcept {
-    return who.local.family() == address_family::v4 || (is_any(who.local) && !who.options.v6_only);
+bool hears_v4(const binding& who) noexcept {
+    return who.local.family() == address_family::v4 || (is_any(who.local) && !who.v6_only);
 }
 
-/// True if both listeners could receive the same connection. Precondition: they have the same port.
-bool meet(const listening& one, const listening& other) noexcept {
+/// True if both sockets could receive the same connection. Precondition: they have the same port.
+bool meet(const binding& one, const binding& other) noexcept {
     if (one.local.family() != other.local.family()) {
         return hears_v4(one) && hears_v4(other);
     }
     return is_any(one.local) || is_any(other.local) || one.local == other.local;
 }
 
-/// Returns how precisely a listener matches an address: the highest value wins, and 0 is no match.
-int closeness(const listening& who, const endpoint& to) noexcept {
+/// Returns how precisely a socket matches an address: the highest value wins, and 0 is no match.
+int closeness(const binding& who, const endpoint& to) noexcept {
     if (who.local == to) {
         return 3;
     }
@@ -40,15 +43,15 @@ int closeness(const listening& who, const endpoint& to) noexcept {
 
 } // namespace
 
-bool port_table::is_free(node_number node, const listening& who, bool may_share) const {
-    const auto found = listening_.find({node, who.local.port()});
-    return found == listening_.end() || std::ranges::none_of(found->second, [&](const listening* other) {
-               const bool both_share = may_share && who.options.reuse_port && other->options.reuse_port;
+bool port_table::is_free(node_number node, const binding& who, bool may_share) const {
+    const auto found = bound_.find({node, who.local.port()});
+    return found == bound_.end() || std::ranges::none_of(found->second, [&](const binding* other) {
+               const bool both_share = may_share && who.reuse_port && other->reuse_port;
                return !both_share && meet(who, *other);
            });
 }
 
-bool port_table::listen(node_number node, listening& who) {
+bool port_table::bind(node_number node, binding& who) {
     bool has_port = who.local.port() != 0 && is_free(node, who, true);
     if (who.local.port() == 0) {
         for (std::uint32_t tries = last_free - first_free + 1U; tries > 0 && !has_port; --tries) {
@@ -57,15 +60,15 @@ bool port_table::listen(node_number node, listening& who) {
         }
     }
     if (has_port) {
-        listening_[{node, who.local.port()}].push_back(&who);
+        bound_[{node, who.local.port()}].push_back(&who);
     }
     return has_port;
 }
 
-void port_table::stop_listening(node_number node, const listening& who) noexcept {
-    const auto found = listening_.find({node, who.local.port()});
-    if (found != listening_.end() && std::erase(found->second, &who) > 0 && found->second.empty()) {
-        listening_.erase(found);
+void port_table::unbind(node_number node, const binding& who) noexcept {
+    const auto found = bound_.find({node, who.local.port()});
+    if (found != bound_.end() && std::erase(found->second, &who) > 0 && found->second.empty()) {
+        bound_.erase(found);
     }
 }
 
@@ -75,14 +78,29 @@ std::uint16_t port_table::next_outgoing(node_number node) {
     return last;
 }
 
-listening* port_table::listener_at(node_number node, const endpoint& to, const endpoint& from) const {
-    const auto found = listening_.find({node, to.port()});
-    if (found == listening_.end()) {
-        return nullptr;
+std::vector<binding*> port_table::receivers_at(node_number node, const endpoint& to) const {
+    std::vector<binding*> all;
+    if (const auto found = bound_.find({node, to.port()}); found != bound_.end()) {
+        std::ranges::copy_if(found->second, std::back_inserter(all),
+                             [&to](const binding* each) { return closeness(*each, to) > 0; });
     }
+    return all;
+}
+
+std::vector<node_number> port_table::machines_at(std::uint16_t port) const {
+    std::vector<node_number> all;
+    for (const auto& [where, sockets] : bound_) {
+        if (where.second == port) {
+            all.push_back(where.first);
+        }
+    }
+    return all;
+}
+
+binding* port_table::receiver_at(node_number node, const endpoint& to, const endpoint& from) const {
     int closest = 1;
-    std::vector<listening*> sharing;
-    for (listening* const each : found->second) {
+    std::vector<binding*> sharing;
+    for (binding* const each : receivers_at(node, to)) {
         const int its = closeness(*each, to);
         if (its > closest) {
             sharing.clear();

@@ -1,7 +1,7 @@
-// The ports of all simulated machines: listeners, and the ports for outgoing connections.
+// The ports of one protocol on all simulated machines.
 //
-// As on Linux, each address has its own ports, and a wildcard listener occupies its port on all addresses. Listeners
-// with `reuse_port` can share a port. The two endpoints of a connection determine which listener receives it.
+// As on Linux, each address has its own ports, and a wildcard socket occupies its port on all addresses. Sockets with
+// `reuse_port` can share a port. The two endpoints determine which of them receives a connection or datagram.
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
@@ -21,18 +21,24 @@ namespace phoenix::net::sim {
 
 class connection_end;
 
+/// The address of a listener or UDP socket.
+struct binding {
+    /// The port is 0 until one is assigned.
+    endpoint local;
+    bool reuse_port;
+    bool v6_only;
+};
+
 /// A listening port of a simulated machine.
-class listening {
+class listening : public binding {
 public:
     listening(const endpoint& local, const listener_options& options) noexcept
-        : local(local), options(options) {}
+        : binding{local, options.reuse_port, options.v6_only}, options(options) {}
 
     [[nodiscard]] bool is_full() const noexcept {
         return arrived.size() >= static_cast<std::size_t>(options.backlog);
     }
 
-    /// The port is 0 until one is assigned.
-    endpoint local;
     const listener_options options;
     /// Connections that were not accepted yet.
     std::deque<std::shared_ptr<connection_end>> arrived;
@@ -43,24 +49,30 @@ class port_table {
 public:
     explicit port_table(std::uint64_t seed) noexcept : seed_(seed) {}
 
-    /// Registers a listener. Port 0 is replaced by a free port. Returns false if the port is in use or no port is free.
-    [[nodiscard]] bool listen(node_number node, listening& who);
+    /// Registers a socket. Port 0 is replaced by a free port. Returns false if the port is in use or no port is free.
+    [[nodiscard]] bool bind(node_number node, binding& who);
 
-    void stop_listening(node_number node, const listening& who) noexcept;
+    void unbind(node_number node, const binding& who) noexcept;
 
     [[nodiscard]] std::uint16_t next_outgoing(node_number node);
 
-    /// Returns the listener that receives a connection; null if there is none.
-    [[nodiscard]] listening* listener_at(node_number node, const endpoint& to, const endpoint& from) const;
+    /// Returns the socket that receives a connection or a unicast datagram; null if there is none.
+    [[nodiscard]] binding* receiver_at(node_number node, const endpoint& to, const endpoint& from) const;
+
+    /// Returns all sockets whose address matches `to`.
+    [[nodiscard]] std::vector<binding*> receivers_at(node_number node, const endpoint& to) const;
+
+    /// Returns the machines that have a socket on this port, in ascending order.
+    [[nodiscard]] std::vector<node_number> machines_at(std::uint16_t port) const;
 
 private:
     using position = std::pair<node_number, std::uint16_t>;
 
-    [[nodiscard]] bool is_free(node_number node, const listening& who, bool may_share) const;
+    [[nodiscard]] bool is_free(node_number node, const binding& who, bool may_share) const;
 
     const std::uint64_t seed_;
-    /// The listeners of each port, in order of registration.
-    std::map<position, std::vector<listening*>> listening_;
+    /// The sockets of each port, in order of registration.
+    std::map<position, std::vector<binding*>> bound_;
     /// The port assigned last, on each machine.
     std::map<node_number, std::uint16_t> last_;
 };

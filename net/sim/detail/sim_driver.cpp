@@ -1,9 +1,10 @@
 #include <phoenix/net/sim/detail/sim_driver.hpp>
 
+#include <phoenix/net/detail/address.hpp>
 #include <phoenix/net/detail/look_up.hpp>
 #include <phoenix/net/detail/socket.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/sim/detail/address.hpp>
+#include <phoenix/net/sim/detail/udp_end.hpp>
 #include <phoenix/net/socket_options.hpp>
 
 #include <algorithm>
@@ -17,6 +18,12 @@
 namespace phoenix::net::sim {
 
 namespace {
+
+using net::detail::bits_of;
+using net::detail::is_any;
+using net::detail::is_loopback;
+using net::detail::mapped;
+using net::detail::unmapped;
 
 /// Shortest delay of timers and wakeups. Without this delay, a loop that never waits would freeze simulated time.
 constexpr nanoseconds turn_time = std::chrono::microseconds(1);
@@ -49,6 +56,14 @@ public:
     listening door;
 };
 
+class sim_driver::udp_handle final : public sim_handle {
+public:
+    udp_handle(sim_driver& owner, const endpoint& local, const udp_options& options)
+        : sim_handle(kind::udp), end(owner, local, options) {}
+
+    udp_end end;
+};
+
 sim_driver::sim_driver(world_core& around, node_number number)
     : around_(around), number_(number), machine_(around.at_machine(number)), random_(around.random().next()),
       files_(*this, around, number), self_(std::make_shared<sim_driver*>(this)) {
@@ -66,9 +81,9 @@ const driver_capabilities& sim_driver::capabilities() const noexcept {
 }
 
 endpoint sim_driver::address_of(node_number number, std::uint16_t port) noexcept {
-    return endpoint::tcp_v4({10, static_cast<std::uint8_t>(number >> 16),
-                             static_cast<std::uint8_t>(number >> 8), static_cast<std::uint8_t>(number)},
-                            port);
+    return endpoint::ipv4({10, static_cast<std::uint8_t>(number >> 16),
+                           static_cast<std::uint8_t>(number >> 8), static_cast<std::uint8_t>(number)},
+                          port);
 }
 
 wall_time sim_driver::wall_now() noexcept {
@@ -171,30 +186,39 @@ node_number sim_driver::node_of(const endpoint& address) const noexcept {
     return own.family() == address_family::v4 && bits_of(own) >> 24 == 10 ? bits_of(own) & 0xff'ffff : 0;
 }
 
-handle& sim_driver::attach(int) {
-    throw_error(errc::not_supported, "attach a descriptor: simulated nodes have none");
+endpoint sim_driver::source_for(const endpoint& remote, std::uint16_t port) const noexcept {
+    if (!is_any(remote) && !is_loopback(remote)) {
+        return address_of(number_, port);
+    }
+    return remote.family() == address_family::v6 ? endpoint::loopback_v6(port) : endpoint::loopback_v4(port);
+}
+
+handle& sim_driver::attach(owned_fd) {
+    throw_error(errc::not_supported, "adopt a descriptor: simulated nodes have none");
 }
 
 handle& sim_driver::open_stream(const endpoint& peer, const stream_options& options) {
-    if (!peer.is_tcp()) {
+    if (!peer.is_ip()) {
         throw_error(errc::not_supported,
                     "open a stream to " + peer.to_string() + ": simulated nodes support only TCP");
     }
-    const std::uint16_t port = around_.ports().next_outgoing(number_);
+    const endpoint source = options.source.value_or(endpoint::any_v4(0));
+    if (!is_here(source)) {
+        throw_error(make_error(EADDRNOTAVAIL), "bind " + source.to_string());
+    }
+    const std::uint16_t port =
+        source.port() != 0 ? source.port() : around_.tcp_ports().next_outgoing(number_);
     const endpoint plain = unmapped(peer);
-    const auto loopback = [&plain](std::uint16_t its) {
-        return plain.family() == address_family::v6 ? endpoint::loopback_v6(its) : endpoint::loopback_v4(its);
-    };
     // Connecting to the wildcard address reaches the machine itself.
-    const endpoint remote = is_any(plain) ? loopback(plain.port()) : plain;
-    const endpoint local = is_loopback(remote) ? loopback(port) : address_of(number_, port);
+    const endpoint remote = is_any(plain) ? source_for(plain, plain.port()) : plain;
+    const endpoint local = is_any(source) ? source_for(remote, port) : source.with_port(port);
     const bool is_mapped = plain != peer;
     return *new stream_handle(std::make_shared<connection_end>(*this, is_mapped ? mapped(local) : local,
                                                                is_mapped ? mapped(remote) : remote, options));
 }
 
 handle& sim_driver::open_listener(const endpoint& local, const listener_options& options) {
-    if (!local.is_tcp()) {
+    if (!local.is_ip()) {
         throw_error(errc::not_supported,
                     "listen at " + local.to_string() + ": simulated nodes support only TCP");
     }
@@ -202,17 +226,37 @@ handle& sim_driver::open_listener(const endpoint& local, const listener_options&
         throw_error(make_error(EADDRNOTAVAIL), "bind " + local.to_string());
     }
     auto made = std::make_unique<listener_handle>(local, options);
-    if (!around_.ports().listen(number_, made->door)) {
+    if (!around_.tcp_ports().bind(number_, made->door)) {
         const std::error_code in_use = make_error(EADDRINUSE);
         throw_error(in_use, net::detail::describe_bind_failure(local, options, in_use));
     }
     return *made.release();
 }
 
+handle& sim_driver::open_udp(const endpoint& local, const udp_options& options) {
+    if (!is_here(local) && !net::detail::is_multicast(local)) {
+        throw_error(make_error(EADDRNOTAVAIL), "bind " + local.to_string());
+    }
+    auto made = std::make_unique<udp_handle>(*this, local, options);
+    if (!around_.udp_ports().bind(number_, made->end)) {
+        throw_error(make_error(EADDRINUSE), "bind " + local.to_string());
+    }
+    return *made.release();
+}
+
+void sim_driver::set_membership(handle& socket, const endpoint& group, const std::string&, bool joins) {
+    std::set<endpoint>& groups = static_cast<udp_handle&>(socket).end.groups;
+    if (joins) {
+        groups.insert(group);
+    } else {
+        groups.erase(group);
+    }
+}
+
 void sim_driver::configure(handle&, const stream_options&) {}
 
 std::shared_ptr<connection_end> sim_driver::arrive(const endpoint& to, const endpoint& from, bool& was_full) {
-    listening* const door = around_.ports().listener_at(number_, to, from);
+    auto* const door = static_cast<listening*>(around_.tcp_ports().receiver_at(number_, to, from));
     was_full = door != nullptr && door->is_full();
     if (door == nullptr || was_full) {
         return nullptr;
@@ -241,6 +285,9 @@ int sim_driver::begin_connect(connect_op& operation) {
     const std::shared_ptr<connection_end>& end = static_cast<stream_handle&>(*operation.target).end;
     if (node_of(end->remote) == 0) {
         return -ENETUNREACH;
+    }
+    if (node_of(end->remote) != number_ && is_loopback(end->local)) {
+        return -EINVAL; // as on Linux: a loopback address cannot leave its machine
     }
     end->connecting = &operation;
     send_request(end, around_.now() + around_.options().connect_timeout);
@@ -304,12 +351,27 @@ void sim_driver::hear_request(world_core& all, const std::weak_ptr<connection_en
     }
 }
 
-void sim_driver::stop_listening(handle& target) noexcept {
-    around_.ports().stop_listening(number_, static_cast<listener_handle&>(target).door);
+void sim_driver::unbind(handle& target) noexcept {
+    if (static_cast<sim_handle&>(target).what == sim_handle::kind::udp) {
+        around_.udp_ports().unbind(number_, static_cast<udp_handle&>(target).end);
+    } else {
+        around_.tcp_ports().unbind(number_, static_cast<listener_handle&>(target).door);
+    }
+}
+
+int sim_driver::shutdown_send(handle& connection) noexcept {
+    return has_ended_ ? -ECANCELED : static_cast<stream_handle&>(connection).end->end_sending();
+}
+
+std::size_t sim_driver::unacknowledged_bytes(handle& connection) noexcept {
+    return static_cast<stream_handle&>(connection).end->unacknowledged_bytes();
 }
 
 endpoint sim_driver::local_endpoint(handle& target) {
     auto& of = static_cast<sim_handle&>(target);
+    if (of.what == sim_handle::kind::udp) {
+        return static_cast<udp_handle&>(of).end.local;
+    }
     return of.what == sim_handle::kind::listener ? static_cast<listener_handle&>(of).door.local
                                                  : static_cast<stream_handle&>(of).end->local;
 }
@@ -333,9 +395,14 @@ void sim_driver::close(handle& target) noexcept {
         delete &static_cast<file_handle&>(closing);
         return;
     }
+    if (closing.what == sim_handle::kind::udp) {
+        unbind(closing);
+        delete &static_cast<udp_handle&>(closing);
+        return;
+    }
     if (closing.what == sim_handle::kind::listener) {
         auto& listener = static_cast<listener_handle&>(closing);
-        around_.ports().stop_listening(number_, listener.door);
+        around_.tcp_ports().unbind(number_, listener.door);
         for (const auto& each : listener.door.arrived) {
             each->release(true);
         }
@@ -387,8 +454,6 @@ int sim_driver::try_now(op& operation) {
         }
         return result;
     }
-    case op_kind::shutdown:
-        return static_cast<stream_handle&>(*operation.target).end->end_sending();
     case op_kind::connect:
         return begin_connect(static_cast<connect_op&>(operation));
     case op_kind::accept: {
@@ -400,10 +465,21 @@ int sim_driver::try_now(op& operation) {
         }
         return result;
     }
+    case op_kind::recv_from: {
+        auto& receiving = static_cast<recv_from_op&>(operation);
+        udp_end& end = static_cast<udp_handle&>(*operation.target).end;
+        const int result = end.receive(receiving);
+        if (result == -EAGAIN) {
+            end.receiving = &receiving;
+        }
+        return result;
+    }
+    case op_kind::send_to:
+        return static_cast<udp_handle&>(*operation.target).end.send(static_cast<send_to_op&>(operation));
     case op_kind::resolve:
         return resolve_now(static_cast<resolve_op&>(operation));
     default:
-        return -EOPNOTSUPP;
+        return -static_cast<int>(errc::not_supported);
     }
 }
 
@@ -522,6 +598,9 @@ bool sim_driver::forget(op& operation) noexcept {
     auto& of = static_cast<sim_handle&>(*operation.target);
     if (of.what == sim_handle::kind::listener) {
         return take(static_cast<listener_handle&>(of).door.accepting);
+    }
+    if (of.what == sim_handle::kind::udp) {
+        return take(static_cast<udp_handle&>(of).end.receiving);
     }
     connection_end& end = *static_cast<stream_handle&>(of).end;
     return take(end.receiving) || take(end.sending) || take(end.connecting);

@@ -39,6 +39,12 @@ public:
     /// Returns the node number for an address, even if that node does not exist; 0 if no node can have the address.
     [[nodiscard]] node_number node_of(const endpoint& address) const noexcept;
 
+    /// True for the node's own address, and for loopback and wildcard addresses.
+    [[nodiscard]] bool is_here(const endpoint& address) const noexcept;
+
+    /// Returns the address from which the node reaches `remote`.
+    [[nodiscard]] endpoint source_for(const endpoint& remote, std::uint16_t port) const noexcept;
+
     /// True if the node has tasks, or its loop is about to run.
     [[nodiscard]] bool is_busy() const noexcept { return busy_ || wake_is_due_; }
 
@@ -77,12 +83,17 @@ public:
 
     [[nodiscard]] bool is_host_thread() const noexcept override { return true; }
 
-    handle& attach(int descriptor) override;
+    handle& attach(owned_fd socket) override;
     handle& open_stream(const endpoint& peer, const stream_options& options) override;
     handle& open_listener(const endpoint& local, const listener_options& options) override;
+    handle& open_udp(const endpoint& local, const udp_options& options) override;
+    void set_membership(handle& socket, const endpoint& group, const std::string& interface,
+                        bool joins) override;
     void configure(handle& connection, const stream_options& options) override;
     void release(handle& target, bool reset) noexcept override;
-    void stop_listening(handle& target) noexcept override;
+    void unbind(handle& target) noexcept override;
+    [[nodiscard]] int shutdown_send(handle& connection) noexcept override;
+    [[nodiscard]] std::size_t unacknowledged_bytes(handle& connection) noexcept override;
     endpoint local_endpoint(handle& target) override;
     endpoint peer_endpoint(handle& target) override;
 
@@ -119,6 +130,7 @@ public:
 private:
     class stream_handle;
     class listener_handle;
+    class udp_handle;
 
     /// Tries the operation and returns its result. On -EAGAIN, the operation waits, unless send_op::eager is set.
     [[nodiscard]] int try_now(op& operation);
@@ -127,7 +139,6 @@ private:
     void send_request(const std::weak_ptr<connection_end>& from, monotonic_time give_up);
     static void hear_request(world_core& all, const std::weak_ptr<connection_end>& from, node_number there);
     [[nodiscard]] int accept(listening& door, accept_op& operation);
-    [[nodiscard]] bool is_here(const endpoint& address) const noexcept;
     void let_go_of(handle* target) noexcept;
     void close(handle& target) noexcept;
     /// Removes a waiting operation. Returns false if it was not waiting.

@@ -30,7 +30,7 @@ namespace phoenix::net::sim {
 /// A descriptor of the simulated driver.
 class sim_handle : public handle, public detail::pooled {
 public:
-    enum class kind : std::uint8_t { stream, listener, file };
+    enum class kind : std::uint8_t { stream, listener, udp, file };
 
     const kind what;
     /// True if closing the handle drops unsent data and resets the connection.

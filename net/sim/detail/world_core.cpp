@@ -339,6 +339,18 @@ bool world_core::fails_to_resolve() {
     return does;
 }
 
+int world_core::copies_of_datagram() {
+    if (!is_calm_ && random_.chance(plan_.faults.datagram_loss_rate)) {
+        ++statistics_.lost_datagrams;
+        return 0;
+    }
+    if (!is_calm_ && random_.chance(plan_.faults.datagram_repeat_rate)) {
+        ++statistics_.repeated_datagrams;
+        return 2;
+    }
+    return 1;
+}
+
 bool world_core::buggify(std::string_view site) {
     if (is_calm_ || plan_.faults.buggify_sites == 0) {
         return false;

@@ -133,7 +133,9 @@ public:
 
     void count_message(node_number from, node_number to, std::size_t bytes) noexcept;
 
-    [[nodiscard]] port_table& ports() noexcept { return ports_; }
+    [[nodiscard]] port_table& tcp_ports() noexcept { return tcp_ports_; }
+
+    [[nodiscard]] port_table& udp_ports() noexcept { return udp_ports_; }
 
     // --- Faults of connections.
 
@@ -148,7 +150,10 @@ public:
 
     [[nodiscard]] bool fails_to_resolve();
 
-    /// Disables buggify(), lookup errors and disk faults.
+    /// Returns how often a datagram between two machines arrives: 0, 1 or 2 times.
+    [[nodiscard]] int copies_of_datagram();
+
+    /// Disables buggify(), lookup errors, and the faults of datagrams and disks.
     void calm() noexcept;
 
     // --- Records.
@@ -201,7 +206,8 @@ private:
     std::map<std::pair<node_number, node_number>, link> links_;
     /// Sorted, without duplicates.
     std::vector<node_number> touched_;
-    port_table ports_{seed_};
+    port_table tcp_ports_{seed_};
+    port_table udp_ports_{seed_};
     std::vector<std::weak_ptr<connection_end>> connections_;
     bool is_calm_ = false;
     journal_sink journal_;

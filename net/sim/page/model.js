@@ -299,7 +299,7 @@ class journal_model {
             return row[6];
         }
         const [, what, , , number, time, bytes, connection] = row;
-        const words = `message ${number}, ${bytes} bytes, connection ${connection}, `;
+        const words = `message ${number}, ${bytes} bytes, ${connection ? "connection " + connection : "UDP"}, `;
         if (what !== "sent") {
             return words + "after " + in_milliseconds(time);
         }

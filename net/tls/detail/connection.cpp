@@ -135,17 +135,4 @@ void tls_connection::end_output() noexcept {
     }
 }
 
-// --- Closing.
-
-bool tls_connection::needs_linger() const noexcept {
-    const bool is_peer_done = engine.has_peer_closed() || engine.has_input_ended();
-    return socket.is_open() && !socket.write_error() && !is_peer_done &&
-           (engine.is_established() || engine.has_failed()) && engine.options().linger.count() > 0;
-}
-
-stream tls_connection::take_socket() noexcept {
-    socket.dismiss_reader();
-    return std::move(socket);
-}
-
 } // namespace phoenix::net::detail

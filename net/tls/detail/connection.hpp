@@ -66,14 +66,6 @@ public:
     /// Refuses later writes. Sends close_notify, unless a write was left incomplete.
     void end_output() noexcept;
 
-    // --- Closing.
-
-    /// True if bytes from the peer may still arrive, and the handshake has completed or failed.
-    [[nodiscard]] bool needs_linger() const noexcept;
-
-    /// Ends a waiting read, and gives up the socket.
-    [[nodiscard]] stream take_socket() noexcept;
-
     /// Not open after the tls_stream was closed.
     stream socket;
     tls_engine engine;

@@ -89,8 +89,6 @@ public:
 
     [[nodiscard]] bool has_peer_closed() const noexcept { return has_peer_closed_; }
 
-    [[nodiscard]] bool has_input_ended() const noexcept { return has_input_ended_; }
-
     [[nodiscard]] bool has_failed() const noexcept { return failure_ != nullptr; }
 
     /// Throws if has_failed(). A truncated input still allows writes, and does not count as a failure.

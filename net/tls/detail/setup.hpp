@@ -60,9 +60,6 @@ public:
     /// The result's session is null if there is none.
     [[nodiscard]] kept_session find_session(const std::string& server) const;
 
-    /// The number of sockets that linger in the background.
-    std::size_t lingering = 0;
-
     record_pool buffers;
 
     /// The engine that has read or written last, or null. It keeps OpenSSL's two buffers for records, so that a run of

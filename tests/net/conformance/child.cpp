@@ -164,6 +164,23 @@ std::string why_no_seccomp() {
     return reason;
 }
 
+void enter_own_lan(const std::string& queue) {
+    enter_own_network();
+    set_loopback(true);
+    const std::string commands = "ip link add lan type veth peer name far && ip link set lan up && "
+                                 "ip link set far up && ip address add 10.9.0.1/24 dev lan && "
+                                 "ip address add fd00::1/64 dev lan nodad && ip route add default dev lan && "
+                                 "ip -6 route replace multicast ff00::/8 dev lan table local && "
+                                 "tc qdisc add dev lan root " +
+                                 queue;
+    expect(std::system(commands.c_str()) == 0, "ip and tc cannot create an interface here");
+}
+
+std::string why_no_own_lan() {
+    static const std::string reason = in_child([] { enter_own_lan("tbf rate 1mbit burst 2k limit 1m"); });
+    return reason;
+}
+
 std::string why_no_v6() {
     static const std::string reason = []() -> std::string {
         const int fd = ::socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);

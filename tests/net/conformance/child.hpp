@@ -28,6 +28,10 @@ void enter_own_network();
 /// Brings the loopback interface of this namespace up or down. Throws std::system_error.
 void set_loopback(bool up);
 
+/// Moves this child to a new network namespace with a default route over the interface "lan", which has the given
+/// queueing discipline of tc(8). Needs iproute2. Throws std::exception.
+void enter_own_lan(const std::string& queue);
+
 /// Makes all later DNS queries of this child go to a server that never answers. Call enter_own_network() and
 /// set_loopback(true) first. Throws std::system_error.
 void ask_silent_name_server();
@@ -37,6 +41,9 @@ void refuse_system_call(long number, int error);
 
 /// Returns why children cannot have their own network namespace on this machine; empty if they can.
 [[nodiscard]] std::string why_no_own_network();
+
+/// Returns why enter_own_lan() fails on this machine; empty if it works.
+[[nodiscard]] std::string why_no_own_lan();
 
 /// Returns why it is impossible to listen on ::1 on this machine; empty if it is possible.
 [[nodiscard]] std::string why_no_v6();

@@ -34,7 +34,7 @@ task<> exchange(endpoint where) {
     BOOST_TEST(pair.client.peer_endpoint().to_string() == door.local_endpoint().to_string());
     BOOST_TEST(pair.server.local_endpoint().to_string() == door.local_endpoint().to_string());
     BOOST_TEST(pair.server.peer_endpoint().to_string() == pair.client.local_endpoint().to_string());
-    if (where.is_tcp()) {
+    if (where.is_ip()) {
         BOOST_TEST(door.local_endpoint().port() != 0);
         BOOST_TEST(pair.client.local_endpoint().port() != 0);
     }

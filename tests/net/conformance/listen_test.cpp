@@ -21,7 +21,7 @@ namespace phoenix::net::conformance {
 namespace {
 
 const endpoint first_v4 = endpoint::loopback_v4(0);
-const endpoint second_v4 = endpoint::tcp_v4("127.0.0.2", 0);
+const endpoint second_v4 = endpoint::ipv4("127.0.0.2", 0);
 
 listener_options sharing() {
     listener_options options;
@@ -64,7 +64,7 @@ task<> listen_at_two_addresses() {
     BOOST_TEST(to_first == "127.0.0.1:1 to 127.0.0.1:2");
     const std::string to_second = co_await ends_of(second, second_v4);
     BOOST_TEST(to_second == "127.0.0.1:1 to 127.0.0.2:2");
-    const std::error_code nobody = co_await code_of(dial(endpoint::tcp_v4("127.0.0.3", port)));
+    const std::error_code nobody = co_await code_of(dial(endpoint::ipv4("127.0.0.3", port)));
     check_code(nobody, std::errc::connection_refused);
     BOOST_TEST(code_of_listening(here, endpoint::any_v4(port)) == make_error(EADDRINUSE));
     BOOST_TEST(code_of_listening(here, first_v4.with_port(port)) == make_error(EADDRINUSE));
@@ -75,7 +75,7 @@ task<> listen_at_any_address() {
     listener door(here, endpoint::any_v4(0));
     const std::uint16_t port = door.local_endpoint().port();
     BOOST_TEST(code_of_listening(here, first_v4.with_port(port)) == make_error(EADDRINUSE));
-    const std::string own = co_await ends_of(door, endpoint::tcp_v4("127.1.2.3", 0));
+    const std::string own = co_await ends_of(door, endpoint::ipv4("127.1.2.3", 0));
     BOOST_TEST(own == "127.0.0.1:1 to 127.1.2.3:2");
     // The wildcard address is not a valid destination, so the kernel connects to the loopback address instead.
     const stream client = co_await connect(door.local_endpoint());
@@ -143,7 +143,7 @@ task<> listen_for_each_family() {
     check_code(nobody, std::errc::connection_refused);
     listener v4(here, endpoint::any_v4(port));
     // ::ffff:127.0.0.1 is the IPv6 notation of 127.0.0.1.
-    const std::string ends = co_await ends_of(v4, endpoint::tcp_v6("::ffff:127.0.0.1", 0));
+    const std::string ends = co_await ends_of(v4, endpoint::ipv6("::ffff:127.0.0.1", 0));
     BOOST_TEST(ends == "127.0.0.1:1 to 127.0.0.1:2");
 }
 
@@ -164,8 +164,8 @@ task<> listen_at(endpoint at) {
 }
 
 /// Returns a socket that keeps the kernel from giving its port to other programs. Listeners can still use the port.
-detail::owned_fd reserve_port() {
-    detail::owned_fd socket = detail::open_stream_socket(address_family::v4);
+owned_fd reserve_port() {
+    owned_fd socket = detail::open_socket(address_family::v4);
     const int on = 1;
     BOOST_REQUIRE(::setsockopt(socket.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0);
     BOOST_REQUIRE(::bind(socket.get(), first_v4.data(), first_v4.size()) == 0);
@@ -175,7 +175,7 @@ detail::owned_fd reserve_port() {
 } // namespace
 
 CONFORMANCE_CASE(the_address_of_a_killed_process_is_free_at_once, needs_kernel) {
-    const detail::owned_fd reserved = reserve_port();
+    const owned_fd reserved = reserve_port();
     const endpoint at = detail::local_endpoint(reserved.get());
     const std::string end = in_child([&] { row.open(loop_options())->run(accept_until_killed(at)); });
     BOOST_TEST(end == "the child was killed by signal 9");

@@ -83,6 +83,9 @@ case_registration::case_registration(const char* name, const char* file, unsigne
         if ((needs & needs_own_name_server) != 0) {
             added->add_precondition([](test::test_unit_id) { return unless(why_no_own_name_server()); });
         }
+        if ((needs & needs_own_lan) != 0) {
+            added->add_precondition([](test::test_unit_id) { return unless(why_no_own_lan()); });
+        }
         if ((needs & needs_seccomp) != 0) {
             added->add_precondition([](test::test_unit_id) { return unless(why_no_seccomp()); });
         }

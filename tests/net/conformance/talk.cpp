@@ -16,8 +16,8 @@ task<> accept_and_drop(listener& door) {
     const stream dropped = co_await door.accept();
 }
 
-task<> dial(endpoint where) {
-    const stream made = co_await connect(where);
+task<> dial(endpoint where, stream_options options) {
+    const stream made = co_await connect(where, options);
 }
 
 task<connection> connect_pair(listener& door, stream_options options) {

@@ -38,7 +38,7 @@ public:
 [[nodiscard]] task<stream> accept_one(listener& door);
 [[nodiscard]] task<> accept_and_drop(listener& door);
 /// Connects, and drops the connection.
-[[nodiscard]] task<> dial(endpoint where);
+[[nodiscard]] task<> dial(endpoint where, stream_options options = stream_options());
 
 /// Connects to `door` and accepts the connection. Other clients must not connect at the same time.
 [[nodiscard]] task<connection> connect_pair(listener& door, stream_options options = stream_options());

@@ -181,15 +181,15 @@ task<> destroyed_stream_delivers() {
 task<> send_and_vanish(task<tls_stream> handshake) {
     tls_stream peer = co_await std::move(handshake);
     co_await peer.write("last words");
+    co_await peer.close();
 }
 
 /// The data arrives together with the end of the handshake, and the server's ticket meets a closed socket.
 task<> client_leaves_before_its_ticket() {
     loop& here = co_await this_loop();
-    tls_options options;
-    options.linger = 0ms;
-    tls_lab lab(here, options);
-    connection ends = co_await connect_pair(lab.door);
+    tls_lab lab(here);
+    const stream_options abrupt{.close_timeout = 0ms};
+    connection ends = co_await connect_pair(lab.door, abrupt);
     co_await when_all(
         send_and_vanish(tls_stream::connect(std::move(ends.client), *lab.client_context, "server.test")),
         settle(tls_stream::accept(std::move(ends.server), *lab.server_context), lab.server));

@@ -98,6 +98,8 @@ std::map<std::string, setter> setters_of(plan& p) {
         {"faults.clock_drift", setter_of(p.faults.clock_drift)},
         {"faults.clock_skew", setter_of(p.faults.clock_skew)},
         {"faults.resolve_error_rate", setter_of(p.faults.resolve_error_rate)},
+        {"faults.datagram_loss_rate", setter_of(p.faults.datagram_loss_rate)},
+        {"faults.datagram_repeat_rate", setter_of(p.faults.datagram_repeat_rate)},
         {"faults.buggify_sites", setter_of(p.faults.buggify_sites)},
         {"faults.buggify_rate", setter_of(p.faults.buggify_rate)},
         {"disk.operation", setter_of(p.disk.operation)},

@@ -1,11 +1,11 @@
-#include <phoenix/net/sim/detail/address.hpp>
+#include <phoenix/net/detail/address.hpp>
 
 #include <algorithm>
 #include <array>
 
 #include <netinet/in.h>
 
-namespace phoenix::net::sim {
+namespace phoenix::net::detail {
 
 namespace {
 
@@ -22,6 +22,13 @@ bool is_loopback(const endpoint& address) noexcept {
                                                   : address == endpoint::loopback_v6(address.port());
 }
 
+bool is_multicast(const endpoint& address) noexcept {
+    if (address.family() == address_family::v6) {
+        return IN6_IS_ADDR_MULTICAST(&reinterpret_cast<const sockaddr_in6*>(address.data())->sin6_addr);
+    }
+    return address.family() == address_family::v4 && IN_MULTICAST(bits_of(address));
+}
+
 std::uint32_t bits_of(const endpoint& address) noexcept {
     return ntohl(reinterpret_cast<const sockaddr_in*>(address.data())->sin_addr.s_addr);
 }
@@ -35,7 +42,7 @@ endpoint mapped(const endpoint& address) noexcept {
     for (std::size_t each = 0; each < 4; ++each) {
         bytes[12 + each] = static_cast<std::uint8_t>(bits_of(address) >> (24 - 8 * each));
     }
-    return endpoint::tcp_v6(bytes, address.port());
+    return endpoint::ipv6(bytes, address.port());
 }
 
 endpoint unmapped(const endpoint& address) noexcept {
@@ -48,7 +55,7 @@ endpoint unmapped(const endpoint& address) noexcept {
     }
     std::array<std::uint8_t, 4> bytes{};
     std::copy_n(own.s6_addr + 12, bytes.size(), bytes.begin());
-    return endpoint::tcp_v4(bytes, address.port());
+    return endpoint::ipv4(bytes, address.port());
 }
 
-} // namespace phoenix::net::sim
+} // namespace phoenix::net::detail

@@ -1,0 +1,47 @@
+// A server with one loop for each core: all-cores [ADDRESS]. The default address is 127.0.0.1:7000.
+// Each client is told which loop has got it. Try `nc 127.0.0.1 7000` a few times, and end the server with Ctrl-C.
+#include <phoenix/net/serve.hpp>
+#include <phoenix/net/signals.hpp>
+#include <phoenix/net/when_any.hpp>
+
+#include <algorithm>
+#include <exception>
+#include <future>
+#include <iostream>
+#include <string>
+#include <thread>
+#include <vector>
+
+using namespace phoenix::net;
+
+task<> greet(stream peer, unsigned core) {
+    const std::string greeting = "hello from loop " + std::to_string(core) + "\n";
+    co_await peer.write(greeting);
+}
+
+task<> serve_on(unsigned core, endpoint address) {
+    loop& here = co_await this_loop();
+    listener door(here, address, {.reuse_port = true}); // the kernel distributes the connections
+    const auto handler = [core](stream peer) {
+        return greet(std::move(peer), core);
+    };
+    co_await when_any(until_signal(), serve(door, handler)); // a signal wakes all loops
+}
+
+void run_on_all_cores(const endpoint& address) {
+    std::vector<std::future<void>> threads;
+    for (unsigned core = 0; core < std::max(std::thread::hardware_concurrency(), 1U); ++core) {
+        threads.push_back(std::async(std::launch::async, [=] { loop().run(serve_on(core, address)); }));
+    }
+    for (std::future<void>& each : threads) {
+        each.get(); // rethrows the error of a loop
+    }
+}
+
+int main(int argc, char** argv) try {
+    run_on_all_cores(endpoint::parse(argc > 1 ? argv[1] : "127.0.0.1:7000"));
+} catch (const std::exception& error) {
+
+    std::cerr << "all-cores: " << error.what() << '\n';
+    return 1;
+}

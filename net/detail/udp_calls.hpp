@@ -1,0 +1,22 @@
+// System calls on UDP sockets. None of them waits. Functions that are not noexcept throw std::system_error.
+#pragma once
+
+#include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/op.hpp>
+#include <phoenix/net/owned_fd.hpp>
+#include <phoenix/net/socket_options.hpp>
+
+#include <string>
+
+namespace phoenix::net::detail {
+
+/// Preconditions: `local` is an IP address, and the options are valid.
+[[nodiscard]] owned_fd open_udp(const endpoint& local, const udp_options& options);
+
+void set_membership(int fd, const endpoint& group, const std::string& interface, bool joins);
+
+/// Each returns the result of the operation.
+[[nodiscard]] int receive_datagrams(int fd, recv_from_op& operation) noexcept;
+[[nodiscard]] int send_datagrams(int fd, const send_to_op& operation) noexcept;
+
+} // namespace phoenix::net::detail
