@@ -56,6 +56,7 @@ struct lan {
         first.here().spawn(collect(&at_first, true));
         second.here().spawn(collect(&at_second, true));
         stranger.here().spawn(collect(&at_stranger, false));
+        all.run_for(1ms);
     }
 
     void send(const endpoint& to, int hops = 1) {
@@ -128,7 +129,6 @@ BOOST_AUTO_TEST_CASE(a_multicast_reaches_the_members_whose_link_is_open) {
 
 BOOST_AUTO_TEST_CASE(a_paused_receiver_keeps_only_what_fits_into_its_buffer) {
     lan in({});
-    in.all.run_for(1ms);
     in.all.pause(in.first, 500ms);
     in.send(in.first.address().with_port(port));
     BOOST_TEST((in.at_first.size() > 300U && in.at_first.size() < 400U), in.at_first.size());
