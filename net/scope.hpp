@@ -57,6 +57,8 @@ public:
     /// Cancels all children, including those that are spawned later. Does not wait for their end.
     void cancel() noexcept;
 
+    [[nodiscard]] bool is_cancelled() const noexcept { return cancelled_; }
+
     [[nodiscard]] bool empty() const noexcept { return size_ == 0; }
 
     [[nodiscard]] std::size_t size() const noexcept { return size_; }

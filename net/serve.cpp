@@ -92,7 +92,10 @@ nanoseconds server::pause_after(const std::error_code& refusal) {
 }
 
 void server::handler_failed(const std::exception_ptr& error) {
-    if (loop::is_cancellation(error)) {
+    // A handler that was not stopped has failed, whatever its error is. If a simulated process is killed, the
+    // operations of a handler may end before the stop reaches it.
+    const bool was_stopped = connections.is_cancelled() || !loop_.backend().runs_here();
+    if (was_stopped && loop::is_cancellation(error)) {
         return;
     }
     std::string what = "a connection's handler failed: ";

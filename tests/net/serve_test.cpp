@@ -111,6 +111,21 @@ task<> fail_on_x(stream peer) {
     co_await peer.write(data);
 }
 
+task<> fail_like_a_stop(stream) {
+    throw std::system_error(ECANCELED, std::system_category(), "aborted by another library");
+    co_return;
+}
+
+task<> visit_a_handler_that_fails_like_a_stop(scope& children) {
+    loop& here = co_await this_loop();
+    listener door(here, endpoint::loopback_v4(0));
+    children.spawn(serve(door, fail_like_a_stop));
+    stream client = co_await connect(door.local_endpoint());
+    const auto answer = co_await client.read_some();
+    expect(answer.empty(), "expected the end of the stream");
+    co_await children.close();
+}
+
 task<> read_frames(stream peer) {
     std::array<std::byte, 4> frame{};
     for (;;) {
@@ -291,6 +306,13 @@ ON_EACH_DRIVER(a_handler_that_fails_is_logged_and_ends_only_its_own_connection) 
     BOOST_TEST(answers == expected, boost::test_tools::per_element());
     BOOST_TEST(log.count("this one said x") == 2u);
     BOOST_TEST(log.messages().size() == 2u);
+}
+
+ON_EACH_DRIVER(a_cancellation_from_a_handler_that_was_not_stopped_is_logged) {
+    captured_log log;
+    loop here(options_on(driver, log));
+    here.run(with_scope(visit_a_handler_that_fails_like_a_stop));
+    BOOST_TEST(log.count("aborted by another library") == 1u);
 }
 
 ON_EACH_DRIVER(a_client_that_disconnects_causes_no_warning) {
