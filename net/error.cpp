@@ -38,10 +38,12 @@ constexpr row table[] = {
     {number(errc::wrong_thread), retry::never,
      "io_uring loop used by a thread other than the one that ran it first: create a loop for each thread"},
     {number(errc::not_supported), retry::never, "not supported by this driver, kernel or build"},
+    {number(errc::no_thread), retry::later,
+     "no thread can be started: raise the limit of threads (ulimit -u, pids.max, TasksMax=)"},
     {EINTR, retry::now, "interrupted by a signal: repeat the call"},
     {EAGAIN, retry::later,
-     "try again later: the backlog of a Unix listener is full, local ports ran out, or no thread can be "
-     "started; retry with growing pauses"},
+     "try again later: the backlog of a Unix listener is full, or local ports ran out; retry with growing "
+     "pauses"},
     {ECONNABORTED, retry::now, "the connection was aborted before it was accepted: accept the next one"},
     {ECONNREFUSED, retry::later,
      "connection refused: nothing listens there; start the peer or correct the address"},
@@ -130,6 +132,8 @@ public:
             return std::errc::no_buffer_space;
         case errc::not_supported:
             return std::errc::not_supported;
+        case errc::no_thread:
+            return std::errc::resource_unavailable_try_again;
         case errc::end_of_stream:
         case errc::host_not_found:
         case errc::resolve_try_again:

@@ -37,6 +37,7 @@ enum class errc : int {
     loop_after_fork,   ///< a loop was used in a forked child
     wrong_thread,      ///< an io_uring loop was run by more than one thread
     not_supported,     ///< this driver, kernel or build cannot do it; equals std::errc::not_supported
+    no_thread,         ///< no worker thread can be started; equals std::errc::resource_unavailable_try_again
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

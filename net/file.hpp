@@ -15,8 +15,8 @@
 //
 // A file belongs to its loop, must not outlive it, and may be used only on the loop's thread. If a loop on io_uring is
 // destroyed on another thread, no file operation may be in progress. Errors are std::system_error: errc::canceled,
-// errc::closed, and kernel errors (ENOENT, EACCES, EISDIR, ENOSPC, EIO, EFBIG), whose messages name the path. If a
-// write would exceed RLIMIT_FSIZE, the kernel also raises SIGXFSZ, which the program should ignore.
+// errc::closed, errc::no_thread, and kernel errors (ENOENT, EACCES, EISDIR, ENOSPC, EIO, EFBIG), whose messages name
+// the path. If a write would exceed RLIMIT_FSIZE, the kernel also raises SIGXFSZ, which the program should ignore.
 #pragma once
 
 #include <phoenix/net/file_options.hpp>

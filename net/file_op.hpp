@@ -4,6 +4,7 @@
 // such as a rename, do not use the member `target`. Paths must outlive the operation.
 #pragma once
 
+#include <phoenix/net/core/worker_job.hpp>
 #include <phoenix/net/file_options.hpp>
 #include <phoenix/net/op.hpp>
 
@@ -15,7 +16,7 @@
 
 namespace phoenix::net {
 
-class file_op : public op {
+class file_op : public op, public detail::worker_job {
 public:
     file_op(op_kind kind, function completed) noexcept : op(kind, completed) {}
 

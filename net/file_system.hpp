@@ -4,8 +4,9 @@
 //   co_await sync_directory(".");                         // makes the new name durable
 //
 // A change in a directory is durable only after a call of sync_directory() for this directory. All functions throw
-// std::system_error: an error of the kernel, errc::canceled, or EINVAL if a path is empty or contains a zero byte. If a
-// task is cancelled after its operation has begun, it waits until the operation completes or is interrupted.
+// std::system_error: an error of the kernel, errc::canceled, errc::no_thread, or EINVAL if a path is empty or contains
+// a zero byte. If a task is cancelled after its operation has begun, it waits until the operation completes or is
+// interrupted.
 #pragma once
 
 #include <phoenix/net/task.hpp>

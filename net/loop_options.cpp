@@ -21,6 +21,7 @@ void loop_options::validate() const {
         detail::refuse_option(owner, "busy_poll", fmt::format("{} ns", busy_poll.count()), "0 to 24 h");
     }
     detail::require_option_in_range(owner, "cpu", cpu.value_or(0), 0, cpu_set::cpu_max);
+    detail::require_option_in_range(owner, "offload_threads", offload_threads, 1, 1024);
 }
 
 } // namespace phoenix::net

@@ -44,9 +44,11 @@ struct loop_options {
     /// io_context or a simulator. docs/reference/performance.md has measurements.
     std::chrono::nanoseconds busy_poll{0};
     /// The CPU to which loop::run() pins its thread while running; 0 to 1023. run() throws errc::invalid_options if
-    /// the process may not use that CPU. The loop's threads for files and name lookups are not pinned, but threads
-    /// started by your tasks inherit the pinning.
+    /// the process may not use that CPU. The loop's threads for files, name lookups and offload() are not pinned, but
+    /// threads started by your tasks inherit the pinning.
     std::optional<unsigned> cpu = std::nullopt;
+    /// Maximum number of threads for offload(); 1 to 1024. They are started on demand, and end with the loop.
+    std::uint32_t offload_threads = 4;
 
     /// Throws errc::invalid_options with the field, its value and the accepted values.
     void validate() const;

@@ -3,7 +3,7 @@
 // An operation never moves. It lives in the frame of the awaiting coroutine or, if it must outlive that coroutine, in
 // the object that owns the socket. The driver completes each submitted operation exactly once, with a `result`.
 //
-// States: idle -> in_flight -> completed (in the loop's ready queue) -> done. A file operation is `queued` while it
+// States: idle -> in_flight -> completed (in the loop's ready queue) -> done. An operation is `queued` while it
 // waits for a simulated disk, and while a worker thread is responsible for it. A cancelled operation may be
 // `cancelling` before it completes. If submit() returns true, the operation has gone directly from idle to done.
 // Buffers belong to the driver until the operation has completed.
@@ -26,6 +26,7 @@ namespace phoenix::net {
 
 struct service_record;
 
+/// Add new kinds at the end, since the numbers are part of a simulation's trace hash.
 enum class op_kind : std::uint8_t {
     accept,
     connect,
@@ -45,11 +46,12 @@ enum class op_kind : std::uint8_t {
     remove_file,
     create_directory,
     sync_directory,
-    list_directory
+    list_directory,
+    offload
 };
 
 [[nodiscard]] constexpr bool is_file_kind(op_kind kind) noexcept {
-    return kind >= op_kind::open_file;
+    return kind >= op_kind::open_file && kind <= op_kind::list_directory;
 }
 
 enum class op_state : std::uint8_t { idle, queued, in_flight, cancelling, completed, done };

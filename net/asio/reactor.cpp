@@ -158,6 +158,8 @@ bool asio_driver::submit(op& operation) noexcept {
                                ::shutdown(native_descriptor(*operation.target), SHUT_WR) == 0 ? 0 : -errno);
         case op_kind::resolve:
             return submit_to_resolver(static_cast<resolve_op&>(operation));
+        case op_kind::offload:
+            return submit_to_threads(static_cast<offload_op&>(operation));
         default:
             return done_inline(operation, -EOPNOTSUPP);
         }
@@ -204,8 +206,7 @@ bool asio_driver::connect(connect_op& operation) {
 
 bool asio_driver::accept(accept_op& operation) {
     if (try_accept(operation)) {
-        operation.state = op_state::done;
-        return true;
+        return done_inline(operation, operation.result);
     }
     start(operation);
     socket_of(operation).wait_until_ready(operation, direction::in);
@@ -233,12 +234,12 @@ void asio_driver::cancel(op& operation) noexcept {
     if (!operation.is_cancellable() || cancel_on_threads(operation)) {
         return;
     }
+    operation.state = op_state::cancelling;
     if (!is_usable()) [[unlikely]] {
         // In a forked child, Asio would never complete the operation, since only the parent runs it.
         complete(operation, -ECANCELED);
         return;
     }
-    operation.state = op_state::cancelling;
     const bool sends = operation.kind == op_kind::send || operation.kind == op_kind::connect;
     socket_of(operation).cancel(sends ? direction::out : direction::in);
 }

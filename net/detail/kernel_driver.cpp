@@ -3,15 +3,33 @@
 #include <phoenix/net/detail/file_calls.hpp>
 #include <phoenix/net/socket_options.hpp>
 
+#include <cstddef>
 #include <utility>
 
 #include <unistd.h>
 
 namespace phoenix::net::detail {
 
+namespace {
+
+constexpr std::size_t file_threads_max = 2;
+
+void run_file_op(worker_job& job) noexcept {
+    auto& operation = static_cast<file_op&>(job);
+    operation.result = run_blocking(operation);
+}
+
+void run_offload_op(worker_job& job) noexcept {
+    static_cast<offload_op&>(job).call();
+}
+
+} // namespace
+
 void kernel_driver::bind(loop& owner) {
     loop_ = &owner;
     resolver_.emplace(owner);
+    file_threads_.emplace(*this, file_threads_max, &run_file_op);
+    offload_threads_.emplace(*this, owner.options().offload_threads, &run_offload_op);
 }
 
 handle& kernel_driver::open_stream(const endpoint& peer, const stream_options& options) {
@@ -59,9 +77,18 @@ bool kernel_driver::submit_to_threads(file_op& operation) noexcept {
         // The size of an open file is in memory, so this does not block.
         return done_inline(operation, run_blocking(operation));
     }
-    if (!threads_->submit(operation)) {
-        return done_inline(operation, operation.result);
+    return submit_to(*file_threads_, operation, operation);
+}
+
+bool kernel_driver::submit_to_threads(offload_op& operation) noexcept {
+    return submit_to(*offload_threads_, operation, operation);
+}
+
+bool kernel_driver::submit_to(worker_pool& threads, op& operation, worker_job& job) noexcept {
+    if (const int refusal = threads.submit(job); refusal != 0) {
+        return done_inline(operation, refusal);
     }
+    operation.state = op_state::queued;
     operation_begins(operation.target);
     return false;
 }
@@ -71,12 +98,20 @@ bool kernel_driver::cancel_on_threads(op& operation) noexcept {
         resolver_->cancel(static_cast<resolve_op&>(operation));
         return true;
     }
-    if (operation.state != op_state::queued || !is_file_kind(operation.kind)) {
+    if (operation.state != op_state::queued) {
         return false;
     }
-    if (!threads_->take_back(static_cast<file_op&>(operation))) {
+    auto* const offloaded =
+        operation.kind == op_kind::offload ? static_cast<offload_op*>(&operation) : nullptr;
+    const bool is_taken_back = offloaded != nullptr
+                                   ? offload_threads_->take_back(*offloaded)
+                                   : file_threads_->take_back(static_cast<file_op&>(operation));
+    if (!is_taken_back) {
         // A thread has begun the operation, which will end with its own result.
         operation.state = op_state::cancelling;
+        if (offloaded != nullptr) {
+            offloaded->stop_source.request_stop();
+        }
         return true;
     }
     handle* const target = operation.target;
@@ -86,13 +121,12 @@ bool kernel_driver::cancel_on_threads(op& operation) noexcept {
 }
 
 void kernel_driver::complete_finished() noexcept {
-    if (!threads_->has_finished()) {
-        return;
+    resolver_->complete_finished();
+    while (worker_job* const job = offload_threads_->take_finished()) {
+        complete(static_cast<offload_op&>(*job), 0);
     }
-    run_queue finished;
-    threads_->take_finished(finished);
-    while (!finished.empty()) {
-        auto& each = static_cast<file_op&>(finished.pop());
+    while (worker_job* const job = file_threads_->take_finished()) {
+        auto& each = static_cast<file_op&>(*job);
         if (each.kind == op_kind::open_file && each.result >= 0) {
             static_cast<open_file_op&>(each).opened = &attach_file(each.result);
         }
@@ -101,7 +135,8 @@ void kernel_driver::complete_finished() noexcept {
 }
 
 void kernel_driver::stop_threads() noexcept {
-    threads_.reset();
+    offload_threads_.reset();
+    file_threads_.reset();
     resolver_.reset();
 }
 

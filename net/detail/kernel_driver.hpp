@@ -1,15 +1,18 @@
-// The common part of the drivers for real machines: sockets, clocks, random numbers, and threads for name lookups and
-// files.
+// The common part of the drivers for real machines: sockets, clocks, random numbers, and threads for name lookups,
+// files and offload().
 #pragma once
 
-#include <phoenix/net/detail/file_threads.hpp>
 #include <phoenix/net/detail/machine.hpp>
 #include <phoenix/net/detail/resolver.hpp>
 #include <phoenix/net/detail/socket.hpp>
+#include <phoenix/net/detail/worker_pool.hpp>
 #include <phoenix/net/driver.hpp>
+#include <phoenix/net/error.hpp>
 #include <phoenix/net/file_op.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/offload_op.hpp>
 
+#include <cerrno>
 #include <optional>
 
 namespace phoenix::net::detail {
@@ -56,6 +59,7 @@ protected:
 
     /// Runs a file operation: immediately if it cannot block, otherwise on a thread. Returns true if it has completed.
     [[nodiscard]] bool submit_to_threads(file_op& operation) noexcept;
+    [[nodiscard]] bool submit_to_threads(offload_op& operation) noexcept;
 
     /// Cancels an operation that was submitted to the resolver or to the threads. Returns false for other operations.
     [[nodiscard]] bool cancel_on_threads(op& operation) noexcept;
@@ -92,9 +96,13 @@ protected:
     loop* loop_ = nullptr;
 
 private:
+    [[nodiscard]] bool submit_to(worker_pool& threads, op& operation, worker_job& job) noexcept;
+
     machine machine_;
+    // Each kind of work has its own threads, so that slow work of one kind cannot starve the others.
     std::optional<resolver> resolver_;
-    std::optional<file_threads> threads_{std::in_place, *this};
+    std::optional<worker_pool> file_threads_;
+    std::optional<worker_pool> offload_threads_;
 };
 
 } // namespace phoenix::net::detail

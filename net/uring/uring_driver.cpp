@@ -294,6 +294,9 @@ bool uring_driver::submit(op& operation) noexcept {
     if (operation.kind == op_kind::resolve) {
         return submit_to_resolver(static_cast<resolve_op&>(operation));
     }
+    if (operation.kind == op_kind::offload) {
+        return submit_to_threads(static_cast<offload_op&>(operation));
+    }
     if (is_file_kind(operation.kind)) {
         return submit_file(static_cast<file_op&>(operation));
     }
@@ -404,12 +407,12 @@ void uring_driver::cancel(op& operation) noexcept {
     if (!operation.is_cancellable() || cancel_on_threads(operation)) {
         return;
     }
+    operation.state = op_state::cancelling;
     if (ring_.is_lost()) [[unlikely]] {
         // The ring cannot complete the operation any more. After a fork, the operation continues in the parent process.
         complete(operation, -ECANCELED);
         return;
     }
-    operation.state = op_state::cancelling;
     if (!loop_->on_own_thread()) [[unlikely]] {
         late_cancels_.push_back(&operation);
         return;

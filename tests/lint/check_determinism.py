@@ -42,8 +42,7 @@ ALLOWED = {
     "net/uring/*": ("clock", "random"),
     "net/asio/*": ("clock", "random"),
     "net/detail/machine.*": ("clock", "random"),
-    "net/detail/resolver*": ("thread",),
-    "net/detail/file_threads.*": ("thread",),
+    "net/detail/worker_pool.cpp": ("thread",),
     "replication/threads/*": ("clock", "thread"),
 }
 

@@ -17,7 +17,7 @@ constexpr errc library_conditions[] = {
     errc::canceled,          errc::timed_out,      errc::closed,           errc::end_of_stream,
     errc::host_not_found,    errc::resolve_failed, errc::invalid_endpoint, errc::invalid_options,
     errc::resolve_try_again, errc::queue_full,     errc::loop_after_fork,  errc::wrong_thread,
-    errc::not_supported,
+    errc::not_supported,     errc::no_thread,
 };
 
 bool contains(const std::string& text, const std::string& part) {
@@ -55,6 +55,7 @@ BOOST_AUTO_TEST_CASE(library_errors_equal_the_matching_portable_conditions) {
     BOOST_TEST((make_error_code(errc::invalid_options) == std::errc::invalid_argument));
     BOOST_TEST((make_error_code(errc::queue_full) == std::errc::no_buffer_space));
     BOOST_TEST((make_error_code(errc::not_supported) == std::errc::not_supported));
+    BOOST_TEST((make_error_code(errc::no_thread) == std::errc::resource_unavailable_try_again));
 }
 
 BOOST_AUTO_TEST_CASE(library_errors_convert_to_error_codes) {

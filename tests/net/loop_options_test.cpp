@@ -57,6 +57,8 @@ BOOST_AUTO_TEST_CASE(the_limits_of_every_range_are_valid) {
     valid([](loop_options& o) { o.write_block_bytes = 1 << 20; });
     valid([](loop_options& o) { o.ring_entries = 8; });
     valid([](loop_options& o) { o.ring_entries = 32'768; });
+    valid([](loop_options& o) { o.offload_threads = 1; });
+    valid([](loop_options& o) { o.offload_threads = 1024; });
 }
 
 BOOST_AUTO_TEST_CASE(errors_name_the_invalid_field_and_its_value) {
@@ -80,6 +82,8 @@ BOOST_AUTO_TEST_CASE(errors_name_the_invalid_field_and_its_value) {
     refused("ring_entries", "32769", [](loop_options& o) { o.ring_entries = 32'769; });
     refused("busy_poll", "-1 ns", [](loop_options& o) { o.busy_poll = nanoseconds(-1); });
     refused("cpu", "1024", [](loop_options& o) { o.cpu = 1024; });
+    refused("offload_threads", "0", [](loop_options& o) { o.offload_threads = 0; });
+    refused("offload_threads", "1025", [](loop_options& o) { o.offload_threads = 1025; });
     refused("messages_per_window", "0", [](loop_options& o) { o.log.messages_per_window = 0; });
 }
 

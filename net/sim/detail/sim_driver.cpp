@@ -60,6 +60,11 @@ sim_driver::~sim_driver() {
     machine_.process = nullptr;
 }
 
+void sim_driver::bind(loop& owner) {
+    loop_ = &owner;
+    workers_.emplace(*this, owner.options().offload_threads);
+}
+
 const driver_capabilities& sim_driver::capabilities() const noexcept {
     static constexpr driver_capabilities all{.name = "sim", .hosted = true};
     return all;
@@ -92,6 +97,7 @@ void sim_driver::random_bytes(std::span<std::byte> out) {
 void sim_driver::end_process() {
     has_ended_ = true;
     files_.end_process();
+    workers_->end_process();
 }
 
 // --- Time and turns.
@@ -442,6 +448,10 @@ bool sim_driver::submit(op& operation) noexcept {
         files_.submit(static_cast<file_op&>(operation));
         return false;
     }
+    if (operation.kind == op_kind::offload) {
+        workers_->submit(static_cast<offload_op&>(operation));
+        return false;
+    }
     const bool is_eager = operation.kind == op_kind::send && static_cast<send_op&>(operation).eager;
     const int result = try_now(operation);
     const bool waits = result == -EAGAIN && !is_eager;
@@ -515,6 +525,9 @@ bool sim_driver::forget(op& operation) noexcept {
     };
     if (is_file_kind(operation.kind)) {
         return files_.take_back(operation);
+    }
+    if (operation.kind == op_kind::offload) {
+        return workers_->take_back(static_cast<offload_op&>(operation));
     }
     if (operation.target == nullptr) {
         return false;

@@ -10,6 +10,7 @@
 #include <phoenix/net/sim/detail/connection.hpp>
 #include <phoenix/net/sim/detail/port_table.hpp>
 #include <phoenix/net/sim/detail/sim_files.hpp>
+#include <phoenix/net/sim/detail/sim_workers.hpp>
 #include <phoenix/net/sim/detail/world_core.hpp>
 #include <phoenix/net/sim/node_number.hpp>
 #include <phoenix/net/socket_options.hpp>
@@ -18,6 +19,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -67,7 +69,7 @@ public:
                                                          bool& was_full);
 
     // --- Implementation of driver.
-    void bind(loop& owner) override { loop_ = &owner; }
+    void bind(loop& owner) override;
 
     [[nodiscard]] const driver_capabilities& capabilities() const noexcept override;
 
@@ -150,6 +152,7 @@ private:
     machine& machine_;
     random_source random_;
     sim_files files_;
+    std::optional<sim_workers> workers_;
     net::detail::signal_source signals_;
     loop* loop_ = nullptr;
     bool busy_ = false;
