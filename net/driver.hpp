@@ -5,6 +5,7 @@
 //     loop::complete() or complete_cancelled(). It never resumes a coroutine.
 //   - cancel() requests the end of an operation. The operation still completes exactly once, with its own result or
 //     -ECANCELED. Until then its buffers belong to the driver.
+//   - Only a cancelled operation ends with -ECANCELED, unless the driver can no longer run (see runs_here()).
 //   - A released handle is closed after its last operation has completed.
 // Threads other than the loop's may call only wake(), is_usable(), runs_here(), may_run_elsewhere() and
 // is_host_thread().

@@ -48,7 +48,7 @@ protected:
     virtual void close(handle& target) noexcept = 0;
 
     [[nodiscard]] static bool done_inline(op& operation, int result) noexcept {
-        operation.result = result;
+        operation.result = as_failure(result);
         operation.state = op_state::done;
         return true;
     }
@@ -67,7 +67,10 @@ protected:
     void complete_finished() noexcept;
 
     void complete(op& operation, int result) noexcept {
-        operation.result = result;
+        // Without runs_here(), the loop is being destroyed, and the kernel has cancelled what an ended thread began.
+        const bool is_aborted =
+            result == -ECANCELED && operation.state != op_state::cancelling && runs_here();
+        operation.result = is_aborted ? as_failure(result) : result;
         handle* const target = operation.target;
         loop_->complete(operation);
         operation_ended(target);
@@ -96,6 +99,12 @@ protected:
     loop* loop_ = nullptr;
 
 private:
+    /// Converts the result of an operation that was not cancelled. io_uring reports -ECANCELED if it cannot start a
+    /// worker thread. Callers would take that for a stop, or submit the operation again forever.
+    [[nodiscard]] static int as_failure(int result) noexcept {
+        return result == -ECANCELED ? -static_cast<int>(errc::no_thread) : result;
+    }
+
     [[nodiscard]] bool submit_to(worker_pool& threads, op& operation, worker_job& job) noexcept;
 
     machine machine_;

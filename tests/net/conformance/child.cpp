@@ -19,6 +19,7 @@
 #include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -140,6 +141,27 @@ void refuse_system_call(long number, int error) {
     sock_fprog program{.len = sizeof code / sizeof code[0], .filter = code};
     check(::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "set PR_SET_NO_NEW_PRIVS");
     check(::prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program), "seccomp");
+}
+
+void forbid_threads() {
+    constexpr uid_t nobody = 65534;
+    if (::getuid() == 0) {
+        check(::setuid(nobody), "give up root, which the limit does not bind");
+    }
+    const rlimit one{1, 1};
+    check(::setrlimit(RLIMIT_NPROC, &one), "set RLIMIT_NPROC");
+}
+
+std::string why_no_thread_limit() {
+    static const std::string reason = in_child([] {
+        forbid_threads();
+        const pid_t child = ::fork();
+        if (child == 0) {
+            ::_exit(0);
+        }
+        expect(child < 0, "RLIMIT_NPROC has no effect");
+    });
+    return reason;
 }
 
 std::string why_no_own_network() {

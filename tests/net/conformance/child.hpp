@@ -35,6 +35,12 @@ void ask_silent_name_server();
 /// Makes a system call fail with `error` in this child process from now on. Throws std::system_error.
 void refuse_system_call(long number, int error);
 
+/// Keeps this child from starting threads, including those of io_uring. Gives up root. Throws std::system_error.
+void forbid_threads();
+
+/// Returns why forbid_threads() fails or has no effect on this machine; empty if it works.
+[[nodiscard]] std::string why_no_thread_limit();
+
 /// Returns why children cannot have their own network namespace on this machine; empty if they can.
 [[nodiscard]] std::string why_no_own_network();
 

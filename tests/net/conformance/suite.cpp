@@ -86,6 +86,9 @@ case_registration::case_registration(const char* name, const char* file, unsigne
         if ((needs & needs_seccomp) != 0) {
             added->add_precondition([](test::test_unit_id) { return unless(why_no_seccomp()); });
         }
+        if ((needs & needs_thread_limit) != 0) {
+            added->add_precondition([](test::test_unit_id) { return unless(why_no_thread_limit()); });
+        }
         suite_of(row).add(added);
     }
 }

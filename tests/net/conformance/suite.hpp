@@ -30,6 +30,8 @@ enum case_needs : unsigned {
     needs_own_name_server = 32,
     /// refuse_system_call().
     needs_seccomp = 64,
+    /// forbid_threads().
+    needs_thread_limit = 128,
 };
 
 constexpr case_needs operator|(case_needs left, case_needs right) noexcept {
