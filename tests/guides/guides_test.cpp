@@ -4,6 +4,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/crdt/record.hpp>
+#include <phoenix/net/offload.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -494,6 +495,17 @@ net::task<> use_large_map(node& node) {
     BOOST_TEST(names.size() == 999U);
 }
 
+std::string slow_hash(const std::string& password) {
+    return "hash of " + password;
+}
+
+net::task<bool> is_right_password(std::string password, std::string hash) {
+    const auto check = [&] {
+        return slow_hash(password) == hash;
+    };
+    co_return co_await net::offload(check);
+}
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_node_runs_until_the_work_beside_it_has_ended) {
@@ -579,6 +591,12 @@ BOOST_AUTO_TEST_CASE(a_message_reaches_all_nodes) {
 
 BOOST_AUTO_TEST_CASE(a_map_is_read_over_several_turns) {
     on_three_nodes(use_large_map);
+}
+
+BOOST_AUTO_TEST_CASE(a_password_is_checked_on_a_worker_thread) {
+    net::loop loop;
+    BOOST_TEST(loop.run(is_right_password("oolong", "hash of oolong")));
+    BOOST_TEST(!loop.run(is_right_password("sencha", "hash of oolong")));
 }
 
 BOOST_AUTO_TEST_CASE(an_upgrade_is_declared_and_finalized) {
