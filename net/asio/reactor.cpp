@@ -152,6 +152,8 @@ bool asio_driver::submit(op& operation) noexcept {
             return poll(static_cast<poll_op&>(operation));
         case op_kind::resolve:
             return submit_to_resolver(static_cast<resolve_op&>(operation));
+        case op_kind::offload:
+            return submit_to_threads(static_cast<offload_op&>(operation));
         default:
             return done_inline(operation, -EOPNOTSUPP);
         }
@@ -231,12 +233,12 @@ void asio_driver::cancel(op& operation) noexcept {
     if (!operation.is_cancellable() || cancel_on_threads(operation)) {
         return;
     }
+    operation.state = op_state::cancelling;
     if (!is_usable()) [[unlikely]] {
         // In a forked child, Asio would never complete the operation, since only the parent runs it.
         complete(operation, -ECANCELED);
         return;
     }
-    operation.state = op_state::cancelling;
     const bool sends = operation.kind == op_kind::send || operation.kind == op_kind::connect;
     socket_of(operation).cancel(sends ? direction::out : direction::in);
 }

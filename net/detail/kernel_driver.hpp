@@ -1,15 +1,18 @@
-// The common part of the drivers for real machines: sockets, clocks, random numbers, and threads for name lookups and
-// files.
+// The common part of the drivers for real machines: sockets, clocks, random numbers, and threads for name lookups,
+// files and offload().
 #pragma once
 
-#include <phoenix/net/detail/file_threads.hpp>
 #include <phoenix/net/detail/machine.hpp>
 #include <phoenix/net/detail/resolver.hpp>
 #include <phoenix/net/detail/socket.hpp>
+#include <phoenix/net/detail/worker_pool.hpp>
 #include <phoenix/net/driver.hpp>
+#include <phoenix/net/error.hpp>
 #include <phoenix/net/file_op.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/net/offload_op.hpp>
 
+#include <cerrno>
 #include <optional>
 
 namespace phoenix::net::detail {
@@ -48,7 +51,7 @@ protected:
     virtual void close(handle& target) noexcept = 0;
 
     [[nodiscard]] static bool done_inline(op& operation, int result) noexcept {
-        operation.result = result;
+        operation.result = as_failure(result);
         operation.state = op_state::done;
         return true;
     }
@@ -62,6 +65,7 @@ protected:
 
     /// Runs a file operation: immediately if it cannot block, otherwise on a thread. Returns true if it has completed.
     [[nodiscard]] bool submit_to_threads(file_op& operation) noexcept;
+    [[nodiscard]] bool submit_to_threads(offload_op& operation) noexcept;
 
     /// Cancels an operation that was submitted to the resolver or to the threads. Returns false for other operations.
     [[nodiscard]] bool cancel_on_threads(op& operation) noexcept;
@@ -69,7 +73,10 @@ protected:
     void complete_finished() noexcept;
 
     void complete(op& operation, int result) noexcept {
-        operation.result = result;
+        // Without runs_here(), the loop is being destroyed, and the kernel has cancelled what an ended thread began.
+        const bool is_aborted =
+            result == -ECANCELED && operation.state != op_state::cancelling && runs_here();
+        operation.result = is_aborted ? as_failure(result) : result;
         handle* const target = operation.target;
         loop_->complete(operation);
         operation_ended(target);
@@ -98,9 +105,19 @@ protected:
     loop* loop_ = nullptr;
 
 private:
+    /// Converts the result of an operation that was not cancelled. io_uring reports -ECANCELED if it cannot start a
+    /// worker thread. Callers would take that for a stop, or submit the operation again forever.
+    [[nodiscard]] static int as_failure(int result) noexcept {
+        return result == -ECANCELED ? -static_cast<int>(errc::no_thread) : result;
+    }
+
+    [[nodiscard]] bool submit_to(worker_pool& threads, op& operation, worker_job& job) noexcept;
+
     machine machine_;
+    // Each kind of work has its own threads, so that slow work of one kind cannot starve the others.
     std::optional<resolver> resolver_;
-    std::optional<file_threads> threads_{std::in_place, *this};
+    std::optional<worker_pool> file_threads_;
+    std::optional<worker_pool> offload_threads_;
 };
 
 } // namespace phoenix::net::detail

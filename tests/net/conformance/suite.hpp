@@ -32,6 +32,8 @@ enum case_needs : unsigned {
     needs_seccomp = 64,
     /// enter_own_lan().
     needs_own_lan = 128,
+    /// forbid_threads().
+    needs_thread_limit = 256,
 };
 
 constexpr case_needs operator|(case_needs left, case_needs right) noexcept {
