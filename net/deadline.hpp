@@ -42,7 +42,7 @@ public:
             branch_->own_strand().request_stop();
         }
         owner.arm(*this, deadline_ ? *deadline_ : later(owner.backend().now(), duration_));
-        if (branch_->start(*this)) {
+        if (branch_->start(*this, waiting_)) {
             owner.disarm(*this);
             return false;
         }

@@ -200,7 +200,7 @@ void loop::give_up_where_lost() noexcept {
     if (!gave_up_ && !driver_->runs_here()) {
         gave_up_ = true;
         driver_->give_up();
-        detail::shield::stop_all(shields_);
+        strands_.stop_shielded();
     }
 }
 
@@ -258,6 +258,11 @@ void loop::begin_turn() noexcept {
     if (!timers_.empty()) {
         timers_.expire(gave_up_ ? no_deadline : now());
     }
+}
+
+std::string loop::dump_tasks() const {
+    assert_here();
+    return strands_.dump();
 }
 
 void loop::measure_turns(histogram* into) noexcept {

@@ -22,7 +22,7 @@
 
 #include <phoenix/net/core/branch.hpp>
 #include <phoenix/net/core/post_queue.hpp>
-#include <phoenix/net/core/shield.hpp>
+#include <phoenix/net/core/strand_list.hpp>
 #include <phoenix/net/core/timer_queue.hpp>
 #include <phoenix/net/driver.hpp>
 #include <phoenix/net/log.hpp>
@@ -38,6 +38,7 @@
 #include <cstdint>
 #include <initializer_list>
 #include <memory>
+#include <string>
 #include <type_traits>
 #include <utility>
 
@@ -180,6 +181,11 @@ public:
     void release_memory() noexcept;
 
     [[nodiscard]] const loop_statistics& statistics() const noexcept { return statistics_; }
+
+    /// Describes each task that has started and not ended: what it awaits, and its coroutines, innermost first, with the
+    /// lines of their pending co_await. Equal stacks are counted, and the most frequent comes first. The text is for
+    /// people, and its format may change. Call this on the loop's thread, or between runs. Can throw std::bad_alloc.
+    [[nodiscard]] std::string dump_tasks() const;
 
     /// Records the CPU time of each turn in `into`, in nanoseconds. Pass null to stop recording. Time in the kernel
     /// counts, but time spent asleep or preempted does not. A loop inside an asio::io_context does not count the
@@ -333,8 +339,8 @@ public:
 
     /// Registers a task that runs under shielded(). stop() does not cancel such a task. But if the driver can no longer
     /// run, the task could wait forever, so the loop's destructor cancels it.
-    void shield_begins(detail::shield& added, strand& shielded) noexcept {
-        added.enter(shields_, shielded);
+    void shield_begins(strand& shielded) noexcept {
+        shielded.is_shielded_ = true;
         if (gave_up_) {
             shielded.request_stop();
         }
@@ -362,6 +368,7 @@ public:
 private:
     friend class scope;
     friend class detail::remote_queue;
+    friend class detail::strand_list;
 
     using start_function = bool (*)(void* branch, detail::completion& at_end);
 
@@ -408,10 +415,10 @@ private:
     histogram* turn_times_ = nullptr;
     nanoseconds turn_began_{0};
 
+    detail::strand_list strands_;
     scope roots_;
     strand* main_strand_ = nullptr;
     bool main_was_stopped_ = false;
-    detail::shield* shields_ = nullptr;
     std::size_t lingering_ = 0;
     std::size_t owned_ = 0;
     bool destroying_ = false;

@@ -10,7 +10,6 @@
 #pragma once
 
 #include <phoenix/net/core/branch.hpp>
-#include <phoenix/net/core/shield.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
 
@@ -35,8 +34,8 @@ public:
         if (waiting_->stop_requested()) {
             stop_requested_.set();
         }
-        waiting_->owner().shield_begins(shield_, branch_->own_strand());
-        if (branch_->start(*this)) {
+        waiting_->owner().shield_begins(branch_->own_strand());
+        if (branch_->start(*this, waiting_)) {
             return false;
         }
         waiter_ = awaiting;
@@ -49,7 +48,6 @@ public:
 private:
     static void ended(detail::completion& self) noexcept {
         auto& here = static_cast<shielded_awaiter&>(self);
-        here.shield_.leave();
         here.waiting_->done_waiting();
         here.waiter_.resume();
     }
@@ -59,7 +57,6 @@ private:
     task<T> work_;
     event& stop_requested_;
     std::optional<detail::branch<T>> branch_;
-    detail::shield shield_;
     strand* waiting_ = nullptr;
     std::coroutine_handle<> waiter_;
 };

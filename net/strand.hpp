@@ -12,6 +12,8 @@
 //       self.wait_for(*this);          // *this is a waitable, whose cancel function is called on a stop
 //       return true;                   // call self.done_waiting() before resuming the coroutine
 //   }
+//
+// Without wait_for(), a stop cannot cancel the wait, and loop::dump_tasks() shows the task as running.
 #pragma once
 
 #include <phoenix/config.hpp>
@@ -25,7 +27,10 @@ class loop;
 
 namespace detail {
 class promise_base;
-}
+class relay;
+class strand_list;
+struct coroutine_record;
+} // namespace detail
 
 /// The promise of a task. An awaiter that accepts only these promises must resume the task on the task's loop. Any other
 /// awaiter counts as foreign, and may resume its handle on any thread (task.hpp). An awaiter that passes its
@@ -59,6 +64,15 @@ public:
 
     strand(const strand&) = delete;
     strand& operator=(const strand&) = delete;
+
+    ~strand() {
+        if (link_ != nullptr) {
+            *link_ = next_;
+        }
+        if (next_ != nullptr) {
+            next_->link_ = link_;
+        }
+    }
 
     [[nodiscard]] loop& owner() const noexcept { return *loop_; }
 
@@ -100,10 +114,25 @@ public:
     }
 
 private:
+    friend class loop;
+    friend class detail::promise_base;
+    friend class detail::relay;
+    friend class detail::strand_list;
+
     static constexpr std::uint32_t waits_after_stop_max = 1'000'000;
 
     loop* loop_;
     waitable* waiting_for_ = nullptr;
+    // The last coroutine of the chain; null before the task starts and after it has ended.
+    const detail::coroutine_record* innermost_ = nullptr;
+    // The strand that awaits this one, or null.
+    const strand* parent_ = nullptr;
+    // The loop's strand_list. `link_` is the pointer that points to this strand; null outside the list.
+    strand* next_ = nullptr;
+    strand** link_ = nullptr;
+    // A foreign awaiter leaves `waiting_for_` null, since a stop cannot cancel it.
+    bool awaits_foreign_ = false;
+    bool is_shielded_ = false;
     bool stop_requested_ = false;
     mutable std::uint32_t waits_since_ = 0;
 };

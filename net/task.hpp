@@ -18,6 +18,7 @@
 // continues on its own loop. A stop cannot cancel such a wait, unless it is an Asio operation (asio/bridge.hpp).
 #pragma once
 
+#include <phoenix/net/core/coroutine_record.hpp>
 #include <phoenix/net/core/foreign_awaiter.hpp>
 #include <phoenix/net/core/frame_pool.hpp>
 #include <phoenix/net/strand.hpp>
@@ -35,6 +36,11 @@ template <class T = void>
 class task;
 
 namespace detail {
+
+template <class T>
+inline constexpr bool is_task = false;
+template <class T>
+inline constexpr bool is_task<task<T>> = true;
 
 /// A callback that runs when a task ends. Used for tasks that no coroutine awaits, such as the children of a scope.
 class completion {
@@ -67,6 +73,7 @@ public:
         void await_suspend(std::coroutine_handle<Promise> ended) const noexcept {
             // resume() and done() may destroy this frame, so the frame must not be used afterwards.
             promise_base& self = ended.promise();
+            self.strand_->innermost_ = self.record_.caller;
             if (self.parent_) {
                 self.parent_.resume();
             } else if (self.completion_ != nullptr) {
@@ -81,12 +88,21 @@ public:
 
     static void operator delete(void* frame, std::size_t bytes) noexcept { frame_deallocate(frame, bytes); }
 
-    [[nodiscard]] std::suspend_always initial_suspend() const noexcept { return {}; }
+    [[nodiscard]] std::suspend_always initial_suspend(const char* function = __builtin_FUNCTION(),
+                                                      const char* file = __builtin_FILE()) noexcept {
+        record_.function = function;
+        record_.file = file;
+        return {};
+    }
 
     [[nodiscard]] final_awaiter final_suspend() const noexcept { return {}; }
 
     template <class T>
-    [[nodiscard, gnu::always_inline]] static decltype(auto) await_transform(T&& work) {
+    [[nodiscard, gnu::always_inline]] decltype(auto) await_transform(T&& work, int line = __builtin_LINE()) {
+        record_.line = line;
+        if constexpr (!is_task<T>) {
+            record_.awaited = signature_with<std::remove_cvref_t<T>>();
+        }
         if constexpr (foreign_awaitable<T>) {
             return foreign_awaiter<T>(std::forward<T>(work));
         } else if constexpr (copies_awaiters && plain_awaiter<T> && !has_awaiter<T>) {
@@ -101,7 +117,10 @@ public:
 
     [[nodiscard]] strand& current_strand() const noexcept { return *strand_; }
 
-    void run_on(strand& target) noexcept { strand_ = &target; }
+    void run_on(strand& target) noexcept {
+        strand_ = &target;
+        record_.caller = std::exchange(target.innermost_, &record_);
+    }
 
     [[nodiscard]] bool was_started() const noexcept { return strand_ != nullptr; }
 
@@ -121,6 +140,7 @@ private:
     std::coroutine_handle<> parent_;
     completion* completion_ = nullptr;
     strand* strand_ = nullptr;
+    coroutine_record record_;
 };
 
 /// Always false. It depends on `T`, so a `static_assert` on it fails only when its template is instantiated.
@@ -310,11 +330,6 @@ private:
 };
 
 namespace detail {
-
-template <class T>
-inline constexpr bool is_task = false;
-template <class T>
-inline constexpr bool is_task<task<T>> = true;
 
 template <class T>
 task<T> promise<T>::get_return_object() noexcept {

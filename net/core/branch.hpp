@@ -1,6 +1,7 @@
 // A task that runs on its own strand (strand.hpp), so that it can be cancelled independently of its awaiter.
 #pragma once
 
+#include <phoenix/net/core/strand_list.hpp>
 #include <phoenix/net/task.hpp>
 
 namespace phoenix::net::detail {
@@ -23,7 +24,9 @@ public:
     }
 
     /// Starts the task. Returns true if it has ended already; otherwise `at_end` is called when it ends.
-    [[nodiscard]] bool start(completion& at_end) {
+    /// `parent` is the strand that awaits the task, if any.
+    [[nodiscard]] bool start(completion& at_end, const strand* parent = nullptr) {
+        strand_list::add(strand_, parent);
         frame_.promise().run_on(strand_);
         frame_.resume();
         if (frame_.done()) {
@@ -57,7 +60,7 @@ public:
         if (waiting_->stop_requested()) {
             branch_.own_strand().request_stop();
         }
-        if (branch_.start(*this)) {
+        if (branch_.start(*this, waiting_)) {
             return false;
         }
         waiter_ = waiter;

@@ -24,15 +24,23 @@ relay::handle relay::open(strand& waiter, std::coroutine_handle<> task) {
     const handle opened = empty_coroutine().frame;
     opened.promise().owner_ = this;
     strand_ = &waiter;
+    strand_->awaits_foreign_ = true;
     task_ = task;
     was_dropped_ = true;
     return opened;
 }
 
 void relay::close(handle unused) noexcept {
+    strand_->awaits_foreign_ = false;
     was_dropped_ = false;
     unused.promise().owner_ = nullptr;
     unused.destroy();
+}
+
+void relay::resume(runnable& item) noexcept {
+    auto& here = static_cast<relay&>(item);
+    here.strand_->awaits_foreign_ = false;
+    here.task_.resume();
 }
 
 void relay::throw_if_dropped() const {

@@ -66,7 +66,7 @@ public:
     void throw_if_dropped() const;
 
 private:
-    static void resume(runnable& item) noexcept { static_cast<relay&>(item).task_.resume(); }
+    static void resume(runnable& item) noexcept;
 
     strand* strand_ = nullptr;
     std::coroutine_handle<> task_;

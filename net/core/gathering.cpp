@@ -51,7 +51,7 @@ bool gathering::start(strand& waiting) {
     for (gathered* each = first_; each != nullptr; each = each->next_) {
         if (decided_) {
             --running_;
-        } else if (each->start()) {
+        } else if (each->start(waiting)) {
             note_end(*each);
         }
     }

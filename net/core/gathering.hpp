@@ -23,7 +23,7 @@ private:
     friend class completion;
     friend class gathering;
 
-    virtual bool start() = 0;
+    virtual bool start(const strand& parent) = 0;
     virtual std::exception_ptr error() noexcept = 0;
 
     static void ended(completion& self) noexcept;
@@ -44,7 +44,7 @@ public:
     using branch<T>::result;
 
 private:
-    bool start() override { return branch<T>::start(*this); }
+    bool start(const strand& parent) override { return branch<T>::start(*this, &parent); }
 
     std::exception_ptr error() noexcept override { return branch<T>::result().error(); }
 };
