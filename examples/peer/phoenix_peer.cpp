@@ -41,6 +41,7 @@
 #include <iostream>
 #include <optional>
 #include <span>
+#include <sstream>
 #include <string>
 #include <utility>
 #include <vector>
@@ -328,6 +329,20 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     co_await net::with_scope(&run_all, &node, &doors, &run, &here, &consensus, &around, options.clients);
 }
 
+/// Logs the loop's tasks on each SIGUSR1.
+net::task<> log_tasks_on_signal(net::loop* here) {
+    const std::vector<int> signals{SIGUSR1};
+    for (;;) {
+        co_await net::until_signal(signals);
+        std::istringstream dump(here->dump_tasks());
+        // The lines go straight to the sink, since the rate limiter would drop most of them.
+        for (std::string line; std::getline(dump, line);) {
+            here->options().log.sink(
+                {net::log_level::info, "resp.server", line, here->wall_now(), "task_dump"});
+        }
+    }
+}
+
 int run_program(peer_options options) {
     // The program must not end if it logs to a closed pipe.
     (void)std::signal(SIGPIPE, SIG_IGN);
@@ -347,8 +362,8 @@ int run_program(peer_options options) {
     std::uint64_t seed = 0;
     here.random_bytes(std::as_writable_bytes(std::span(&seed, 1)));
     crdt::seed_hashes(seed);
-    here.run(
-        net::when_any(net::until_signal(), peer(here, std::move(options), net::cpu_set::of_this_thread())));
+    here.run(net::when_any(net::until_signal(), log_tasks_on_signal(&here),
+                           peer(here, std::move(options), net::cpu_set::of_this_thread())));
     return 0;
 }
 
