@@ -182,9 +182,9 @@ public:
 
     [[nodiscard]] const loop_statistics& statistics() const noexcept { return statistics_; }
 
-    /// Describes each task that has started and not ended: what it awaits, and its coroutines, innermost first, with the
-    /// lines of their pending co_await. Equal stacks are counted, and the most frequent comes first. The text is for
-    /// people, and its format may change. Call this on the loop's thread, or between runs. Can throw std::bad_alloc.
+    /// Describes each task that has started and not ended: what it awaits, and its coroutines, innermost first, with
+    /// the lines of their pending co_await. Equal stacks are counted, and the most frequent comes first. The text is
+    /// for people, and its format may change. Call this on the loop's thread or between runs. Can throw bad_alloc.
     [[nodiscard]] std::string dump_tasks() const;
 
     /// Records the CPU time of each turn in `into`, in nanoseconds. Pass null to stop recording. Time in the kernel

@@ -132,6 +132,8 @@ private:
     strand** link_ = nullptr;
     // A foreign awaiter leaves `waiting_for_` null, since a stop cannot cancel it.
     bool awaits_foreign_ = false;
+    // Valid only during strand_list::dump().
+    mutable bool has_branch_ = false;
     bool is_shielded_ = false;
     bool stop_requested_ = false;
     mutable std::uint32_t waits_since_ = 0;

@@ -7,10 +7,8 @@
 #include <cstddef>
 #include <functional>
 #include <map>
-#include <set>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 // The lists of all loops, for gdb, which misses any loops beyond these. The slots need no mutex, which a forked child
 // could inherit in the locked state.
@@ -103,18 +101,19 @@ void strand_list::stop_shielded() noexcept {
 }
 
 [[gnu::cold]] std::string strand_list::dump() const {
-    std::vector<const strand*> unfinished;
-    std::set<const strand*> parents;
     for (const strand* each = first_; each != nullptr; each = each->next_) {
-        if (each->innermost_ != nullptr) {
-            unfinished.push_back(each);
-            parents.insert(each->parent_);
-        }
+        each->has_branch_ = false;
     }
     std::map<std::string, std::size_t> counts;
-    for (const strand* const each : unfinished) {
-        // A parent appears in the stacks of its branches.
-        if (!parents.contains(each)) {
+    for (const strand* each = first_; each != nullptr; each = each->next_) {
+        if (each->innermost_ == nullptr) {
+            continue;
+        }
+        // A parent appears only in the stacks of its branches. These are newer, so they precede it in the list.
+        if (each->parent_ != nullptr) {
+            each->parent_->has_branch_ = true;
+        }
+        if (!each->has_branch_) {
             ++counts[describe(*each)];
         }
     }
