@@ -362,8 +362,10 @@ int run_program(peer_options options) {
     std::uint64_t seed = 0;
     here.random_bytes(std::as_writable_bytes(std::span(&seed, 1)));
     crdt::seed_hashes(seed);
-    here.run(net::when_any(net::until_signal(), log_tasks_on_signal(&here),
-                           peer(here, std::move(options), net::cpu_set::of_this_thread())));
+    // Spawned, so that its failure does not end the peer: until_signal() throws if no descriptor is left.
+    here.spawn(log_tasks_on_signal(&here));
+    here.run(
+        net::when_any(net::until_signal(), peer(here, std::move(options), net::cpu_set::of_this_thread())));
     return 0;
 }
 
