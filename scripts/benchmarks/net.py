@@ -53,7 +53,7 @@ def aim_of(name):
     return ALLOCATIONS_AIM if name.endswith("allocations") else AIMS.get(name, "")
 
 
-SUITES = {"net": (net_scenes, ("phoenix_bench_micro",)), "net-techniques": (technique_scenes, ())}
+SUITES = {"net": (net_scenes, ("phoenix_bench_micro", "phoenix_bench_steps")), "net-techniques": (technique_scenes, ())}
 
 DISTURBED_CORES = 0.1 # a run is disturbed if other programs use more cores than this
 

@@ -26,6 +26,7 @@ endif()
 
 phoenix_bench_program(phoenix_bench_micro "phoenix_bench_micro.cpp;malloc_counter.c" phoenix::net)
 phoenix_bench_program(phoenix_bench_net phoenix_bench_net.cpp phoenix::net)
+phoenix_bench_program(phoenix_bench_steps phoenix_bench_steps.cpp phoenix::net)
 phoenix_bench_program(phoenix_bench_udp phoenix_bench_udp.cpp phoenix::net phoenix_asio)
 phoenix_bench_program(phoenix_bench_tls "phoenix_bench_tls.cpp;../net/test_authority.cpp" phoenix::tls OpenSSL::SSL)
 phoenix_bench_program(phoenix_bench_codec "phoenix_bench_codec.cpp;crdt/measure.cpp" phoenix::codec)

@@ -9,6 +9,7 @@ bench_programs = [
   ['rival_asio', ['rival_asio.cpp'], [asio], []],
   ['phoenix_bench_micro', ['phoenix_bench_micro.cpp', 'malloc_counter.c'], [phoenix_net_dep], []],
   ['phoenix_bench_net', ['phoenix_bench_net.cpp'], [phoenix_net_dep], []],
+  ['phoenix_bench_steps', ['phoenix_bench_steps.cpp'], [phoenix_net_dep], []],
   ['phoenix_bench_udp', ['phoenix_bench_udp.cpp'], [phoenix_net_dep, asio], []],
   ['phoenix_bench_tls', ['phoenix_bench_tls.cpp', '../net/test_authority.cpp'], [phoenix_tls_dep, libssl, libcrypto], []],
   ['phoenix_bench_codec', ['phoenix_bench_codec.cpp', 'crdt/measure.cpp'], [phoenix_codec_dep], []],

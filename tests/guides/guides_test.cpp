@@ -4,11 +4,14 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/crdt/record.hpp>
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/listener.hpp>
 #include <phoenix/net/offload.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/udp_socket.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/admin/frame_printer.hpp>
@@ -506,7 +509,73 @@ net::task<bool> is_right_password(std::string password, std::string hash) {
     co_return co_await net::offload(check);
 }
 
+net::task<> echo_datagrams(net::udp_socket& socket) {
+    for (;;) {
+        const auto batch = co_await socket.receive_many(); // up to 32 datagrams in one system call
+        try {
+            co_await socket.send(batch);
+        } catch (const std::system_error& refused) {
+            // The error concerns one peer. The other datagrams were sent.
+            if (net::is_canceled(refused.code())) {
+                throw;
+            }
+        }
+    }
+}
+
+net::task<std::size_t> ask_for_an_echo(net::endpoint server) {
+    net::loop& here = co_await net::this_loop();
+    net::udp_socket socket(here, net::endpoint::any_v4(0));
+    co_await socket.send("tea", server);
+    const net::datagram answer = co_await socket.receive();
+    co_return answer.data.size();
+}
+
+net::task<> answer_once(net::stream peer) {
+    net::loop& here = co_await net::this_loop();
+    const auto request = co_await peer.read_some();
+    co_await peer.write(request);
+    here.stop();
+}
+
+net::task<> move_to(net::loop& other, net::stream peer) {
+    net::released_stream released = co_await peer.release();
+    other.post([&other, released = std::move(released)]() mutable {
+        other.spawn(answer_once(net::stream::adopt(other, std::move(released))));
+    });
+}
+
+net::task<std::size_t> ask_through(net::loop& other) {
+    net::loop& here = co_await net::this_loop();
+    net::listener door(here, net::endpoint::loopback_v4(0));
+    const net::endpoint address = door.local_endpoint();
+    net::stream client = co_await net::connect(address);
+    co_await client.write("tea");
+    net::stream accepted = co_await door.accept();
+    co_await move_to(other, std::move(accepted));
+    const auto answer = co_await client.read_some();
+    co_return answer.size();
+}
+
+net::task<> until_stopped() {
+    co_await net::sleep_for(std::chrono::hours(1));
+}
+
 } // namespace
+
+BOOST_AUTO_TEST_CASE(datagrams_are_echoed) {
+    net::loop loop;
+    net::udp_socket socket(loop, net::endpoint::loopback_v4(0));
+    const auto first =
+        loop.run(net::when_any(ask_for_an_echo(socket.local_endpoint()), echo_datagrams(socket)));
+    BOOST_TEST(std::get<0>(first) == 3U);
+}
+
+BOOST_AUTO_TEST_CASE(a_connection_moves_to_another_loop) {
+    net::loop other;
+    const std::jthread running([&other] { other.run(until_stopped()); });
+    BOOST_TEST(net::loop().run(ask_through(other)) == 3U);
+}
 
 BOOST_AUTO_TEST_CASE(a_node_runs_until_the_work_beside_it_has_ended) {
     net::loop loop;

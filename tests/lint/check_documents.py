@@ -18,9 +18,9 @@ import tree
 FRONT_PAGE_WORDS_MAX = 700
 # The sources that pages may quote. The examples are run from tests/peers and tests/simulation.
 QUOTABLE = re.compile(
-    r"tests/guides/.*\.cpp"
-    r"|examples/(agent|custom-state|echo|embed-node|hits|http/http-service|presence|rpc|session-store|simulate-mine"
-    r"|trace-write)\.cpp")
+    r"tests/(guides|peers/apps)/.*\.cpp"
+    r"|examples/(agent|all-cores|custom-state|discover|echo|embed-node|hits|http/http-service|presence|rpc|session-store"
+    r"|simulate-mine|trace-write)\.cpp")
 NOT_COMPILED = "// Not compiled"
 
 FENCED = re.compile(r"^ *```(?P<language>\S*)[^\n]*\n(?P<code>.*?)^ *```$", re.DOTALL | re.MULTILINE)
