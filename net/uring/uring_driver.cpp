@@ -206,6 +206,7 @@ private:
 
     void close(handle& target) noexcept override;
 
+    [[nodiscard]] bool submit_to_stream(op& operation) noexcept;
     [[nodiscard]] bool submit_when_readable(op& operation) noexcept;
     [[nodiscard]] bool submit_poll(op& operation, int descriptor, short events) noexcept;
     [[nodiscard]] bool submit_file(file_op& operation) noexcept;
@@ -239,6 +240,8 @@ private:
     detail::buffer_ring buffers_;
     owned_fd wake_;
     bool wake_is_armed_ = false;
+    // True if wake() was called since the last turn, as a worker thread does after each job.
+    bool was_woken_ = false;
     const std::uint32_t buffer_bytes_;
     std::vector<lent_buffer> lent_;
     // This turn's eager sends (send_op::eager), which never wait for buffer space. The kernel performs them during
@@ -276,16 +279,12 @@ bool uring_driver::submit(op& operation) noexcept {
         return done_inline(
             operation, -static_cast<int>(ring_.was_forked() ? errc::loop_after_fork : errc::wrong_thread));
     }
-    if (operation.kind == op_kind::resolve) {
-        return submit_to_resolver(static_cast<resolve_op&>(operation));
-    }
-    if (operation.kind == op_kind::offload) {
-        return submit_to_threads(static_cast<offload_op&>(operation));
-    }
-    if (is_file_kind(operation.kind)) {
-        return submit_file(static_cast<file_op&>(operation));
-    }
     switch (operation.kind) {
+    case op_kind::recv:
+    case op_kind::recv_stream:
+    case op_kind::send:
+    case op_kind::connect:
+        return submit_to_stream(operation);
     case op_kind::accept:
     case op_kind::recv_from:
         return submit_when_readable(operation);
@@ -295,9 +294,18 @@ bool uring_driver::submit(op& operation) noexcept {
         const auto& polling = static_cast<poll_op&>(operation);
         return submit_poll(operation, polling.descriptor, polling.events);
     }
+    case op_kind::resolve:
+        return submit_to_resolver(static_cast<resolve_op&>(operation));
+    case op_kind::offload:
+        return submit_to_threads(static_cast<offload_op&>(operation));
     default:
-        break;
+        PHOENIX_ASSERT(is_file_kind(operation.kind), "the driver knows each kind of operation",
+                       operation.kind);
+        return submit_file(static_cast<file_op&>(operation));
     }
+}
+
+bool uring_driver::submit_to_stream(op& operation) noexcept {
     const int descriptor = descriptor_of(operation);
     io_uring_sqe& entry = next_entry();
     switch (operation.kind) {
@@ -477,7 +485,9 @@ void uring_driver::turn(monotonic_time deadline) {
     submit_rest();
     has_reaped_ = false;
     complete_eager();
-    complete_finished();
+    if (std::exchange(was_woken_, false)) {
+        complete_finished();
+    }
 }
 
 void uring_driver::give_up() noexcept {
@@ -576,6 +586,7 @@ void uring_driver::handle_completion(const io_uring_cqe& entry) noexcept {
         return;
     }
     if (entry.user_data == wake_tag) {
+        was_woken_ = true;
         wake_is_armed_ = (entry.flags & IORING_CQE_F_MORE) != 0;
         return;
     }
