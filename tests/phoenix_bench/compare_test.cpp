@@ -206,6 +206,8 @@ BOOST_AUTO_TEST_CASE(invalid_documents_are_refused) {
     BOOST_TEST(error_with(" \n") == "a.json: expected the output of phoenix-bench --json, found nothing");
     BOOST_TEST(error_with(document + std::string("{\"started\": ")) ==
                "a.json, run 2: expected a JSON document, but the file ends before the document is complete");
+    BOOST_TEST(error_with(document_with("\"workload\"", "\"failure\": \"\", \"workload\"")) ==
+               "a.json, run 1: expected a run that has succeeded, found one that has lost messages");
     BOOST_TEST(error_with("ping") == "a.json, run 1: expected a JSON document, found an error: syntax error");
     for (const std::string text : {"[1]", "{}", "{\"started\": 5}"}) {
         BOOST_TEST(

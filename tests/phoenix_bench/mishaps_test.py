@@ -26,6 +26,7 @@ from peers.processes import ENDS_WITH_US, Failed, best_of, claim, expect_timely,
 HOST = "127.0.0.1"
 CERTS = Path(__file__).resolve().parents[2] / "scripts" / "certs"
 BRIEF = "-t 0.1 -O 0"
+LOST = "did not arrive ("
 
 
 class Shell:
@@ -69,6 +70,7 @@ class Shell:
             output, _ = process.communicate(timeout=seconds)
         except subprocess.TimeoutExpired:
             raise Failed(f"expected an end within {seconds} s: {command}") from None
+        expect_timely(status != 0 or LOST not in output, f"expected all messages to arrive: {command}\n{output}")
         if process.returncode != status:
             raise Failed(f"expected exit status {status}, found {process.returncode}: {command}\n{output}")
         return output
@@ -151,9 +153,9 @@ def a_silent_redis_server_is_reported(shell):
 
 def a_test_without_messages_has_no_latencies(shell):
     """The only message is sent at the start of the warm-up. It is counted only if its reply is delayed beyond that."""
-    output = shell.run(f"$BENCH {shell.serve()} -b 0.01 -t 0.1 -O 0.2 --json")
+    output = shell.run(f"$BENCH {shell.serve()} -b 0.01 --arrivals even -t 0.1 -O 0.2 --json")
     result = json.loads(output)
-    expect_timely(result["totals"]["messages"] == 0, f"expected no messages, found: {output}")
+    expect_timely(result["totals"]["messages"] + result["totals"]["overdue"] == 0, f"expected no messages, found: {output}")
     if "latency_us" in result:
         raise Failed(f"expected no latencies, found: {output}")
 
@@ -204,15 +206,35 @@ def a_cluster_is_measured_after_a_wrong_address(shell):
 
 def an_overloaded_server_keeps_replying(shell):
     """No machine reaches this rate. Large values make each write slow."""
-    result = json.loads(shell.run(f"$BENCH {shell.serve()} delta -b 1G -l 64K {BRIEF} --json"))
+    result = json.loads(shell.run(f"$BENCH {shell.serve()} delta -b 20M -l 64K {BRIEF} --json 2> /dev/null", status=1))
     expect_timely(result["totals"]["seconds"] < 1, f"expected a test of 0.1 s, found {result['totals']}")
+
+
+def missing_messages_fail_a_test_with_disks(shell):
+    """Complements the simulated test bench_omits_missing_writes. One writer cannot reach this rate."""
+    clients = [shell.start(f"$BENCH {shell.serve()} {workload} -b 10M {BRIEF} --report {workload}.html")
+               for workload in ("durable", "raft")]
+    for client in clients:
+        expect("FAILED: ", client.communicate(timeout=60)[0])
+        expect("status 1", f"status {client.returncode}")
+    expect('{"failure":', shell.run("grep -o '{\"failure\":' raft.html"))
+
+
+def each_side_states_how_it_uses_its_cpu(shell):
+    cpu = max(os.sched_getaffinity(0))
+    server = shell.serve(options=f"--cpu {cpu} --busy-poll 20")
+    expect(f"The client busy-polls for 30 us. The server is pinned to CPU {cpu}. The server busy-polls for 20 us.",
+           shell.run(f"$BENCH {server} {BRIEF} --busy-poll 30"))
+    expect(f"Cpus_allowed_list:\t{cpu}\n", Path(f"/proc/{shell.processes[0].pid}/status").read_text())
+    expect("1023", shell.run(f"$BENCH {server} --cpu 1023", status=1))
 
 
 SCENES = (lost_results_are_an_error, results_do_not_reach_a_connection, a_failed_test_leaves_no_report,
           limits_on_open_files_are_raised_or_explained, a_suspended_client_does_not_occupy_the_server,
           used_ports_are_named, link_local_addresses_need_an_interface, a_silent_redis_server_is_reported,
           a_test_without_messages_has_no_latencies, link_settings_are_stated_or_refused, values_for_disks_are_incompressible,
-          a_cluster_is_measured_after_a_wrong_address, an_overloaded_server_keeps_replying)
+          a_cluster_is_measured_after_a_wrong_address, an_overloaded_server_keeps_replying,
+          missing_messages_fail_a_test_with_disks, each_side_states_how_it_uses_its_cpu)
 
 
 def play(program, scene):

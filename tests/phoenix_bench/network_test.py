@@ -1,14 +1,17 @@
 #!/usr/bin/env python3
 """phoenix-bench measures correctly over a network, and its server survives clients that fail.
 
-  network_test.py PHOENIX_BENCH [--rivals] [--rounds N]
+  network_test.py PHOENIX_BENCH [--rivals [--rounds N] | --limits]
 
 The client and the server run in two network namespaces, connected by a virtual Ethernet link of 1 Gbit/s. Each
 scene (a function below) checks something that a user relies on. With --rivals, the test instead compares the results
-with those of iperf3 and sockperf on the same link. The test is skipped (exit status 77) if it cannot create namespaces.
+with those of iperf3 and sockperf on links of 100 Mbit/s and 1 Gbit/s. With --limits, it checks that no workload reports
+more than these links have carried. Both take minutes. The test is skipped (exit status 77) if it cannot create
+namespaces.
 """
 
 import argparse
+import functools
 import itertools
 import json
 import os
@@ -39,6 +42,7 @@ GIGABIT = 1e9
 # bytes that a wire transports. Its burst is large, to make up for pauses on a busy machine.
 FAST = (GIGABIT * (MTU + FRAME) / (MTU + WIRE_FRAME), 512 << 10)
 SLOW = (50e6, 8 << 10)
+SPEEDS = {"100 Mbit/s": (FAST[0] / 10, 64 << 10), "1 Gbit/s": FAST}
 LOST_SECONDS = 12 # the kernel notices after 6 s that the other machine does not answer
 # One pause of the client or the server spoils a measurement, so it may be repeated. A wrong result stays wrong.
 ATTEMPTS = 12
@@ -116,11 +120,20 @@ class Link:
                 skip(f"this test needs root and network namespaces, but `{' '.join(step)}` failed: {error}")
         self.limit(*FAST)
 
-    def limit(self, rate, burst):
+    def limit(self, rate, burst, queue="50ms"):
         for space in self.spaces.values():
             if error := quietly("tc", "-n", space, "qdisc", "replace", "dev", "eth0", "root", "tbf",
-                                "rate", f"{rate:.0f}bit", "burst", str(burst), "latency", "50ms"):
+                                "rate", f"{rate:.0f}bit", "burst", str(burst), "latency", queue):
                 skip(f"this test needs the packet scheduler tbf, but tc failed: {error}")
+
+    def sent_bytes(self, side):
+        """Returns the bytes that have left a side, with all headers."""
+        return json.loads(subprocess.check_output(["tc", "-n", self.spaces[side], "-s", "-j", "qdisc", "show", "dev", "eth0"]))[0]["bytes"]
+
+    def retransmissions(self, side):
+        """Returns the kernel's count for all connections of a side."""
+        counters = self.start(side, "nstat", "-aszj", "TcpRetransSegs").communicate()[0]
+        return json.loads(counters)["kernel"]["TcpRetransSegs"]
 
     def unplug(self):
         expect(not quietly("ip", "-n", self.spaces["client"], "link", "set", "eth0", "down"), "the link stays up")
@@ -133,9 +146,9 @@ class Link:
         self.processes.append(made)
         return made
 
-    def serve(self):
+    def serve(self, side="server"):
         """Starts a phoenix-bench server, and waits until it listens."""
-        made = self.start("server", self.program, "-s")
+        made = self.start(side, self.program, "-s")
         expect("listens at" in made.stdout.readline(), "expected the server to listen")
         return made
 
@@ -151,6 +164,7 @@ class Link:
     def measure(self, *options):
         """Runs a test, and returns its result in the form that --json prints."""
         status, output = self.ask(*options)
+        expect_timely("did not arrive (" not in output, f"expected all messages to arrive, found: {output}")
         expect(status == 0, f"expected the test {' '.join(map(str, options))} to succeed, found: {output}")
         return json.loads(output) if "--json" in options else read_table(output)
 
@@ -174,9 +188,11 @@ def read_table(output):
         if interval := INTERVAL.match(line):
             begin, end, rest = interval.groups()
             read["intervals"].append({"from_s": float(begin), "to_s": float(end),
-                                      **dict(zip(RATES + TIMES, values(rest)))})
+                                      **dict(zip((*RATES, "retransmissions", *TIMES), values(rest)))})
         elif line.startswith("total"):
             read["totals"] = dict(zip(RATES, values(line)))
+        elif "arrived after the end" in line:
+            read["totals"]["overdue"] = values(line.split(" that ")[0])[0]
         elif latency := re.match(r"  (min|mean|p[\d.]+|max) (.*)", line):
             read["latency_us"][latency[1]], = values(latency[2])
     expect("totals" in read, f"expected a line with the total, found: {output}")
@@ -213,11 +229,12 @@ def check_agreement(result):
         ascending = [latency for name, latency in latencies.items() if name != "mean"]
         expect(ascending == sorted(ascending), f"expected ascending latencies, found {ascending}")
         longest = max(each.get("max_us", 0) for each in intervals)
-        expect(longest == latencies["max"],
+        expect(longest == latencies["max"] or (longest < latencies["max"] and totals.get("overdue")),
                f"the intervals have a maximum of {longest} us, the table has {latencies['max']} us")
     if histogram := result.get("histogram_ns"):
         counted = sum(count for _, count in histogram)
-        expect(counted == totals["messages"], f"the histogram has {counted} latencies of {totals['messages']} messages")
+        due = sum(totals[name] for name in ("messages", "overwritten", "overdue", "missing"))
+        expect(counted == due, f"the histogram has {counted} latencies of {due} messages")
 
 
 def measure_rate(link, seconds, options, name, least, most):
@@ -247,7 +264,7 @@ def stream_fills_the_link(link):
 def offered_rates_are_kept(link):
     for workload, option, name, wanted in (("stream", "200M", "bits_per_s", 200e6),
                                            ("ping", "2k", "messages_per_s", 2000)):
-        found = measure_both(link, 1, (workload, "-b", option), name, 0.97 * wanted, 1.03 * wanted)
+        found = measure_both(link, 1, (workload, "-b", option, "--arrivals", "even"), name, 0.97 * wanted, 1.03 * wanted)
         say(f"{workload} -b {option}: {found[0]:,.0f} and {found[1]:,.0f} {name}")
 
 
@@ -265,6 +282,18 @@ def latency_includes_the_network(link):
     expect(shortest >= 0.99 * least, f"expected a latency of at least {least:.1f} ms, found {shortest:.1f} ms")
     expect_timely(median <= 1.5 * least, f"expected a latency of not much more than {least:.1f} ms, found {median:.1f} ms")
     say(f"ping on a slow link: {median:.1f} ms; {least:.1f} ms are possible")
+
+
+def retransmissions_are_counted_at_the_sender(link):
+    """A short queue drops packets. The kernel's count also covers the start and the end of the connections."""
+    link.limit(*SLOW, queue="1ms")
+    for sender, receiver, *options in ("client", "server"), ("server", "client", "-R"):
+        before = link.retransmissions(sender)
+        result = link.measure("stream", *options, "-P", 8, "-t", 0.5, "-O", 0, "--json")
+        found, counted = result[sender]["retransmissions"], link.retransmissions(sender) - before
+        expect(found <= counted, f"expected at most {counted} retransmissions at the {sender}, found {found}")
+        expect_timely(found > 10 * result[receiver]["retransmissions"], f"expected retransmissions at the {sender}, found {result}")
+        say(f"retransmissions at the {sender}: {found}; its kernel has counted {counted}")
 
 
 def nodes_exchange_state(link, workload):
@@ -362,7 +391,51 @@ def check_all(program):
         offered_rates_are_kept(link)
         best_of(ATTEMPTS, latency_includes_the_network, link)
         for workload in "delta", "join", "durable", "raft":
-            nodes_exchange_state(link, workload)
+            best_of(3, nodes_exchange_state, link, workload)
+        best_of(ATTEMPTS, retransmissions_are_counted_at_the_sender, link)
+
+
+# The flags of the guide, with values that overload the link if they can.
+LOADS = ("stream", "stream -R -P 8", "stream -b 5G", "ping -l 1K --pipeline 1000", "ping -l 4M -P 16", "ping -l 8K -b 30k",
+         "delta -l 1K --pipeline 100", "delta -l 1K -b 50000", "delta -l 1K -P 256", "delta -l 8K -P 1000 -b 30k",
+         "delta -l 1K -P 1000 --json-values --compression zstd", "delta -l 1K -P 1000 --compression zlib --frame-authentication off",
+         "cluster -l 1K --pipeline 100", "cluster -l 1K -b 50000", "cluster -l 1K -P 256", "cluster -l 1K -P 1000 --json-values",
+         "join -l 1K -n 20000", "join -l 1K -n 20000 --json-values", "converge -l 8K -n 10000", "repair -l 8K -n 10000",
+         "durable -l 16K -P 64", "durable -l 16K -P 64 -b 20k", "raft -l 16K -P 64", "raft -l 16K -P 64 -b 20k",
+         "resp -l 16K -n 100 -P 16 --pipeline 16", "resp -l 1M -n 100 --command PING --pipeline 100")
+
+
+def stays_within_the_link(link, rate, load):
+    """Compares the reported payload with the link's speed, and with the bytes that the kernels have sent. A cluster has
+    a node at each end, so it uses both directions."""
+    workload, *options = load.split()
+    host, directions = (f"{SERVER},{CLIENT}", 2) if workload == "cluster" else (SERVER, 1)
+    before = sum(map(link.sent_bytes, link.spaces))
+    status, output = link.ask(workload, *options, "-t", 3, "--json", host=host)
+    carried = sum(map(link.sent_bytes, link.spaces)) - before
+    expect(output.startswith("{"), f"{load}: expected a result, found: {output}")
+    result = json.loads(output.splitlines()[0])
+    totals = result["totals"]
+    say(f"  {load}: {totals['bits_per_s'] / 1e6:,.1f} Mbit/s, {totals['messages_per_s']:,.0f} /s; "
+        f"{totals['overwritten']:,} overwritten, {totals['missing']:,} missing, exit status {status}")
+    expect(status == ("failure" in result), f"{load}: expected the exit status to agree with the result")
+    expect(totals["bits_per_s"] <= directions * rate, f"{load}: expected at most the speed of the link")
+    has_random_values = "--json-values" not in options and "PING" not in options
+    payload = totals["messages"] * result["options"]["bytes"] if has_random_values else totals["bits_per_s"] / 8 * totals["seconds"]
+    expect(payload <= carried, f"{load}: expected at most {carried:,} bytes, found {payload:,.0f}")
+
+
+def check_limits(program):
+    need("redis-server", "redis-server")
+    with Link(program) as link:
+        link.serve()
+        link.serve("client")
+        link.start("server", "redis-server", "--protected-mode", "no", "--save", "")
+        for speed, (rate, burst) in SPEEDS.items():
+            say(speed)
+            link.limit(rate, burst)
+            for load in LOADS:
+                stays_within_the_link(link, rate, load)
 
 
 def compare(name, unit, rounds, limit, ours, theirs):
@@ -385,8 +458,8 @@ def compare_rivals(program, rounds):
             within(5, lambda port=port: link.start("server", "ss", "-Hltn", "sport", "=", port).communicate()[0],
                    "iperf3 and sockperf to listen")
 
-        def iperf3():
-            output, _ = link.start("client", "iperf3", "-c", SERVER, "-p", 5201, "-t", 2, "-O", 1,
+        def iperf3(*options):
+            output, _ = link.start("client", "iperf3", "-c", SERVER, "-p", 5201, "-t", 2, "-O", 1, *options,
                                    "--json").communicate(timeout=30)
             return json.loads(output)["end"]["sum_received"]["bits_per_second"] / 1e6
 
@@ -395,8 +468,14 @@ def compare_rivals(program, rounds):
                                    "-m", 64, "-t", 2).communicate(timeout=30)
             return float(re.search(r"percentile 50.000 = +([\d.]+)", output)[1])
 
-        compare("stream and iperf3", "Mbit/s", rounds, 0.05,
-                lambda: link.measure("stream", "-t", 2, "--json")["totals"]["bits_per_s"] / 1e6, iperf3)
+        def stream(*options):
+            return link.measure("stream", *options, "-t", 2, "--json")["totals"]["bits_per_s"] / 1e6
+
+        for speed, limits in SPEEDS.items():
+            link.limit(*limits)
+            for options in (), ("-R",):
+                compare(f"{' '.join(('stream', *options))} and iperf3 at {speed}", "Mbit/s", rounds, 0.03,
+                        functools.partial(stream, *options), functools.partial(iperf3, *options))
         compare("ping and sockperf", "us", rounds, 0.15,
                 lambda: link.measure("ping", "-t", 2, "--json")["latency_us"]["p50"], sockperf)
 
@@ -405,6 +484,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", type=Path, metavar="PHOENIX_BENCH", help="the program phoenix-bench")
     parser.add_argument("--rivals", action="store_true", help="compare with iperf3 and sockperf")
+    parser.add_argument("--limits", action="store_true", help="check all workloads against the bytes on the link")
     parser.add_argument("--rounds", type=int, default=7, metavar="N", help="rounds of each comparison (default: 7)")
     given = parser.parse_args()
     need("iproute2", "ip", "tc")
@@ -413,6 +493,8 @@ def main():
     try:
         if given.rivals:
             compare_rivals(given.program.resolve(), given.rounds)
+        elif given.limits:
+            check_limits(given.program.resolve())
         else:
             check_all(given.program.resolve())
     except Failed as failure:

@@ -2,10 +2,12 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <chrono>
 #include <exception>
 #include <string>
 #include <vector>
 
+using namespace std::chrono_literals;
 using namespace bench;
 
 BOOST_AUTO_TEST_SUITE(options_test)
@@ -79,8 +81,31 @@ BOOST_AUTO_TEST_CASE(several_servers_are_a_cluster_with_a_writer_at_each) {
     BOOST_TEST(error_of_words({"-c", "a,a:7801"}).starts_with("--client: expected different servers"));
 }
 
-BOOST_AUTO_TEST_CASE(the_reverse_flag_of_iperf3_is_answered_with_advice) {
-    BOOST_TEST(error_of_words({"-c", "host", "-R"}).starts_with("-R: to measure the other direction"));
+BOOST_AUTO_TEST_CASE(only_a_stream_can_be_reversed) {
+    BOOST_TEST(parse({"-c", "host", "stream", "-R"}).wanted.is_reverse);
+    BOOST_TEST(error_of_words({"-c", "host", "-R"}).starts_with("--reverse: expected the workload stream"));
+}
+
+BOOST_AUTO_TEST_CASE(arrivals_are_random_by_default_unless_the_workload_is_a_stream) {
+    BOOST_TEST(!parse({"-c", "host", "-b", "1k"}).wanted.has_even_arrivals);
+    BOOST_TEST(parse({"-c", "host", "-b", "1k", "--arrivals", "even"}).wanted.has_even_arrivals);
+    BOOST_TEST(parse({"-c", "host", "stream", "-b", "1M"}).wanted.has_even_arrivals);
+    BOOST_TEST(error_of_words({"-c", "host", "--arrivals", "even"}) ==
+               "--arrivals: expected --rate or --sweep, found a closed loop");
+}
+
+BOOST_AUTO_TEST_CASE(a_sweep_has_short_steps_and_a_limit) {
+    const command usual = parse({"-c", "host", "--sweep"});
+    BOOST_TEST(usual.wanted.seconds == 1);
+    BOOST_TEST(usual.wanted.rate == 1000);
+    BOOST_TEST((usual.p99_limit == 1ms));
+    BOOST_TEST((parse({"-c", "host", "--sweep", "--p99", "0.25ms"}).p99_limit == 250us));
+    BOOST_TEST((parse({"-c", "host", "--sweep", "--p99", "80us"}).p99_limit == 80us));
+    BOOST_TEST(!parse({"-c", "host"}).p99_limit.has_value());
+    BOOST_TEST(
+        error_of_words({"-c", "host", "--sweep", "stream"}).starts_with("--sweep: expected a workload"));
+    BOOST_TEST(
+        error_of_words({"-c", "host", "--sweep", "-t", "0"}).starts_with("--time: expected more than 0"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -1,11 +1,16 @@
 #include <tools/bench/runner/plan.hpp>
+#include <tools/bench/runner/schedule.hpp>
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <chrono>
+#include <cmath>
+#include <cstdint>
 #include <exception>
 #include <functional>
 #include <string>
+#include <vector>
 
 using namespace std::chrono_literals;
 using namespace bench;
@@ -49,11 +54,13 @@ BOOST_AUTO_TEST_CASE(the_server_receives_the_plan_that_the_client_sent) {
     sent.seconds = 2.5;
     sent.parallel = 7;
     sent.rate = 1000;
+    sent.has_even_arrivals = true;
     const plan received = plan::from_json(sent.to_json());
     BOOST_TEST(received.workload == "delta");
     BOOST_TEST(received.seconds == 2.5);
     BOOST_TEST(received.parallel == 7U);
     BOOST_TEST(received.rate == 1000);
+    BOOST_TEST(received.has_even_arrivals);
 }
 
 BOOST_AUTO_TEST_CASE(a_server_refuses_a_plan_with_an_invalid_value) {
@@ -66,11 +73,42 @@ BOOST_AUTO_TEST_CASE(the_messages_of_all_connections_are_evenly_spaced) {
     plan wanted;
     wanted.parallel = 4;
     wanted.rate = 1000;
+    wanted.has_even_arrivals = true;
     const net::monotonic_time start{5s};
-    BOOST_TEST((schedule(wanted, 0, start).due(0) == start));
-    BOOST_TEST((schedule(wanted, 3, start).due(0) == start + 3ms));
-    BOOST_TEST((schedule(wanted, 0, start).due(1) == start + 4ms));
-    BOOST_TEST((schedule(wanted, 3, start).due(1000) == start + 4003ms));
+    const auto due = [&](std::uint64_t worker, std::uint64_t message) {
+        schedule times(wanted, worker, start);
+        while (times.number() < message) {
+            times.advance();
+        }
+        return times.due();
+    };
+    BOOST_TEST((due(0, 0) == start));
+    BOOST_TEST((due(3, 0) == start + 3ms));
+    BOOST_TEST((due(0, 1) == start + 4ms));
+    BOOST_TEST((due(3, 1000) == start + 4003ms));
+}
+
+BOOST_AUTO_TEST_CASE(by_default_the_messages_of_all_connections_form_a_poisson_process) {
+    plan wanted;
+    wanted.parallel = 4;
+    wanted.rate = 1000;
+    const net::monotonic_time start{5s};
+    std::vector<net::monotonic_time> all;
+    for (std::uint64_t worker = 0; worker < wanted.parallel; ++worker) {
+        for (schedule times(wanted, worker, start); times.due() < start + 40s; times.advance()) {
+            all.push_back(times.due());
+        }
+    }
+    std::ranges::sort(all);
+    BOOST_TEST(static_cast<double>(all.size()) == 40'000, boost::test_tools::tolerance(0.02));
+    // The share of the gaps that are longer than n times their mean is e^-n.
+    for (const int means : {1, 2}) {
+        double longer = 0;
+        for (std::size_t index = 1; index < all.size(); ++index) {
+            longer += all[index] - all[index - 1] > means * 1ms ? 1 : 0;
+        }
+        BOOST_TEST(longer / 40'000 == std::exp(-means), boost::test_tools::tolerance(0.04));
+    }
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -38,6 +38,9 @@ EXPECTED = {
     "long": ("39,870 round trips per second; 99 % take at most 41 µs", 6, 2),
     "short": ("40,950 round trips per second; 99 % take at most 41 µs", 5, 2),
     "moment": ("40,950 round trips per second; 90 % take at most 26 µs", 2, 0),
+    "stalled": ("Failed: 59.2 % of the writes did not arrive", 4, 2),
+    "sweep": ("Up to 128,000 round trips per second with a p99 of at most 1 ms", 5, 0),
+    "strict sweep": ("No rate has a p99 of at most 50 µs", 3, 0),
 }
 
 # A script that returns the page's values in the format of EXPECTED, and a list of layout problems.
@@ -119,6 +122,15 @@ def judge_nodes(browser):
     expect(text_of(browser, "#nodes p"), "99 % arrived within 400 µs at 10.0.0.2:7801", "the text for the second node")
 
 
+def judge_sweep(browser):
+    """The page of the sample `sweep` has two dots for each step, and a ring around the best one."""
+    expect(browser.evaluate("document.querySelectorAll('#sweep .dot').length"), 2 * 12 + 1, "dots")
+    browser.evaluate("document.querySelector('#sweep input').focus()")
+    browser.press("ArrowRight")
+    expect(text_of(browser, "#sweep p"), "140,000 round trips per second with -b 140000: median 450 µs, p99 1.8 ms.",
+           "the text for the step after the best one")
+
+
 def judge_embedding(browser, show, document):
     """The page embeds the JSON document in a script element. No string in the document may close that element."""
     document["client"]["cpu"] = name = "</script><!-- <script> & \"quoted\" \\ \u2028 µ"
@@ -147,6 +159,10 @@ def judge(given, folder):
             expect(text_of(browser, "#options").endswith(document.get("settings", ".")), True, f"{name} states its settings")
             if name == "cluster":
                 judge_nodes(browser)
+            if name == "sweep":
+                judge_sweep(browser)
+            if name == "stalled":
+                expect("values of 1 KiB," in text_of(browser, "#options"), True, "1,024 bytes are 1 KiB")
             if name == "ping":
                 judge_reading(browser, document)
                 expect(browser.count_sheets(), 1, "sheets of paper")

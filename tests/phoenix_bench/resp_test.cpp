@@ -165,6 +165,15 @@ BOOST_AUTO_TEST_CASE(each_value_is_written_and_read_and_all_are_deleted) {
     BOOST_TEST(!done.total.server.has_value());
 }
 
+BOOST_AUTO_TEST_CASE(requests_without_values_do_not_count_as_large_payloads) {
+    small_server state;
+    plan wanted = short_test();
+    wanted.commands = {"GET a"};
+    wanted.bytes = 1 << 20;
+    const result done = run(state, wanted);
+    BOOST_TEST(done.bits_per_s(done.total) / 8 / done.messages_per_s() < 30);
+}
+
 BOOST_AUTO_TEST_CASE(a_pipeline_sends_several_requests_together) {
     small_server state;
     plan wanted = short_test();

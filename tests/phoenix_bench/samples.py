@@ -66,7 +66,8 @@ def run(workload, unit, per_second, curve=None, seconds=10, samples=None, noise=
         "program": "phoenix-bench 0.1.0", "started": "2026-12-22T17:30:00Z", "workload": workload,
         "target": "10.0.0.2:7801", "loop": "open" if given["rate"] else "closed", "options": given, "unit": unit,
         "totals": {"messages": round(per_second * seconds), "seconds": float(seconds),
-                   "messages_per_s": float(per_second), "bits_per_s": per_second * given["bytes"] * 8.0},
+                   "messages_per_s": float(per_second), "bits_per_s": per_second * given["bytes"] * 8.0,
+                   "overwritten": 0, "overdue": max(0, round((given["rate"] - per_second) * seconds)), "missing": 0},
         "intervals": [], "client": dict(MACHINE), "server": MACHINE | {"cpu_us_per_message": 10.9}}
     for second in range(math.ceil(seconds)):
         rate = per_second * (0.62 if second in stalls else 1 - abs(chance.gauss(0, noise)))
@@ -109,6 +110,19 @@ def cluster(servers):
     return document | {"nodes": nodes, "target": ",".join(node["address"] for node in nodes), "clock": {"error_us": 28.0}}
 
 
+def sweep(limit_us):
+    """Returns a sweep of a link that carries 150,000 round trips per second."""
+    steps = []
+    for rate in *(1000 << power for power in range(8)), 140_000, 152_000, 181_000, 256_000:
+        p50 = 30 / (1 - rate / 150_000) if rate < 150_000 else rate * 2
+        steps.append({"rate": rate, "meets_limit": 4 * p50 <= limit_us, "is_overloaded": rate > 160_000,
+                      "totals": {"messages": min(rate, 150_000), "messages_per_s": min(rate, 150_000)},
+                      "latency_us": {"p50": p50, "p99": 4 * p50}})
+    best = max((step["rate"] for step in steps if step["meets_limit"]), default=1000)
+    document = run("ping", "round trips", best, SERVED, seconds=1, rate=best, arrivals="random")
+    return document | {"sweep": {"p99_limit_us": limit_us, "steps": steps}}
+
+
 def documents():
     """Returns all samples, by name."""
     stream = run("stream", "messages", 17_950, bytes=65_536, parallel=4, stalls=(6,))
@@ -116,6 +130,9 @@ def documents():
     delta["clock"] = {"offset_us": 1201.2, "error_us": 14.0}
     served = run("resp", "requests", 182_400, SERVED, parallel=50)
     del served["server"]
+    stalled = run("delta", "writes", 2000, BAD_TAIL, samples=50_000, rate=5000, bytes=1024)
+    stalled["totals"] |= {"overwritten": 400, "overdue": 0, "missing": 29_600}
+    stalled |= {"failure": "59.2 % of the writes did not arrive", "lateness_us": {"p50": 55, "p99": 80, "max": 900}}
     return {
         "ping": run("ping", "round trips", 41_203, STEADY),
         "open": run("ping", "round trips", 18_310, BAD_TAIL, seconds=30, rate=20_000, parallel=8, stalls=(11, 12, 23)),
@@ -128,4 +145,7 @@ def documents():
         "long": run("ping", "round trips", 39_870, STEADY, seconds=3600, noise=0.04, stalls=(1800, 1801, 2903)),
         "short": run("ping", "round trips", 40_950, STEADY, seconds=3),
         "moment": run("ping", "round trips", 40_950, STEADY, seconds=1, samples=512),
+        "stalled": stalled,
+        "sweep": sweep(1000),
+        "strict sweep": sweep(50),
     }

@@ -1,12 +1,15 @@
 // Tests of whole runs between simulated machines, where the true latencies are known.
+#include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
 
 #include <tools/bench/runner/client.hpp>
 #include <tools/bench/runner/control.hpp>
 #include <tools/bench/runner/server.hpp>
+#include <tools/bench/runner/sweep.hpp>
 #include <tools/bench/workloads/workload.hpp>
 
 #include <boost/test/unit_test.hpp>
@@ -17,6 +20,7 @@
 #include <functional>
 #include <optional>
 #include <ostream>
+#include <span>
 #include <sstream>
 #include <string>
 #include <utility>
@@ -42,13 +46,51 @@ sim::plan exact_network() {
     return options;
 }
 
+/// Forwards both ports of a server. Once it is stalled, it forwards only the first connection, which controls the test.
+struct relay {
+    net::endpoint server;
+    bool is_stalled = false;
+    std::size_t connections = 0;
+
+    net::task<> run(sim::node* self) { co_await net::when_all(listen(self, port), listen(self, port + 1)); }
+
+    net::task<> listen(sim::node* self, std::uint16_t number) {
+        net::listener door(self->here(), self->address().with_port(number));
+        const auto talk = std::bind_front(&relay::forward, this, number);
+        co_await net::serve(door, talk);
+    }
+
+    net::task<> forward(std::uint16_t number, net::stream near) {
+        const bool can_stall = connections++ > 0;
+        net::stream far = co_await net::connect(server.with_port(number));
+        co_await net::when_all(pump(&near, &far, can_stall), pump(&far, &near, can_stall));
+    }
+
+    net::task<> pump(net::stream* from, net::stream* to, bool can_stall) const {
+        for (;;) {
+            const std::span<const std::byte> data = co_await from->read_some();
+            if (data.empty()) {
+                co_return;
+            }
+            while (can_stall && is_stalled) {
+                co_await net::sleep_for(10ms);
+            }
+            co_await to->write(data);
+        }
+    }
+};
+
 /// A server and a client on two machines.
 class lab {
 public:
-    explicit lab(const sim::plan& options = exact_network(), std::string boot = "another machine")
+    explicit lab(const sim::plan& options = exact_network(), std::uint64_t servers = 1)
         : all_(1, options),
-          server_(all_.add_node([this, boot](sim::node& self) { return serve(&self, &log_, boot); })),
-          client_(all_.add_node()), addresses_(server_.address().with_port(port).to_string()) {}
+          server_(all_.add_node([this](sim::node& self) { return serve(&self, &log_, "another machine"); })),
+          client_(all_.add_node()), addresses_(server_.address().with_port(port).to_string()) {
+        for (; servers > 1; --servers) {
+            add_server();
+        }
+    }
 
     /// Adds a server on a further machine, for the workload `cluster`.
     sim::node& add_server() {
@@ -56,6 +98,15 @@ public:
             all_.add_node([this](sim::node& self) { return serve(&self, &log_, "a further machine"); });
         addresses_.append(",").append(added.address().with_port(port).to_string());
         return added;
+    }
+
+    /// Puts a relay in front of the first server, and stalls it during a period of the world's time.
+    void stall(net::nanoseconds from, net::nanoseconds until = 1h) {
+        relay_.server = server_.address();
+        const sim::node& added = all_.add_node([this](sim::node& self) { return relay_.run(&self); });
+        addresses_.replace(0, addresses_.find(','), added.address().with_port(port).to_string());
+        all_.after(from, [this] { relay_.is_stalled = true; });
+        all_.after(until, [this] { relay_.is_stalled = false; });
     }
 
     [[nodiscard]] sim::world& all() noexcept { return all_; }
@@ -82,6 +133,18 @@ public:
         BOOST_TEST_REQUIRE(all_.run_until([this] { return done_.has_value() || !failure_.empty(); }, 60s));
         BOOST_TEST_REQUIRE(failure_ == "");
         return *done_;
+    }
+
+    [[nodiscard]] const sweep& measure_sweep(plan first, net::nanoseconds p99_limit) {
+        order_.emplace(find_workload(first.workload), std::move(first), addresses_, 1);
+        bool is_done = false;
+        const auto run_all = [](test_order* order, sweep* steps, observer* seen, bool* done) -> net::task<> {
+            co_await run_sweep(order, steps, seen);
+            *done = true;
+        };
+        client_.here().spawn(run_all(&*order_, &steps_.emplace(p99_limit), &nobody_, &is_done));
+        BOOST_TEST_REQUIRE(all_.run_until([&] { return is_done; }, 120s));
+        return *steps_;
     }
 
     [[nodiscard]] std::string failure_of(plan wanted) {
@@ -114,6 +177,8 @@ private:
     std::optional<test_order> order_;
     std::optional<result> done_;
     std::string failure_;
+    std::optional<sweep> steps_;
+    relay relay_;
 
     sim::world all_;
     sim::node& server_;
@@ -126,6 +191,7 @@ plan test_of(std::string workload, double rate = 0) {
     wanted.workload = std::move(workload);
     wanted.seconds = 2;
     wanted.rate = rate;
+    wanted.has_even_arrivals = true; // so that the number of messages is known
     return wanted;
 }
 
@@ -135,6 +201,13 @@ plan cluster_test(double rate) {
     wanted.servers = 3;
     wanted.parallel = 3;
     return wanted;
+}
+
+/// A network that carries 1,000 messages of 1,000 bytes per second.
+sim::plan slow_network() {
+    sim::plan options = exact_network();
+    options.bytes_per_second = 1'000'000;
+    return options;
 }
 
 double in_us(std::uint64_t ns) {
@@ -243,16 +316,180 @@ BOOST_AUTO_TEST_CASE(a_write_is_visible_at_the_other_node_after_the_latency_of_t
     BOOST_TEST(in_us(seen.latencies_ns.percentile(50)) == 100, boost::test_tools::tolerance(0.5));
 }
 
-BOOST_AUTO_TEST_CASE(a_pipeline_multiplies_the_writes_of_each_round_trip) {
+BOOST_AUTO_TEST_CASE(both_sides_agree_on_the_random_times_at_which_writes_are_due) {
+    for (plan wanted : {test_of("delta", 100), cluster_test(100)}) {
+        lab here(exact_network(), wanted.servers);
+        wanted.has_even_arrivals = false;
+        wanted.parallel = 5;
+        const result seen = here.measure(wanted);
+        BOOST_TEST(static_cast<double>(seen.total.messages()) == 200, boost::test_tools::tolerance(0.2));
+        BOOST_TEST(in_us(seen.latencies_ns.min()) > 90);
+        BOOST_TEST(in_us(seen.latencies_ns.max()) < 1000);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_pipeline_adds_only_overwritten_writes) {
     plan wanted = test_of("delta");
     wanted.seconds = 0.1;
     wanted.omit = 0.01;
     const auto single = static_cast<double>(lab().measure(wanted).total.messages());
     wanted.pipeline = 5;
-    BOOST_TEST(static_cast<double>(lab().measure(wanted).total.messages()) / single == 5,
-               boost::test_tools::tolerance(0.05));
+    const result seen = lab().measure(wanted);
+    BOOST_TEST(static_cast<double>(seen.total.messages()) == single, boost::test_tools::tolerance(0.05));
+    BOOST_TEST(seen.total.client.overwritten == 4 * seen.total.messages());
+    BOOST_TEST(seen.latencies_ns.count() == 5 * seen.total.messages() + seen.overdue);
     wanted.bytes = 4 << 20;
     BOOST_CHECK_THROW(wanted.validate(), std::runtime_error);
+}
+
+BOOST_AUTO_TEST_CASE(bench_counts_unsent_values) {
+    for (plan wanted : {test_of("delta"), test_of("delta", 50'000), cluster_test(0), cluster_test(50'000)}) {
+        lab here(exact_network(), wanted.servers);
+        wanted.seconds = 0.05;
+        wanted.omit = 0.01;
+        wanted.bytes = 1024;
+        wanted.pipeline = wanted.is_open_loop() ? 1 : 20;
+        const activity total = here.measure(wanted).total;
+        const std::uint64_t carried = total.client.received_bytes + total.server->received_bytes;
+        BOOST_TEST(total.messages() > 0U);
+        BOOST_TEST(total.messages() * wanted.bytes <= carried);
+        BOOST_TEST(total.server->deliveries * wanted.bytes <= carried);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(bench_omits_missing_writes) {
+    for (const std::string workload : {"ping", "delta"}) {
+        BOOST_TEST_CONTEXT(workload) {
+            lab here;
+            here.stall(2s);
+            const result seen = here.measure(test_of(workload, 100));
+            // The second half is missing. It is 2 to 3 s old when the client gives up.
+            BOOST_TEST(static_cast<double>(seen.missing) == 100, boost::test_tools::tolerance(0.05));
+            BOOST_TEST(in_us(seen.latencies_ns.percentile(75)) == 2.5e6, boost::test_tools::tolerance(0.05));
+            BOOST_TEST(seen.failure().has_value());
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(writes_are_missing_even_if_the_first_one_never_arrives) {
+    lab here;
+    here.stall(500ms);
+    plan wanted = test_of("delta", 1);
+    wanted.parallel = 2; // the first value of the second writer is due after 1 s
+    wanted.omit = 0;
+    wanted.seconds = 1.5;
+    BOOST_TEST(here.measure(wanted).missing == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(writes_that_do_not_reach_one_node_of_a_cluster_are_missing) {
+    lab here;
+    const sim::node& second = here.add_server();
+    const sim::node& third = here.add_server();
+    here.all().after(2s, [&] {
+        here.all().cut(third, here.server());
+        here.all().cut(third, second);
+    });
+    plan wanted = cluster_test(100);
+    wanted.parallel = 1;
+    const result seen = here.measure(wanted);
+    BOOST_TEST(seen.missing > 100U);
+    BOOST_TEST(seen.failure().has_value());
+    BOOST_TEST(in_us(seen.nodes.at(1).latencies_ns.max()) < 50'000);
+    BOOST_TEST(in_us(seen.nodes.at(2).latencies_ns.percentile(75)) > 2e6);
+}
+
+BOOST_AUTO_TEST_CASE(a_closed_loop_that_has_stalled_shows_its_last_messages) {
+    for (const std::string workload : {"ping", "delta"}) {
+        lab here;
+        here.stall(100ms);
+        plan wanted = test_of(workload);
+        wanted.omit = 0;
+        wanted.parallel = 2;
+        wanted.pipeline = 3;
+        const result seen = here.measure(wanted);
+        BOOST_TEST(seen.missing == 6U);
+        BOOST_TEST(in_us(seen.latencies_ns.max()) == 3.9e6, boost::test_tools::tolerance(0.02));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(messages_that_arrive_after_the_end_count_as_latencies_but_not_as_throughput) {
+    lab here;
+    here.stall(2500ms, 3500ms);
+    const result seen = here.measure(test_of("ping", 100));
+    BOOST_TEST(static_cast<double>(seen.total.messages()) == 150, boost::test_tools::tolerance(0.02));
+    BOOST_TEST(static_cast<double>(seen.overdue) == 50, boost::test_tools::tolerance(0.05));
+    BOOST_TEST(seen.missing == 0U);
+    BOOST_TEST(in_us(seen.latencies_ns.max()) == 1e6, boost::test_tools::tolerance(0.03));
+}
+
+BOOST_AUTO_TEST_CASE(only_a_pause_of_the_sender_is_its_own_lateness) {
+    const auto lateness_us = [](const plan& wanted, bool pauses_server, net::nanoseconds at) {
+        lab here(exact_network(), wanted.servers);
+        here.all().after(at, [&] { here.all().pause(pauses_server ? here.server() : here.client(), 300ms); });
+        return in_us(here.measure(wanted).total.lateness().value().max_ns);
+    };
+    for (const plan& wanted : {test_of("ping", 100), test_of("delta", 100), cluster_test(300)}) {
+        BOOST_TEST_CONTEXT(wanted.workload) {
+            const bool server_sends = wanted.has_nodes();
+            BOOST_TEST(lateness_us(wanted, server_sends, 2s) == 300'000, boost::test_tools::tolerance(0.05));
+            BOOST_TEST(lateness_us(wanted, !server_sends, 2s) < 1000);
+            BOOST_TEST(lateness_us(wanted, server_sends, 500ms) < 1000); // during the warm-up
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(waiting_for_a_full_link_is_not_the_lateness_of_the_sender) {
+    plan wanted = test_of("ping", 3000);
+    wanted.bytes = 1000;
+    const result seen = lab(slow_network()).measure(wanted);
+    BOOST_TEST(seen.failure().has_value());
+    BOOST_TEST(in_us(seen.total.lateness().value().max_ns) < 1000);
+}
+
+BOOST_AUTO_TEST_CASE(the_server_sends_a_reverse_stream) {
+    plan wanted = test_of("stream");
+    wanted.bytes = 10'000;
+    wanted.is_reverse = true;
+    sim::plan network = exact_network();
+    network.bytes_per_second = 10'000'000;
+    const result seen = lab(network).measure(wanted);
+    BOOST_TEST(seen.bits_per_s(seen.total) == 80e6, boost::test_tools::tolerance(0.02));
+    BOOST_TEST(seen.total.client.messages == seen.total.messages());
+    BOOST_TEST(seen.total.server->received_bytes == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(compressed_values_do_not_beat_the_cable) {
+    plan wanted = test_of("delta");
+    wanted.seconds = 0.3;
+    wanted.omit = 0.1;
+    wanted.bytes = 4000;
+    wanted.parallel = 8;
+    wanted.has_json_values = true;
+    wanted.links.compression = "zlib";
+    const result seen = lab(slow_network()).measure(wanted);
+    BOOST_TEST(seen.messages_per_s() * 4000 > 2e6);
+    BOOST_TEST(seen.bits_per_s(seen.total) < 1.05 * 8e6);
+}
+
+// The link is a queue with random arrivals and a service time of 1 ms, and a round trip takes at least 2.2 ms. In such a
+// queue, 1 % of the messages wait for over 3.3 ms at half of the capacity, and for over 22 ms at 90 %.
+BOOST_AUTO_TEST_CASE(a_sweep_finds_the_highest_rate_that_meets_the_limit) {
+    const auto best_rate = [](double first_rate, net::nanoseconds limit) {
+        plan first = test_of("ping", first_rate);
+        first.has_even_arrivals = false;
+        first.seconds = 1;
+        first.omit = 0.1;
+        first.bytes = 1000;
+        lab here(slow_network());
+        const sweep& steps = here.measure_sweep(first, limit);
+        const result* const best = steps.best();
+        BOOST_TEST(steps.to_json().at("sweep").at("steps").as_array().back().at("is_overloaded").as_bool());
+        return best != nullptr ? best->wanted.rate : 0;
+    };
+    BOOST_TEST(best_rate(150, 6ms) == 550, boost::test_tools::tolerance(0.25));
+    BOOST_TEST(best_rate(150, 30ms) == 920, boost::test_tools::tolerance(0.1));
+    BOOST_TEST(best_rate(2500, 30ms) == 920, boost::test_tools::tolerance(0.1));
+    BOOST_TEST(best_rate(300, 1ms) == 0);
 }
 
 BOOST_AUTO_TEST_CASE(json_values_are_compressible) {
@@ -309,7 +546,9 @@ BOOST_AUTO_TEST_CASE(the_slowest_node_decides_the_latency_of_a_cluster) {
     plan wanted = cluster_test(100);
     wanted.parallel = 1;
     const result seen = here.measure(wanted);
-    BOOST_TEST(static_cast<double>(seen.total.messages()) == 200, boost::test_tools::tolerance(0.02));
+    // After its pause, the slow node shows only the last of 50 values.
+    BOOST_TEST(static_cast<double>(seen.total.messages()) == 151, boost::test_tools::tolerance(0.02));
+    BOOST_TEST(static_cast<double>(seen.total.client.overwritten) == 49, boost::test_tools::tolerance(0.05));
     BOOST_TEST(in_us(seen.latencies_ns.percentile(90)) == 300'000, boost::test_tools::tolerance(0.15));
     BOOST_TEST(seen.nodes.at(0).total.deliveries == 0U);
     BOOST_TEST(in_us(seen.nodes.at(1).latencies_ns.max()) < 50'000);
@@ -326,8 +565,10 @@ BOOST_AUTO_TEST_CASE(in_a_closed_loop_the_writers_of_a_cluster_wait_for_the_clie
     wanted.parallel = 4;
     wanted.pipeline = 2;
     // A round has three hops: to the other nodes, to the client, and back to the writer.
-    BOOST_TEST(static_cast<double>(here.measure(wanted).total.messages()) == 4 * 2 * wanted.seconds / 0.03,
+    const activity total = here.measure(wanted).total;
+    BOOST_TEST(static_cast<double>(total.messages()) == 4 * wanted.seconds / 0.03,
                boost::test_tools::tolerance(0.2));
+    BOOST_TEST(total.client.overwritten == total.messages());
 }
 
 BOOST_AUTO_TEST_CASE(a_missing_link_or_a_dead_server_of_a_cluster_is_named) {

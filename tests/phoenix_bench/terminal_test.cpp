@@ -43,6 +43,23 @@ BOOST_AUTO_TEST_CASE(the_total_replaces_the_progress_line) {
                out.str());
 }
 
+BOOST_AUTO_TEST_CASE(a_loss_of_more_than_one_percent_is_stated_first) {
+    result test = short_run();
+    net::histogram latencies;
+    for (int message = 0; message < 1000; ++message) {
+        latencies.record(1);
+    }
+    test.latencies_ns = latencies.snapshot();
+    test.missing = 10;
+    BOOST_TEST(!test.failure().has_value());
+    test.missing = 11;
+    std::ostringstream out;
+    terminal(out, false).end(test);
+    BOOST_TEST(out.str().starts_with("\nFAILED: 1.10 % of the round trips did not arrive (11 of 1,000)"),
+               out.str());
+    BOOST_TEST(test.to_json().begin()->key() == "failure");
+}
+
 BOOST_AUTO_TEST_CASE(an_error_message_gets_a_line_of_its_own) {
     std::ostringstream out;
     {

@@ -3,7 +3,8 @@ find_package(CLI11 REQUIRED)
 phoenix_sources(sources)
 list(REMOVE_ITEM sources phoenix_bench.cpp)
 add_library(example_bench STATIC ${sources})
-phoenix_embed_page(example_bench report/page page.css page.html words.js model.js drawing.js latency.js course.js nodes.js controls.js)
+phoenix_embed_page(example_bench report/page page.css page.html words.js model.js drawing.js latency.js course.js nodes.js
+  sweep.js controls.js)
 target_include_directories(example_bench PUBLIC "${PROJECT_SOURCE_DIR}/examples")
 target_link_libraries(example_bench PUBLIC phoenix::replication example_resp_client Boost::headers
   PRIVATE phoenix_warnings example_peer CLI11::CLI11)

@@ -7,7 +7,7 @@ foreach source : fs.read('sources.txt').strip().split('\n')
 endforeach
 page = {}
 foreach file : ['page.css', 'page.html', 'words.js', 'model.js', 'drawing.js', 'latency.js', 'course.js', 'nodes.js',
-                'controls.js']
+                'sweep.js', 'controls.js']
   page += {file.replace('.', '_'): fs.read('report/page' / file)}
 endforeach
 bench_sources += configure_file(input: 'report/page/page.cpp.in', output: 'bench_page.cpp', configuration: page)

@@ -12,6 +12,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <limits>
 #include <set>
 #include <stdexcept>
@@ -27,12 +28,33 @@ struct given_options {
     std::string host;
     std::string listen = "::";
     std::optional<std::uint16_t> port;
+    std::optional<double> seconds;
     std::optional<double> omit;
     std::optional<std::uint64_t> bytes;
     double rate = 0;
+    std::string arrivals;
+    double p99_us = 1000;
+    std::chrono::microseconds busy_poll{0};
     std::string frame_authentication = "preferred";
     bool is_server = false;
-    bool is_reverse = false;
+    bool is_sweep = false;
+};
+
+/// A time with a unit, converted to microseconds. A bare number is refused, since its unit would be a guess.
+struct time_with_unit {
+    static constexpr const char* type_name = "TIME";
+
+    void parse(const std::string& text, double& us) const {
+        constexpr resp::real_number format{
+            .expected = "a time such as 500us, 2ms or 1s", .min = 1e-3, .max = 1e6};
+        const auto [digits, unit] = resp::split_unit(text);
+        const double factor = unit == "us" ? 1 : unit == "ms" ? 1e3 : unit == "s" ? 1e6 : 0;
+        if (factor == 0) {
+            throw std::invalid_argument(fmt::format("expected {}, found '{}'", format.expected, text));
+        }
+        format.parse(digits, us);
+        us *= factor;
+    }
 };
 
 std::string workload_help() {
@@ -49,17 +71,17 @@ void add_options(CLI::App& app, given_options& given, command& made) {
     app.add_option("-c,--client", given.host,
                    "Run a test against the server on this host, or against a cluster of servers")
         ->type_name("HOST[:PORT],...");
-    // Users of iperf3 try this flag. It is hidden, and answered with advice.
-    app.add_flag("-R,--reverse", given.is_reverse)->group("");
     app.add_option("workload", made.wanted.workload, workload_help())->type_name("");
     resp::bind_number(app, "-p,--port", given.port, "Port of the server (default: 7801, or 6379 for resp)");
     app.add_option("-B,--bind", given.listen, "Address at which the server listens (default: all)");
-    resp::bind_number(app, "-t,--time", made.wanted.seconds, "Seconds to measure; 0 measures until Ctrl-C",
-                      resp::real_number{})
-        ->capture_default_str();
+    resp::bind_number(
+        app, "-t,--time", given.seconds,
+        "Seconds to measure; 0 measures until Ctrl-C (default: 10, or 1 for each step of a sweep)",
+        resp::real_number{});
     resp::bind_number(
         app, "-O,--omit", given.omit,
-        "Seconds to run before the measurement (default: 1, or 0 for join, converge and repair)",
+        "Seconds to run before the measurement (default: 1; 0.2 for each step of a sweep; 0 for "
+        "join, converge and repair)",
         resp::real_number{});
     resp::bind_number(app, "-i,--interval", made.interval_s, "Seconds between two lines of output",
                       resp::real_number{})
@@ -75,6 +97,12 @@ void add_options(CLI::App& app, given_options& given, command& made) {
         "may end in K, M or G. By default, each connection sends its next message after the last one is "
         "done",
         resp::rate_format);
+    app.add_option("--arrivals", given.arrivals,
+                   "With a rate: whether messages are due at random times (Poisson), or evenly spaced "
+                   "(default: random, or even for stream)")
+        ->check(CLI::IsMember({"random", "even"}));
+    app.add_flag("-R,--reverse", made.wanted.is_reverse,
+                 "The server sends, and the client receives (stream)");
     resp::bind_number(app, "-n,--objects", made.wanted.objects,
                       "Number of objects (join, converge, repair), or of different keys (resp)")
         ->capture_default_str();
@@ -87,7 +115,30 @@ void add_options(CLI::App& app, given_options& given, command& made) {
     app.add_flag("-J,--json", made.as_json, "Print the result as JSON");
     app.add_option("--report", made.report, "Also write the result as an HTML report")
         ->type_name("FILE.html");
-    resp::add_driver_flag(app, made.driver);
+}
+
+void add_sweep_options(CLI::App& app, given_options& given) {
+    CLI::Option* const sweep = app.add_flag(
+        "--sweep", given.is_sweep,
+        "Raise the rate from --rate (default: 1,000) until the latency breaks away, and name the highest "
+        "throughput that meets --p99");
+    resp::bind_number(
+        app, "--p99", given.p99_us,
+        "The time within which 99 % of a sweep's messages must arrive, such as 500us (default: 1ms)",
+        time_with_unit{})
+        ->needs(sweep);
+}
+
+void add_loop_options(CLI::App& app, given_options& given, command& made) {
+    resp::add_driver_flag(app, made.loop.driver);
+    resp::bind_number(
+        app, "--busy-poll", given.busy_poll,
+        "Microseconds for which this process polls before it sleeps. Lowers the latency, but can "
+        "use a whole CPU. Give it to the client and to the server",
+        resp::whole_number{0, 1'000'000'000})
+        ->capture_default_str();
+    resp::bind_number(app, "-A,--cpu", made.loop.cpu, "The number of a CPU to which this process pins itself",
+                      resp::whole_number{0, 1023});
 }
 
 void add_link_options(CLI::App& app, given_options& given, command& made) {
@@ -155,15 +206,42 @@ std::string with_ports(const std::string& list, std::uint16_t port) {
     return addresses;
 }
 
+/// Turns the plan into the first step of a sweep.
+void complete_sweep(command& made, const given_options& given, const workload& about) {
+    if (!about.has_latency || about.receives_objects) {
+        throw std::runtime_error(fmt::format(
+            "--sweep: expected a workload with a rate and a latency, such as ping or delta, found {}",
+            about.name));
+    }
+    made.wanted.seconds = given.seconds.value_or(1);
+    made.wanted.omit = given.omit.value_or(0.2);
+    made.wanted.rate = given.rate > 0 ? given.rate : 1000;
+    made.p99_limit =
+        std::chrono::round<net::nanoseconds>(std::chrono::duration<double, std::micro>(given.p99_us));
+    if (made.wanted.is_endless()) {
+        throw std::runtime_error("--time: expected more than 0 s for each step of a sweep, found 0 s");
+    }
+}
+
 /// Completes the plan with the defaults of the workload.
 void complete(command& made, const given_options& given) {
     const workload& about = find_workload(made.wanted.workload);
     made.wanted.bytes = given.bytes.value_or(about.default_bytes);
+    made.wanted.seconds = given.seconds.value_or(made.wanted.seconds);
     made.wanted.omit = given.omit.value_or(about.default_omit_s);
     // As in iperf3, the rate of a one-way stream is given in bits.
     constexpr double bits = 8;
     made.wanted.rate =
         about.has_latency ? given.rate : given.rate / bits / static_cast<double>(made.wanted.bytes);
+    if (given.is_sweep) {
+        complete_sweep(made, given, about);
+    }
+    if (!given.arrivals.empty() && !made.wanted.is_open_loop()) {
+        throw std::runtime_error("--arrivals: expected --rate or --sweep, found a closed loop");
+    }
+    // Random arrivals matter only for latencies. Users of iperf3 expect a stream to keep its rate in each interval.
+    made.wanted.has_even_arrivals = given.arrivals.empty() ? !about.has_latency : given.arrivals == "even";
+    made.loop.busy_poll = given.busy_poll;
     const std::uint16_t port = given.port.value_or(about.default_port);
     made.address = given.is_server ? with_port(given.listen, port) : with_ports(given.host, port);
     made.wanted.validate();
@@ -183,10 +261,13 @@ void complete(command& made, const given_options& given) {
 parsed_command parse_command(int argc, char** argv) {
     CLI::App app("phoenix-bench: measures throughput and latency between machines.\n"
                  "On one machine: phoenix-bench -s. On the other: phoenix-bench -c HOST\n"
+                 "For latency against throughput: phoenix-bench -c HOST --sweep --report lan.html\n"
                  "For a cluster: phoenix-bench -s on A, B and C, and phoenix-bench -c A,B,C anywhere");
     command made;
     given_options given;
     add_options(app, given, made);
+    add_sweep_options(app, given);
+    add_loop_options(app, given, made);
     add_link_options(app, given, made);
     resp::link_flags certificate(app, "--node", "the certificate of this side's node");
     add_redis_options(app, made);
@@ -219,10 +300,6 @@ parsed_command parse_command(int argc, char** argv) {
     if (given.is_server && has_port(given.listen)) {
         throw std::runtime_error(fmt::format(
             "--bind: expected a host without a port, found '{}'; set the port with --port", given.listen));
-    }
-    if (given.is_reverse) {
-        throw std::runtime_error(
-            "-R: to measure the other direction, run -s on this machine and -c on the other");
     }
     made.wanted.servers = split_addresses(given.host).size();
     if (made.wanted.servers > 1 && app.count("workload") == 0) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/loop_options.hpp>
+#include <phoenix/net/time.hpp>
 
 #include <tools/bench/runner/plan.hpp>
 
@@ -25,12 +26,14 @@ struct command {
     /// "HOST:PORT" to listen on or to connect to. Several servers are separated by commas.
     std::string address;
     double interval_s = 1;
+    /// Set for a sweep, which begins with the rate of `wanted`.
+    std::optional<net::nanoseconds> p99_limit;
     bool as_json = false;
     /// Name of the HTML file to write; may be empty.
     std::string report;
     /// The files of `compare` and `report`.
     std::vector<std::string> files;
-    phoenix::net::driver_kind driver = phoenix::net::driver_kind::automatic;
+    net::loop_options loop = {};
 };
 
 struct parsed_command {

@@ -15,6 +15,7 @@
 #include <tools/bench/runner/client.hpp>
 #include <tools/bench/runner/control.hpp>
 #include <tools/bench/runner/server.hpp>
+#include <tools/bench/runner/sweep.hpp>
 #include <tools/bench/workloads/workload.hpp>
 
 #include <boost/json/serialize.hpp>
@@ -30,6 +31,7 @@
 #include <stdexcept>
 #include <string>
 #include <system_error>
+#include <utility>
 #include <vector>
 
 #include <sys/prctl.h>
@@ -102,6 +104,29 @@ void convert_to_report(const std::string& from, const std::string& to) {
     write_report(runs.front(), to);
 }
 
+/// Prints or saves the document as the user has asked, and then throws if the test has failed.
+void publish(const command& wanted, const boost::json::object& document) {
+    if (wanted.as_json) {
+        std::cout << boost::json::serialize(document) << std::endl;
+    }
+    if (!wanted.report.empty()) {
+        write_report(document, wanted.report);
+    }
+    flush_output(std::cout);
+    if (const boost::json::value* const failure = document.if_contains("failure")) {
+        throw std::runtime_error(std::string(failure->as_string()));
+    }
+}
+
+template <class Result>
+auto run_unless_interrupted(net::loop& here, net::task<Result> work, test_order& order) {
+    auto done = here.run(net::when_any(std::move(work), until_interrupted(&order)));
+    if (done.index() != 0) {
+        throw std::runtime_error("interrupted");
+    }
+    return std::get<0>(std::move(done));
+}
+
 void run_client(net::loop& here, const command& wanted) {
     if (!wanted.report.empty()) {
         require_writable(wanted.report);
@@ -115,20 +140,16 @@ void run_client(net::loop& here, const command& wanted) {
     observer nobody;
     observer* const seen = wanted.as_json ? &nobody : &shown;
     test_order order{find_workload(wanted.wanted.workload), wanted.wanted, wanted.address, wanted.interval_s};
-    auto done = here.run(net::when_any(run_test(&order, seen), until_interrupted(&order)));
-    if (done.index() != 0) {
-        throw std::runtime_error("interrupted");
-    }
-    const result& measured = std::get<0>(done);
-    if (wanted.as_json) {
-        std::cout << boost::json::serialize(measured.to_json()) << std::endl;
+    if (wanted.p99_limit) {
+        sweep steps(*wanted.p99_limit);
+        run_unless_interrupted(here, run_sweep(&order, &steps, seen), order);
+        seen->end_sweep(steps);
+        publish(wanted, steps.to_json());
     } else {
-        shown.end(measured);
+        const result measured = run_unless_interrupted(here, run_test(&order, seen), order);
+        seen->end(measured);
+        publish(wanted, measured.to_json());
     }
-    if (!wanted.report.empty()) {
-        write_report(measured.to_json(), wanted.report);
-    }
-    flush_output(std::cout);
 }
 
 int run_program(const command& wanted) {
@@ -144,8 +165,7 @@ int run_program(const command& wanted) {
     // By default, the kernel delays timers by up to 50 us. That would delay messages that are sent at a fixed rate.
     ::prctl(PR_SET_TIMERSLACK, 1);
     (void)std::signal(SIGPIPE, SIG_IGN);
-    net::loop_options options;
-    options.driver = wanted.driver;
+    net::loop_options options = wanted.loop;
     // A node logs a warning if it stops before its peers have its data. This is normal at the end of a test.
     options.log.level = net::log_level::error;
     net::loop here(options);

@@ -118,6 +118,10 @@ void add_total_cpu(run& read) {
 }
 
 run read_run(const json::object& document, const std::string& source) {
+    if (document.contains("failure")) {
+        throw std::runtime_error(
+            fmt::format("{}: expected a run that has succeeded, found one that has lost messages", source));
+    }
     run read{source, to_string(document.at("started")), {}};
     const std::string workload = to_string(document.at("workload"));
     const std::string loop = to_string(document.at("loop"));

@@ -3,12 +3,14 @@
 #include <phoenix/config.hpp>
 
 #include <tools/bench/report/text.hpp>
+#include <tools/bench/runner/sweep.hpp>
 
 #include <boost/json/value_to.hpp>
 #include <fmt/format.h>
 
 #include <cstddef>
 #include <initializer_list>
+#include <optional>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -17,8 +19,8 @@ namespace bench {
 
 namespace {
 
-constexpr std::size_t name_width = 27;
-constexpr std::size_t column_width = 16;
+constexpr std::size_t name_width = 24;
+constexpr std::size_t column_width = 15;
 
 std::string right(std::string_view text, std::size_t width) {
     return std::string(width > text.size() ? width - text.size() : 1, ' ').append(text);
@@ -33,12 +35,45 @@ std::string row(std::string_view name, std::initializer_list<std::string> values
     for (const std::string& each : values) {
         line += right(each, column_width);
     }
-    return line + "\n";
+    return line.erase(line.find_last_not_of(' ') + 1) + "\n";
 }
 
 std::string from_ns(double ns) {
     constexpr double ns_a_second = 1e9;
     return short_time(ns / ns_a_second);
+}
+
+std::string time_of(const std::optional<time_summary>& times, std::uint64_t time_summary::* field) {
+    return times ? from_ns(static_cast<double>((*times).*field)) : "";
+}
+
+std::string count_of(std::optional<std::uint64_t> number) {
+    return number ? count(*number) : "-";
+}
+
+/// Returns a row of the table of intervals.
+std::string timed_row(std::string_view name, const std::string& rate, const std::string& payload,
+                      const std::string& retransmissions, const std::optional<time_summary>& times) {
+    return row(name, {rate, payload, retransmissions, time_of(times, &time_summary::p50_ns),
+                      time_of(times, &time_summary::p99_ns), time_of(times, &time_summary::max_ns)});
+}
+
+/// `pace` says when messages are sent.
+void print_heading(std::ostream& out, const result& test, const std::string& pace) {
+    const plan& wanted = test.wanted;
+    const boost::json::value* const program = test.server_machine.if_contains("program");
+    out << "phoenix-bench " PHOENIX_VERSION_STRING ": " << test.about.name
+        << (wanted.is_reverse ? " from " : " to ") << test.target
+        << (program != nullptr ? " (" + printable(boost::json::value_to<std::string>(*program)) + ")" : "")
+        << ", "
+        << (test.about.receives_objects ? plural(wanted.objects, "object")
+                                        : plural(wanted.parallel, test.about.worker))
+        << ", " << plural(wanted.bytes, "byte") << " each, " << pace
+        << (!wanted.is_open_loop()     ? ""
+            : wanted.has_even_arrivals ? " at even intervals"
+                                       : " at random times")
+        << (wanted.pipeline > 1 ? " with " + count(wanted.pipeline) + " messages at a time" : "") << "\n"
+        << test.settings() << "\n\n";
 }
 
 std::string seconds_of(const interval& part) {
@@ -67,6 +102,10 @@ void print_latencies(std::ostream& out, const result& test) {
                    {from_ns(static_cast<double>(ns.percentile(each.percent)))});
     }
     out << row("  max", {from_ns(static_cast<double>(ns.max()))});
+    if (test.overdue + test.missing > 0) {
+        out << "  These include " << count(test.overdue) << " that arrived after the end, and "
+            << count(test.missing) << " that did not arrive.\n";
+    }
 }
 
 void print_costs(std::ostream& out, const result& test) {
@@ -120,33 +159,21 @@ void flush_output(std::ostream& out) {
 
 void terminal::begin(const result& test) {
     const plan& wanted = test.wanted;
-    const boost::json::value* const program = test.server_machine.if_contains("program");
-    out_ << "phoenix-bench " PHOENIX_VERSION_STRING ": " << test.about.name << " to " << test.target
-         << (program != nullptr ? " (" + printable(boost::json::value_to<std::string>(*program)) + ")" : "")
-         << ", "
-         << (test.about.receives_objects ? plural(wanted.objects, "object")
-                                         : plural(wanted.parallel, test.about.worker))
-         << ", " << plural(wanted.bytes, "byte") << " each, "
-         << (wanted.is_open_loop()
-                 ? fmt::format("{} {}/s are due", short_number(wanted.rate), test.about.unit)
-                 : std::string("closed loop"))
-         << (wanted.pipeline > 1 ? " with " + count(wanted.pipeline) + " messages at a time" : "") << "\n"
-         << test.settings() << "\n\n"
-         << row("", {std::string(test.about.unit) + "/s", "payload", test.about.has_latency ? "p50" : "",
-                     test.about.has_latency ? "p99" : "", test.about.has_latency ? "max" : ""});
+    print_heading(out_, test,
+                  wanted.is_open_loop()
+                      ? fmt::format("{} {}/s are due", short_number(wanted.rate), test.about.unit)
+                      : "closed loop");
+    const bool has_latency = test.about.has_latency;
+    out_ << row("", {std::string(test.about.unit) + "/s", "payload", "retransmitted",
+                     has_latency ? "p50" : "", has_latency ? "p99" : "", has_latency ? "max" : ""});
     flush_output(out_);
     has_progress_ = is_interactive_;
 }
 
 void terminal::add(const result& test, const interval& last) {
     clear_progress();
-    const auto latency = [&](std::uint64_t interval::latencies::* value) {
-        return last.took ? from_ns(static_cast<double>((*last.took).*value)) : std::string();
-    };
-    out_ << row(seconds_of(last),
-                {short_number(last.messages_per_s), short_bits(last.bits_per_s),
-                 latency(&interval::latencies::p50_ns), latency(&interval::latencies::p99_ns),
-                 latency(&interval::latencies::max_ns)});
+    out_ << timed_row(seconds_of(last), short_number(last.messages_per_s), short_bits(last.bits_per_s),
+                      count_of(last.retransmissions), last.took);
     const plan& wanted = test.wanted;
     if (is_interactive_ && (wanted.is_endless() || last.to_s < wanted.seconds)) {
         out_ << "  " << short_number(last.to_s)
@@ -159,13 +186,58 @@ void terminal::add(const result& test, const interval& last) {
 
 void terminal::end(const result& test) {
     clear_progress();
-    const double rate = static_cast<double>(test.total.messages()) / test.total.seconds();
-    out_ << row("total", {short_number(rate), short_bits(test.bits_per_s(test.total))});
+    if (const std::optional<std::string> failure = test.failure()) {
+        out_ << "\nFAILED: " << *failure << "\n\n";
+    }
+    const activity& total = test.total;
+    out_ << row("total", {short_number(test.messages_per_s()), short_bits(test.bits_per_s(total)),
+                          count_of(total.retransmissions())});
+    if (total.client.overwritten > 0) {
+        out_ << row("overwritten",
+                    {short_number(static_cast<double>(total.client.overwritten) / total.seconds())});
+    }
+    if (total.lateness()) {
+        out_ << timed_row("sender's own lateness", "", "", "", total.lateness());
+    }
     print_latencies(out_, test);
     if (test.nodes.empty()) {
         print_costs(out_, test);
     } else {
         print_nodes(out_, test);
+    }
+}
+
+void terminal::begin_sweep(const result& first) {
+    print_heading(out_, first,
+                  fmt::format("a sweep in steps of {} s, with messages", short_number(first.wanted.seconds)));
+    out_ << row("rate (-b)", {std::string(first.about.unit) + "/s", "payload", "p50", "p99", "lateness p99"});
+}
+
+void terminal::add_step(const sweep& steps, const result& last) {
+    const std::optional<time_summary> took = time_summary::of(last.latencies_ns);
+    std::string line = row(short_number(last.wanted.rate),
+                           {short_number(last.messages_per_s()), short_bits(last.bits_per_s(last.total)),
+                            time_of(took, &time_summary::p50_ns), time_of(took, &time_summary::p99_ns),
+                            time_of(last.total.lateness(), &time_summary::p99_ns)});
+    line.pop_back();
+    out_ << line << (last.is_overloaded() ? "  overloaded" : steps.meets_limit(last) ? "" : "  too slow");
+    if (last.missing > 0) {
+        out_ << "  " << count(last.missing) << " missing";
+    }
+    if (last.total.client.overwritten > 0) {
+        out_ << "  " << count(last.total.client.overwritten) << " overwritten";
+    }
+    out_ << "\n";
+    flush_output(out_);
+}
+
+void terminal::end_sweep(const sweep& steps) {
+    const std::string limit = from_ns(static_cast<double>(steps.p99_limit().count()));
+    if (const result* const best = steps.best()) {
+        out_ << fmt::format("\nHighest throughput with a p99 of at most {}: {} {}/s (-b {:.10g})\n", limit,
+                            short_number(best->messages_per_s()), best->about.unit, best->wanted.rate);
+    } else {
+        out_ << "\nNo rate has a p99 of at most " << limit << "; choose another limit with --p99.\n";
     }
 }
 

@@ -1,4 +1,5 @@
-// Shows a test in a terminal: a line for each interval, the progress, and a table of results.
+// Shows a test in a terminal: a line for each interval, the progress, and a table of results. A sweep has a line
+// for each step.
 #pragma once
 
 #include <tools/bench/runner/client.hpp>
@@ -24,7 +25,10 @@ public:
 
     void begin(const result& test) override;
     void add(const result& test, const interval& last) override;
-    void end(const result& test);
+    void end(const result& test) override;
+    void begin_sweep(const result& first) override;
+    void add_step(const sweep& steps, const result& last) override;
+    void end_sweep(const sweep& steps) override;
 
 private:
     void clear_progress();

@@ -35,11 +35,16 @@ struct measurement {
     net::histogram_snapshot latencies = {};
 
     /// Takes the client's sample first, so that a slow reply from the server does not lengthen the interval.
-    [[nodiscard]] net::task<activity> sample_both() {
+    [[nodiscard]] net::task<activity> sample_both(bool is_first = false) {
         activity now;
         now.client = run.seen.take_sample(run.now());
         latencies = run.seen.take_latencies();
-        now.server = co_await run.server.take_sample();
+        now.server = co_await run.server.take_sample(is_first);
+        if (order.work.receives_objects) {
+            // Connections close between the samples, and their counts are lost.
+            now.client.retransmissions.reset();
+            now.server->retransmissions.reset();
+        }
         co_return now;
     }
 
@@ -55,9 +60,8 @@ struct measurement {
         if (part.server && part.server->deliveries > 0) {
             added.bytes_per_delivery = part.server->bytes_per_delivery();
         }
-        if (latencies.count() > 0) {
-            added.took = {latencies.percentile(50), latencies.percentile(99), latencies.max()};
-        }
+        added.retransmissions = part.retransmissions();
+        added.took = time_summary::of(latencies);
         made.latencies_ns.merge(latencies);
         made.total = now - start;
         last = now;
@@ -85,29 +89,56 @@ net::task<> until_complete(const client_run* run) {
     }
 }
 
-net::task<> measure(measurement* test) {
+/// Returns the time at which the measurement has ended.
+net::task<net::monotonic_time> measure(measurement* test) {
     const net::monotonic_time began(nanoseconds_of(test->start.client.at_s));
     const plan& wanted = test->run.wanted;
     const double seconds = wanted.is_endless() ? std::numeric_limits<double>::infinity() : wanted.seconds;
     net::event& is_enough = test->order.is_enough;
     test->order.is_measuring = true;
     const double length_s = test->order.interval_s;
-    for (double end_s = 0; end_s < seconds && !is_enough.is_set();) {
+    for (;;) {
         const double passed_s = std::chrono::duration<double>(test->run.now() - began).count();
         // Intervals end at multiples of `length_s`, so delays do not add up. An interval is merged with the next one if
         // a delay has shortened it to less than half of that length.
         const double next_s = (std::round(passed_s / length_s) + 1) * length_s;
         // Avoids a last interval of a few milliseconds, whose figures would be misleading.
-        end_s = next_s * (1 + 1e-3) >= seconds ? seconds : next_s;
+        double end_s = next_s * (1 + 1e-3) >= seconds ? seconds : next_s;
         co_await net::when_any(net::sleep_until(began + nanoseconds_of(end_s)), is_enough.wait());
         if (test->order.work.receives_objects) {
             co_await until_complete(&test->run);
             // A slow group can arrive after the test's time is up. Another interval would wait for a further group.
             end_s = std::max(end_s, std::chrono::duration<double>(test->run.now() - began).count());
         }
+        const net::monotonic_time end = test->run.now();
+        const bool is_last = end_s >= seconds || is_enough.is_set();
+        if (is_last) {
+            test->run.seen.end_at(end);
+        }
         const activity now = co_await test->sample_both();
         test->add(now);
+        if (is_last) {
+            co_return end;
+        }
     }
+}
+
+/// Adds the messages that were under way at the end. Without them, the latencies would describe only the survivors.
+net::task<> drain(measurement* test, net::monotonic_time end) {
+    recorder& seen = test->run.seen;
+    result& made = test->made;
+    // A closed loop builds up no backlog, but each of its messages may need seconds on a slow link.
+    const net::nanoseconds slowest(static_cast<std::int64_t>(made.latencies_ns.max()));
+    const net::monotonic_time deadline = end + drain_time + (made.wanted.is_open_loop() ? 0 : 2) * slowest;
+    while (seen.awaits_messages() && test->run.now() < deadline) {
+        co_await net::sleep_for(std::chrono::milliseconds(1));
+    }
+    const net::monotonic_time now = test->run.now();
+    made.missing = seen.give_up(now);
+    const net::histogram_snapshot latencies = seen.take_latencies();
+    made.overdue = latencies.count() - made.missing;
+    made.latencies_ns.merge(latencies);
+    made.nodes = test->run.server.finish_nodes(end, now);
 }
 
 net::task<> observe(net::scope& children, measurement* test) {
@@ -119,11 +150,13 @@ net::task<> observe(net::scope& children, measurement* test) {
         // Objects that arrived before the measurement must not count.
         co_await until_complete(&test->run);
     }
-    test->start = co_await test->sample_both();
+    test->run.seen.reset_lateness();
+    test->start = co_await test->sample_both(/*is_first=*/true);
     test->last = test->start;
-    test->run.server.begin_measurement();
-    co_await measure(test);
-    test->made.nodes = test->run.server.nodes();
+    const net::monotonic_time end = co_await measure(test);
+    if (!test->order.work.receives_objects) {
+        co_await drain(test, end);
+    }
     co_await test->run.server.end();
 }
 
@@ -137,7 +170,7 @@ net::task<result> run_test(test_order* order, observer* seen) {
                     .target = order->address,
                     .started = fmt::format("{:%FT%TZ}", fmt::gmtime(std::time(nullptr)))};
         const std::unique_ptr<far_side> server = co_await order->work.reach(&order->wanted, order->address);
-        made.client_machine = describe_machine(here.driver_name());
+        made.client_machine = describe_machine(here);
         made.server_machine = server->machine();
         seen->begin(made);
         recorder counted;

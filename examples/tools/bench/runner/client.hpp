@@ -8,9 +8,15 @@
 #include <tools/bench/runner/result.hpp>
 #include <tools/bench/workloads/workload.hpp>
 
+#include <chrono>
 #include <string>
 
 namespace bench {
+
+class sweep;
+
+/// The time for which the client waits for overdue messages after the end of a test.
+inline constexpr std::chrono::seconds drain_time(2);
 
 /// Receives the events of a running test. The functions of this base class do nothing.
 class observer {
@@ -25,6 +31,15 @@ public:
 
     /// Called at the end of each interval.
     virtual void add(const result& /*test*/, const interval& /*last*/) {}
+
+    virtual void end(const result& /*test*/) {}
+
+    /// A sweep has these events instead. It begins after its first step.
+    virtual void begin_sweep(const result& /*first*/) {}
+
+    virtual void add_step(const sweep& /*steps*/, const result& /*last*/) {}
+
+    virtual void end_sweep(const sweep& /*steps*/) {}
 };
 
 struct test_order {

@@ -114,8 +114,8 @@ net::task<> controlled_server::end() {
     const json::object reply = co_await ask(std::move(request));
 }
 
-net::task<std::optional<sample>> controlled_server::take_sample() {
-    json::object request{{"sample", true}};
+net::task<std::optional<sample>> controlled_server::take_sample(bool is_first) {
+    json::object request{{"sample", true}, {"first", is_first}};
     const json::object reply = co_await ask(std::move(request));
     co_return sample::from_json(reply);
 }

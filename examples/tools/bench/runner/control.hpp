@@ -2,7 +2,7 @@
 //
 //   client: {"program": "phoenix-bench 1.0.0", "plan": {...}}    server: {"connection": TOKEN, "machine": {...}, ...}
 //   client: {"clock": true}                                      server: {"ns": TIME}
-//   client: {"sample": true}                                     server: {"at_s": ..., "cpu_s": ..., ...}
+//   client: {"sample": true, "first": BOOLEAN}                   server: {"at_s": ..., "cpu_s": ..., ...}
 //   client: {"end": true}                                        server: {}
 //   on each further connection: {"connection": TOKEN}            server: {}, and then the bytes of the workload
 //
@@ -53,7 +53,7 @@ public:
         : address_(std::move(address)), steering_(std::move(steering)), replies_(steering_), turn_(1) {}
 
     [[nodiscard]] net::task<net::stream> connect() override;
-    [[nodiscard]] net::task<std::optional<sample>> take_sample() override;
+    [[nodiscard]] net::task<std::optional<sample>> take_sample(bool is_first) override;
     [[nodiscard]] net::task<> keep_alive() override;
     [[nodiscard]] net::task<> end() override;
 

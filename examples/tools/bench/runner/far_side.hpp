@@ -37,8 +37,8 @@ public:
     /// the server sends earlier may be lost.
     [[nodiscard]] virtual net::task<net::stream> connect() = 0;
 
-    /// Returns nothing if the server does not report its CPU time.
-    [[nodiscard]] virtual net::task<std::optional<sample>> take_sample() = 0;
+    /// Returns nothing if the server does not report its CPU time. `is_first` says that the measurement begins.
+    [[nodiscard]] virtual net::task<std::optional<sample>> take_sample(bool is_first) = 0;
 
     /// Sends regular requests until it is cancelled, so that the server does not time out and end the test.
     [[nodiscard]] virtual net::task<> keep_alive() { co_return; }
@@ -49,11 +49,12 @@ public:
     /// Describes the machine in the format of describe_machine(). Omits fields whose values are unknown.
     [[nodiscard]] virtual boost::json::object machine() const = 0;
 
-    /// Makes the latest sample the start of the period that nodes() covers.
-    virtual void begin_measurement() {}
-
-    /// Returns the measurements of each node up to the latest sample, if this is a cluster.
-    [[nodiscard]] virtual std::vector<node_result> nodes() const { return {}; }
+    /// Returns the measurements of each node from the first sample to the latest one, if this is a cluster. Writes that
+    /// were due before `end` and have not reached a node count with their age at the time `now`.
+    [[nodiscard]] virtual std::vector<node_result> finish_nodes(net::monotonic_time /*end*/,
+                                                                net::monotonic_time /*now*/) {
+        return {};
+    }
 };
 
 } // namespace bench

@@ -48,6 +48,8 @@ plan read_fields(const boost::json::object& from) {
         made.rate = from.at("rate").to_number<double>();
         made.objects = from.at("objects").to_number<std::uint64_t>();
         made.pipeline = from.at("pipeline").to_number<std::uint64_t>();
+        made.has_even_arrivals = made.is_open_loop() && from.at("arrivals") == "even";
+        made.is_reverse = from.contains("reverse");
         made.has_json_values = from.contains("json_values");
         if (made.workload == "cluster") {
             made.servers = from.at("servers").to_number<std::uint64_t>();
@@ -102,6 +104,8 @@ void plan::validate() const {
            short_bytes(static_cast<double>(burst_bytes)));
     expect(!has_json_values || has_writers || workload == "join", "--json-values",
            "the workload delta, cluster or join", workload);
+    expect(!is_reverse || workload == "stream", "--reverse",
+           "the workload stream (for the others, run -s on this machine and -c on the other)", workload);
     expect(!login.uses_tls || workload == "resp", "--tls",
            has_nodes() ? "the workload resp (nodes use TLS with --node-certificate)" : "the workload resp",
            workload);
@@ -117,6 +121,12 @@ boost::json::object plan::to_json() const {
     boost::json::object made{{"workload", workload}, {"seconds", seconds},  {"omit", omit},
                              {"parallel", parallel}, {"bytes", bytes},      {"rate", rate},
                              {"objects", objects},   {"pipeline", pipeline}};
+    if (is_open_loop()) {
+        made["arrivals"] = has_even_arrivals ? "even" : "random";
+    }
+    if (is_reverse) {
+        made["reverse"] = true;
+    }
     if (workload == "resp") {
         made["commands"] = boost::json::value_from(commands);
     }

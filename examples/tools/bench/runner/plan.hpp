@@ -1,7 +1,6 @@
 // The settings of a test, which the client sends to the server.
 #pragma once
 
-#include <phoenix/net/time.hpp>
 #include <phoenix/net/tls/credentials.hpp>
 
 #include <tools/resp_client/client.hpp>
@@ -13,6 +12,8 @@
 #include <vector>
 
 namespace bench {
+
+namespace net = phoenix::net;
 
 /// The settings of the links between the nodes. The defaults are those of the library.
 struct link_settings {
@@ -40,6 +41,10 @@ struct plan {
     /// Messages per second, over all connections. 0 for a closed loop: each connection sends its next message after the
     /// reply to the last one.
     double rate = 0;
+    /// True if the messages of an open loop are evenly spaced. Otherwise, they are due at random times.
+    bool has_even_arrivals = false;
+    /// True if the server sends the stream.
+    bool is_reverse = false;
     /// Number of objects at the server's node, or of keys in a Redis-compatible server.
     std::uint64_t objects = 100'000;
     /// In a closed loop, the number of messages that a connection sends before it waits for their replies.
@@ -70,28 +75,6 @@ struct plan {
 
     /// Throws std::runtime_error if a value is missing or invalid.
     [[nodiscard]] static plan from_json(const boost::json::object& from);
-};
-
-namespace net = phoenix::net;
-
-/// The times at which the messages of an open loop are due.
-class schedule {
-public:
-    /// Creates the schedule of connection `number`. The connections take turns, so all messages are evenly spaced.
-    schedule(const plan& wanted, std::uint64_t number, net::monotonic_time start) noexcept
-        : start_(start), first_s_(static_cast<double>(number) / wanted.rate),
-          gap_s_(static_cast<double>(wanted.parallel) / wanted.rate) {}
-
-    [[nodiscard]] net::monotonic_time due(std::uint64_t message) const noexcept {
-        constexpr double ns = 1e9;
-        return start_ + net::nanoseconds(static_cast<std::int64_t>(
-                            (first_s_ + gap_s_ * static_cast<double>(message)) * ns));
-    }
-
-private:
-    net::monotonic_time start_;
-    double first_s_;
-    double gap_s_;
 };
 
 } // namespace bench

@@ -2,7 +2,10 @@
 
 #include <phoenix/config.hpp>
 
+#include <tools/bench/report/text.hpp>
+
 #include <boost/json/array.hpp>
+#include <boost/json/serialize.hpp>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -52,14 +55,20 @@ json::object to_json(const interval& part) {
         made["p99_us"] = in_us(part.took->p99_ns);
         made["max_us"] = in_us(part.took->max_ns);
     }
+    if (part.retransmissions) {
+        made["retransmissions"] = *part.retransmissions;
+    }
     if (part.bytes_per_delivery) {
         made["bytes_per_delivery"] = *part.bytes_per_delivery;
     }
     return made;
 }
 
-/// Adds the per-message costs to the description of a machine.
+/// Adds the retransmissions and the per-message costs to the description of a machine.
 json::object with_costs(json::object machine, const sample& done, std::uint64_t messages) {
+    if (done.retransmissions) {
+        machine["retransmissions"] = *done.retransmissions;
+    }
     if (messages > 0) {
         const auto each = static_cast<double>(messages);
         constexpr double us_a_second = 1e6;
@@ -94,7 +103,51 @@ json::array describe_nodes(const std::vector<node_result>& nodes, std::uint64_t 
     return all;
 }
 
+std::string describe_traffic(const plan& wanted, const workload& about) {
+    if (wanted.workload == "resp") {
+        return fmt::format("TLS {}. Each __data__ is a new random value.",
+                           wanted.login.uses_tls ? "on" : "off");
+    }
+    if (!wanted.has_nodes()) {
+        return "Plain TCP. One random message is repeated.";
+    }
+    const link_settings& links = wanted.links;
+    std::string text = links.uses_tls ? "TLS on" : "TLS off";
+    if (!links.uses_tls) {
+        text.append(", frame authentication ").append(links.authenticates_frames ? "on" : "off");
+    }
+    text.append(", compression ").append(links.compression);
+    text += wanted.has_json_values ? ". Values are compressible JSON, and count as payload after compression."
+                                   : ". Values are random.";
+    if (!about.remark.empty()) {
+        text.append(" ").append(about.remark);
+    }
+    return text;
+}
+
+std::string describe_cpu_use(std::string_view side, const json::object& machine) {
+    std::string text;
+    if (const json::value* const cpu = machine.if_contains("pinned_cpu")) {
+        text += fmt::format(" The {} is pinned to CPU {}.", side, printable(json::serialize(*cpu)));
+    }
+    if (const json::value* const us = machine.if_contains("busy_poll_us")) {
+        text += fmt::format(" The {} busy-polls for {} us.", side, printable(json::serialize(*us)));
+    }
+    return text;
+}
+
+bool has_lost_too_many(const result& test) noexcept {
+    return test.missing * 100 > test.latencies_ns.count();
+}
+
 } // namespace
+
+std::optional<std::uint64_t> activity::retransmissions() const noexcept {
+    if (!client.retransmissions || !server) {
+        return client.retransmissions;
+    }
+    return *client.retransmissions + server->retransmissions.value_or(0);
+}
 
 activity operator-(const activity& later, const activity& earlier) noexcept {
     activity between{later.client - earlier.client, std::nullopt};
@@ -105,10 +158,37 @@ activity operator-(const activity& later, const activity& earlier) noexcept {
 }
 
 double result::bits_per_s(const activity& part) const noexcept {
+    // In a cluster, each write arrives at all nodes but one. A Redis-compatible server may have other clients.
+    const std::uint64_t receivers = std::max<std::uint64_t>(wanted.servers - 1, 1);
+    const std::uint64_t at_server = about.answer != nullptr && part.server
+                                        ? part.server->received_bytes / receivers
+                                        : part.client.sent_bytes;
+    const std::uint64_t arrived = std::max(part.client.received_bytes, at_server);
+    // Fewer bytes arrive than the messages have if they are compressed, or if a request of `resp` contains no value.
     const std::uint64_t bytes =
-        !about.has_latency && part.server ? part.server->received_bytes : part.messages() * wanted.bytes;
+        about.has_latency ? std::min(part.messages() * wanted.bytes, arrived) : arrived;
     constexpr double bits = 8;
     return static_cast<double>(bytes) * bits / part.seconds();
+}
+
+std::optional<std::string> result::failure() const {
+    if (!has_lost_too_many(*this)) {
+        return std::nullopt;
+    }
+    const std::uint64_t all = latencies_ns.count();
+    return fmt::format(
+        "{} % of the {} did not arrive ({} of {}): the link has stalled, or the load is too high",
+        short_number(100 * static_cast<double>(missing) / static_cast<double>(all)), about.unit,
+        count(missing), count(all));
+}
+
+bool result::is_overloaded() const noexcept {
+    // Neither sign is enough alone. Random arrivals can fall short of the rate, and a long link holds many messages.
+    constexpr double tolerance = 0.05;
+    const double planned = wanted.rate * total.seconds();
+    const auto finished = static_cast<double>(total.messages() + total.client.overwritten);
+    return has_lost_too_many(*this) ||
+           std::min(planned - finished, static_cast<double>(overdue + missing)) > tolerance * planned;
 }
 
 double result::clock_error_us() const {
@@ -123,34 +203,21 @@ double result::clock_error_us() const {
 }
 
 std::string result::settings() const {
-    if (wanted.workload == "resp") {
-        return fmt::format("TLS {}. Each __data__ is a new random value.",
-                           wanted.login.uses_tls ? "on" : "off");
-    }
-    if (!wanted.has_nodes()) {
-        return "Plain TCP. One random message is repeated.";
-    }
-    const link_settings& links = wanted.links;
-    std::string text = links.uses_tls ? "TLS on" : "TLS off";
-    if (!links.uses_tls) {
-        text.append(", frame authentication ").append(links.authenticates_frames ? "on" : "off");
-    }
-    text.append(", compression ").append(links.compression);
-    text += wanted.has_json_values ? ". Values are compressible JSON." : ". Values are random.";
-    if (!about.remark.empty()) {
-        text.append(" ").append(about.remark);
-    }
-    return text;
+    return describe_traffic(wanted, about) + describe_cpu_use("client", client_machine) +
+           describe_cpu_use("server", server_machine);
 }
 
 json::object result::to_json() const {
     const std::uint64_t messages = total.messages();
-    const double rate = static_cast<double>(messages) / total.seconds();
-    json::object made{{"program", "phoenix-bench " PHOENIX_VERSION_STRING},
-                      {"started", started},
-                      {"workload", about.name},
-                      {"target", target},
-                      {"loop", wanted.is_open_loop() ? "open" : "closed"}};
+    json::object made;
+    if (const std::optional<std::string> reason = failure()) {
+        made["failure"] = *reason;
+    }
+    made.insert({{"program", "phoenix-bench " PHOENIX_VERSION_STRING},
+                 {"started", started},
+                 {"workload", about.name},
+                 {"target", target},
+                 {"loop", wanted.is_open_loop() ? "open" : "closed"}});
     json::object options = wanted.to_json();
     options.erase("workload");
     made["options"] = std::move(options);
@@ -158,13 +225,20 @@ json::object result::to_json() const {
     made["unit"] = about.unit;
     made["totals"] = json::object{{"messages", messages},
                                   {"seconds", total.seconds()},
-                                  {"messages_per_s", rate},
-                                  {"bits_per_s", bits_per_s(total)}};
+                                  {"messages_per_s", messages_per_s()},
+                                  {"bits_per_s", bits_per_s(total)},
+                                  {"overwritten", total.client.overwritten},
+                                  {"overdue", overdue},
+                                  {"missing", missing}};
     if (about.has_latency) {
         if (latencies_ns.count() > 0) {
             made["latency_us"] = summary_of(latencies_ns);
         }
         made["histogram_ns"] = buckets_of(latencies_ns);
+    }
+    if (const std::optional<time_summary> late = total.lateness()) {
+        made["lateness_us"] = {
+            {"p50", in_us(late->p50_ns)}, {"p99", in_us(late->p99_ns)}, {"max", in_us(late->max_ns)}};
     }
     json::array parts;
     for (const interval& each : intervals) {

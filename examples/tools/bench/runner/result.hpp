@@ -40,15 +40,9 @@ struct interval {
     double to_s = 0;
     double messages_per_s = 0;
     double bits_per_s = 0;
-
-    /// The latencies of the interval. `took` is empty if no message was completed.
-    struct latencies {
-        std::uint64_t p50_ns;
-        std::uint64_t p99_ns;
-        std::uint64_t max_ns;
-    };
-
-    std::optional<latencies> took = {};
+    /// The latencies; empty if no message was completed.
+    std::optional<time_summary> took = {};
+    std::optional<std::uint64_t> retransmissions = {};
     /// Only for a cluster.
     std::optional<double> bytes_per_delivery = {};
 };
@@ -67,6 +61,14 @@ struct activity {
     [[nodiscard]] double seconds() const noexcept {
         return server && server->messages > 0 ? server->at_s : client.at_s;
     }
+
+    /// Returns the sum of both sides, or the client's number if the server does not report any.
+    [[nodiscard]] std::optional<std::uint64_t> retransmissions() const noexcept;
+
+    /// Returns the lateness of the side that sends the messages.
+    [[nodiscard]] std::optional<time_summary> lateness() const noexcept {
+        return server && server->lateness ? server->lateness : client.lateness;
+    }
 };
 
 [[nodiscard]] activity operator-(const activity& later, const activity& earlier) noexcept;
@@ -79,6 +81,11 @@ struct result {
     /// Time of the start in UTC: "2026-12-22T17:30:00Z".
     std::string started;
     activity total = {};
+    /// Messages that were due before the end, and arrived after it. They are not part of the throughput.
+    std::uint64_t overdue = 0;
+    /// Messages that were due before the end, and did not arrive.
+    std::uint64_t missing = 0;
+    /// Includes overwritten, overdue and missing messages. A missing one counts with its age when the client gave up.
     net::histogram_snapshot latencies_ns = {};
     std::vector<interval> intervals = {};
     boost::json::object client_machine = {};
@@ -88,6 +95,16 @@ struct result {
     /// The nodes of a cluster; `total.server` has their sums. Empty for other workloads.
     std::vector<node_result> nodes = {};
 
+    [[nodiscard]] double messages_per_s() const noexcept {
+        return static_cast<double>(total.messages()) / total.seconds();
+    }
+
+    /// Returns a sentence if more than 1 % of the messages are missing.
+    [[nodiscard]] std::optional<std::string> failure() const;
+
+    /// Returns true if an open loop has failed, or has fallen behind its rate by more than 5 %.
+    [[nodiscard]] bool is_overloaded() const noexcept;
+
     /// Returns the greatest possible error of a latency between two of `nodes`.
     [[nodiscard]] double clock_error_us() const;
 
@@ -95,10 +112,11 @@ struct result {
     [[nodiscard]] boost::json::object to_json() const;
 
     /// Returns the payload throughput during a part of the test, in bits per second. Partly received one-way messages
-    /// count too, because on a slow link a large message may take longer than a whole interval.
+    /// count too, because on a slow link a large message may take longer than a whole interval. The result never
+    /// exceeds the bytes that have arrived in the busier direction.
     [[nodiscard]] double bits_per_s(const activity& part) const noexcept;
 
-    /// Returns sentences that describe the connection's settings and the values.
+    /// Returns sentences that describe the connection's settings, the values, and how the programs use their CPUs.
     [[nodiscard]] std::string settings() const;
 };
 

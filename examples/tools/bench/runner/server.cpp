@@ -218,7 +218,7 @@ net::task<> test_server::run(net::stream* steering, session* now) {
 net::task<> test_server::steer(net::scope& children, test_server* self, net::stream* steering, session* now) {
     json::object hello{{"program", "phoenix-bench " PHOENIX_VERSION_STRING},
                        {"connection", now->token},
-                       {"machine", describe_machine(self->loop_.driver_name())},
+                       {"machine", describe_machine(self->loop_)},
                        {"boot", self->boot_}};
     co_await send_line(steering, std::move(hello));
     children.spawn(self->answer(now));
@@ -255,6 +255,9 @@ json::object test_server::reply_to(const json::object& request, session& now) co
     const net::monotonic_time time = loop_.backend().now();
     if (request.contains("clock")) {
         return {{"ns", time.time_since_epoch().count()}};
+    }
+    if (const json::value* const is_first = request.if_contains("first"); is_first && *is_first == true) {
+        now.seen.reset_lateness();
     }
     return now.seen.take_sample(time).to_json();
 }

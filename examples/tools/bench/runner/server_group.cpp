@@ -31,9 +31,13 @@ net::task<> open_member(const plan* wanted, server_group::member* one) {
     one->server = co_await controlled_server::open(wanted, one->address);
 }
 
-net::task<> sample_member(server_group::member* one) {
-    const std::optional<sample> taken = co_await one->server->take_sample();
+net::task<> sample_member(bool is_first, server_group::member* one) {
+    const std::optional<sample> taken = co_await one->server->take_sample(is_first);
     one->last = taken.value_or(one->last);
+    if (is_first) {
+        one->first = one->last;
+        (void)one->arrivals.take_latencies();
+    }
 }
 
 } // namespace
@@ -75,8 +79,8 @@ net::task<net::stream> server_group::connect() {
     return members_.front().server->connect();
 }
 
-net::task<std::optional<sample>> server_group::take_sample() {
-    net::task<> sampling = for_each(&sample_member);
+net::task<std::optional<sample>> server_group::take_sample(bool is_first) {
+    net::task<> sampling = for_each(std::bind_front(&sample_member, is_first));
     co_await std::move(sampling);
     sample sum{.at_s = members_.front().last.at_s};
     for (const member& each : members_) {
@@ -85,6 +89,12 @@ net::task<std::optional<sample>> server_group::take_sample() {
         sum.sent_bytes += each.last.sent_bytes;
         sum.received_bytes += each.last.received_bytes;
         sum.deliveries += each.last.deliveries;
+        sum.retransmissions = sum.retransmissions.value_or(0) + each.last.retransmissions.value_or(0);
+        if (const std::optional<time_summary>& own = each.last.lateness) {
+            const time_summary worst = sum.lateness.value_or(*own);
+            sum.lateness = {std::max(worst.p50_ns, own->p50_ns), std::max(worst.p99_ns, own->p99_ns),
+                            std::max(worst.max_ns, own->max_ns)};
+        }
     }
     co_return sum;
 }
@@ -110,21 +120,16 @@ boost::json::object server_group::machine() const {
     return common;
 }
 
-void server_group::begin_measurement() {
-    for (member& each : members_) {
-        each.first = each.last;
-        each.latencies_ns.reset();
-    }
-}
-
-std::vector<node_result> server_group::nodes() const {
+std::vector<node_result> server_group::finish_nodes(net::monotonic_time end, net::monotonic_time now) {
     std::vector<node_result> results;
     results.reserve(members_.size());
-    for (const member& each : members_) {
+    for (member& each : members_) {
+        each.arrivals.end_at(end);
+        each.arrivals.give_up(now);
         results.push_back({.address = each.address,
                            .machine = each.server->machine(),
                            .total = each.last - each.first,
-                           .latencies_ns = each.latencies_ns.snapshot(),
+                           .latencies_ns = each.arrivals.take_latencies(),
                            .clock = each.clock});
     }
     return results;

@@ -1,8 +1,6 @@
 // Several phoenix-bench servers that take part in one test. Errors name the server that has caused them.
 #pragma once
 
-#include <phoenix/net/metrics.hpp>
-
 #include <tools/bench/runner/control.hpp>
 #include <tools/bench/runner/far_side.hpp>
 
@@ -30,7 +28,7 @@ public:
         sample first;
         sample last;
         /// The workload fills these two; see node_result.
-        net::histogram latencies_ns;
+        recorder arrivals;
         boost::json::object clock;
     };
 
@@ -39,14 +37,14 @@ public:
 
     /// Connects to the first server.
     [[nodiscard]] net::task<net::stream> connect() override;
-    /// Returns the sums over all servers.
-    [[nodiscard]] net::task<std::optional<sample>> take_sample() override;
+    /// Returns the sums over all servers, and the greatest lateness.
+    [[nodiscard]] net::task<std::optional<sample>> take_sample(bool is_first) override;
     [[nodiscard]] net::task<> keep_alive() override;
     [[nodiscard]] net::task<> end() override;
     /// Returns the fields that are equal at all servers.
     [[nodiscard]] boost::json::object machine() const override;
-    void begin_measurement() override;
-    [[nodiscard]] std::vector<node_result> nodes() const override;
+    [[nodiscard]] std::vector<node_result> finish_nodes(net::monotonic_time end,
+                                                        net::monotonic_time now) override;
 
     [[nodiscard]] std::deque<member>& members() noexcept { return members_; }
 

@@ -105,7 +105,7 @@ net::task<> write_and_report(net::scope& children, server_run* run, replication:
     const replication::subscription watching = node->on_remote_change([&](const replication::change& change) {
         const std::optional<visible_write> write = visible_write::from(change);
         if (write && write->number >= next.at(write->writer)) {
-            run->seen.delivered(write->number + 1 - next[write->writer]);
+            run->seen.delivered(1);
             next[write->writer] = write->number + 1;
             arrivals->push({*write, run->here.backend().now().time_since_epoch().count()});
         }
@@ -139,7 +139,8 @@ net::task<> answer_cluster(server_run* run) {
 
 // --- The client
 
-/// Combines the arrivals at all nodes. A write is complete when the last node has it.
+/// Combines the arrivals at all nodes. A write is complete when the last node has it. It counts as overwritten if any
+/// node has only received a later value.
 class cluster_watcher {
 public:
     cluster_watcher(client_run& run, server_group& group)
@@ -166,6 +167,19 @@ public:
         }
     }
 
+    /// Awaits the first value of each writer. The exact start of its schedule arrives with that value.
+    void start() {
+        const net::monotonic_time now = run_.now();
+        for (std::uint64_t writer = 0; writer < writers_.size(); ++writer) {
+            const schedule times(run_.wanted, writer, now);
+            writers_[writer].awaited = &run_.seen.track(times);
+            for (server_group::member& each : group_.members()) {
+                const bool is_own = writer % nodes_.size() == each.index;
+                nodes_[each.index].awaited.push_back(is_own ? nullptr : &each.arrivals.track(times));
+            }
+        }
+    }
+
     /// Starts a server's writers, and records the arrivals at its node.
     net::task<> watch(server_group::member* one) {
         try {
@@ -181,26 +195,27 @@ public:
 private:
     struct watched_node {
         watched_node(const client_run& run, server_group::member& one)
-            : clocks(run, *one.server, one.clock), next(run.wanted.parallel) {}
+            : clocks(run, *one.server, one.clock) {}
 
         clock_difference clocks;
         std::optional<net::stream> connection;
         /// The writers of this node that may write again.
         outbox<std::uint32_t> released;
-        /// For each writer, the number of the next value expected; at least writer_progress::completed, unless the
-        /// writer is this node's own.
-        std::vector<std::uint64_t> next;
+        /// For each writer, the values that are not visible at this node yet; null if the writer is this node's own.
+        std::vector<schedule*> awaited;
     };
 
     /// A write that has reached some nodes, but not all.
     struct partial_write {
         std::size_t receivers = 0;
-        net::nanoseconds slowest{0};
+        net::monotonic_time last_visible = net::monotonic_time::min();
+        bool is_overwritten = false;
     };
 
     struct writer_progress {
-        std::uint64_t completed = 0;
-        /// The writes from the number `completed` on.
+        /// The writes that are not complete yet. No node's own schedule is behind this one.
+        schedule* awaited = nullptr;
+        /// The writes from the current one of `awaited` on.
         std::deque<partial_write> partial;
     };
 
@@ -209,7 +224,7 @@ private:
 
     /// Asks a server why its connection has ended.
     static net::task<> throw_failure(server_group::member* one) {
-        [[maybe_unused]] const std::optional<sample> reply = co_await one->server->take_sample();
+        [[maybe_unused]] const std::optional<sample> reply = co_await one->server->take_sample(false);
         throw std::runtime_error("the connection with the server was lost");
     }
 
@@ -235,20 +250,23 @@ private:
         const watched_node& origin = nodes_[write.writer % nodes_.size()];
         watched_node& node = nodes_[receiver.index];
         writer_progress& progress = writers_[write.writer];
-        if (write.number >= progress.completed + partial_max / writers_.size()) {
+        if (write.number >= progress.awaited->number() + partial_max / writers_.size()) {
             throw std::runtime_error(
                 "another node is too far behind this one to keep track of its writes: lower --rate");
         }
         const net::monotonic_time visible =
             node.clocks.here_at(net::monotonic_time(net::nanoseconds(seen.seen_ns)));
-        for (std::uint64_t& next = node.next[write.writer]; next <= write.number; ++next) {
-            const net::nanoseconds latency =
-                std::max(visible - origin.clocks.here_at(write.due(next, run_.wanted)), 0ns);
-            receiver.latencies_ns.record(static_cast<std::uint64_t>(latency.count()));
-            const std::uint64_t index = next - progress.completed;
+        const net::monotonic_time start = origin.clocks.here_at(write.start());
+        schedule& times = *node.awaited[write.writer];
+        times.start_at(start);
+        progress.awaited->start_at(start);
+        while (times.number() <= write.number) {
+            const std::uint64_t index = times.number() - progress.awaited->number();
             partial_write& partial =
                 index < progress.partial.size() ? progress.partial[index] : progress.partial.emplace_back();
-            partial.slowest = std::max(partial.slowest, latency);
+            partial.last_visible = std::max(partial.last_visible, visible);
+            partial.is_overwritten |= times.number() < write.number;
+            receiver.arrivals.finish(times, visible);
             if (++partial.receivers == nodes_.size() - 1) {
                 complete_oldest(write.writer);
             }
@@ -256,14 +274,20 @@ private:
     }
 
     /// Each node receives the writes of a writer in order, so they also become complete in order.
-    void complete_oldest(std::uint64_t writer_number) {
-        writer_progress& progress = writers_[writer_number];
-        run_.seen.took(progress.partial.front().slowest);
-        run_.seen.completed(1);
+    void complete_oldest(std::uint64_t writer) {
+        writer_progress& progress = writers_[writer];
+        const partial_write& oldest = progress.partial.front();
+        run_.seen.finish(*progress.awaited, oldest.last_visible, oldest.is_overwritten);
         progress.partial.pop_front();
-        ++progress.completed;
-        if (!run_.wanted.is_open_loop() && progress.completed % run_.wanted.pipeline == 0) {
-            nodes_[writer_number % nodes_.size()].released.push(static_cast<std::uint32_t>(writer_number));
+        if (progress.awaited->is_idle()) {
+            const net::monotonic_time now = run_.now();
+            progress.awaited->start_at(now);
+            for (const watched_node& node : nodes_) {
+                if (schedule* const times = node.awaited[writer]) {
+                    times->start_at(now);
+                }
+            }
+            nodes_[writer % nodes_.size()].released.push(static_cast<std::uint32_t>(writer));
         }
     }
 
@@ -282,6 +306,7 @@ net::task<> drive_cluster(client_run* run) {
     co_await std::move(estimating);
     net::task<> preparing = group.for_each(std::bind_front(&cluster_watcher::prepare, &all));
     co_await std::move(preparing);
+    all.start();
     run->ready = run->wanted.parallel;
     net::task<> watching = group.for_each(std::bind_front(&cluster_watcher::watch, &all));
     co_await std::move(watching);

@@ -1,7 +1,7 @@
 // The workload `delta`: the server's node writes values, and the client's node measures when they become visible.
 #include <phoenix/net/with_scope.hpp>
 
-#include <tools/bench/runner/plan.hpp>
+#include <tools/bench/runner/schedule.hpp>
 #include <tools/bench/workloads/clock_difference.hpp>
 #include <tools/bench/workloads/outbox.hpp>
 #include <tools/bench/workloads/peer_node.hpp>
@@ -32,20 +32,30 @@ net::task<> write_values(net::scope& children, server_run* run, replication::nod
 class watcher {
 public:
     watcher(client_run& run, const clock_difference& clocks, net::stream& server)
-        : run_(run), clocks_(clocks), server_(server), next_(run.wanted.parallel) {}
+        : run_(run), clocks_(clocks), server_(server) {}
+
+    /// Awaits the first value of each writer. The exact start of its schedule arrives with that value.
+    void start() {
+        const net::monotonic_time now = run_.now();
+        for (std::uint64_t writer = 0; writer < run_.wanted.parallel; ++writer) {
+            awaited_.push_back(&run_.seen.track(schedule(run_.wanted, writer, now)));
+        }
+    }
 
     void see(const replication::change& change) {
-        const std::optional<visible_write> seen = visible_write::from(change);
-        if (!seen) {
+        const std::optional<visible_write> write = visible_write::from(change);
+        if (!write || write->number < awaited_.at(write->writer)->number()) {
             return;
         }
         const net::monotonic_time now = run_.now();
-        for (std::uint64_t& next = next_.at(seen->writer); next <= seen->number; ++next) {
-            run_.seen.took(now - clocks_.here_at(seen->due(next, run_.wanted)));
-            run_.seen.completed(1);
+        schedule& times = *awaited_[write->writer];
+        times.start_at(clocks_.here_at(write->start()));
+        while (times.number() <= write->number) {
+            run_.seen.finish(times, now, /*is_overwritten=*/times.number() < write->number);
         }
-        if (!run_.wanted.is_open_loop() && (seen->number + 1) % run_.wanted.pipeline == 0) {
-            released_.push(static_cast<std::uint32_t>(seen->writer));
+        if (times.is_idle()) {
+            times.start_at(now);
+            released_.push(static_cast<std::uint32_t>(write->writer));
         }
     }
 
@@ -56,8 +66,8 @@ private:
     client_run& run_;
     const clock_difference& clocks_;
     net::stream& server_;
-    /// For each writer, the number of the next value expected.
-    std::vector<std::uint64_t> next_;
+    /// For each writer, the values that are not visible yet.
+    std::vector<schedule*> awaited_;
     outbox<std::uint32_t> released_;
 };
 
@@ -69,6 +79,7 @@ net::task<> watch_values(net::scope& children, client_run* run, replication::nod
     children.spawn(clocks->keep_measuring());
     children.spawn(seen->report());
     co_await catch_up_with_server(node);
+    seen->start();
     constexpr std::array<std::byte, 1> go{};
     co_await server->write(go);
     run->ready = run->wanted.parallel;

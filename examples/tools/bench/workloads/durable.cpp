@@ -1,7 +1,6 @@
 // The workload `durable`: the client's node writes values. A write is complete when it is on the disks of both nodes.
 //
 // Each side keeps its data in a new folder below the current directory, and deletes that folder when the test ends.
-#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 
 #include <tools/bench/runner/plan.hpp>
@@ -36,14 +35,10 @@ constexpr net::nanoseconds patience = 1min;
 net::task<> write_durably(client_run* run, replication::node* node, std::uint64_t number) {
     random_values values(run->here.random());
     auto object = node->open<text_register>(std::to_string(number));
-    const bool is_open_loop = run->wanted.rate > 0;
-    const schedule times(run->wanted, number, run->now());
-    for (std::uint64_t written = 0;; ++written) {
+    schedule& times = run->seen.track(schedule(run->wanted, number, run->now()));
+    for (;;) {
         const std::string value = values.next(run->wanted.bytes);
-        const net::monotonic_time due = is_open_loop ? times.due(written) : run->now();
-        if (run->now() < due) {
-            co_await net::sleep_until(due);
-        }
+        co_await until_due(&times, &run->seen);
         const auto set = [&](auto& state, auto& me) {
             return state.set(me, value, node->stamp());
         };
@@ -52,8 +47,7 @@ net::task<> write_durably(client_run* run, replication::node* node, std::uint64_
         if (!on_disk) {
             throw std::runtime_error("a write did not reach both disks: " + to_string(on_disk));
         }
-        run->seen.took(run->now() - due);
-        run->seen.completed(1);
+        run->seen.finish(times, run->now());
     }
 }
 

@@ -32,7 +32,7 @@ public:
 /// Sends requests until it is cancelled. `number` is the number of this connection, from 0 to plan::parallel - 1.
 ///
 /// In a closed loop, plan::pipeline requests are sent together. The next ones follow after all replies have arrived. In
-/// an open loop, requests are due at a fixed rate, and are sent even if earlier replies are missing. Their latency is
+/// an open loop, requests are due on a schedule, and are sent even if earlier replies are missing. Their latency is
 /// measured from the time they were due, so a server pause shows up in every request that it delays (G. Tene,
 /// "coordinated omission").
 [[nodiscard]] net::task<> exchange(client_run* run, net::stream* peer, requests* all, std::uint64_t number);

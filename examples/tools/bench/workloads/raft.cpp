@@ -3,7 +3,6 @@
 // Each side keeps its data in a new folder below the current directory, and deletes that folder when the test ends.
 #include <tools/bench/workloads/raft.hpp>
 
-#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 
 #include <tools/bench/runner/plan.hpp>
@@ -61,20 +60,15 @@ net::task<> propose_commands(raft::group* group, const plan* wanted, recorder* s
     net::loop& here = co_await net::this_loop();
     random_values values(here.random());
     std::vector<std::byte> command(wanted->bytes);
-    const bool is_open_loop = wanted->rate > 0;
-    const schedule times(*wanted, number, here.backend().now());
-    for (std::uint64_t proposed = 0;; ++proposed) {
+    schedule& times = seen->track(schedule(*wanted, number, here.backend().now()));
+    for (;;) {
         values.fill(command);
-        const net::monotonic_time due = is_open_loop ? times.due(proposed) : here.backend().now();
-        if (here.backend().now() < due) {
-            co_await net::sleep_until(due);
-        }
+        co_await until_due(&times, seen);
         const replication::result<raft::receipt> found = co_await group->propose(command);
         if (!found.is_ok()) {
             throw std::runtime_error("the nodes did not agree on a command: " + found.reason);
         }
-        seen->took(here.backend().now() - due);
-        seen->completed(1);
+        seen->finish(times, here.backend().now());
     }
 }
 

@@ -35,6 +35,9 @@ public:
         return value;
     }
 
+    /// Returns a number that is at least 0, and less than 1.
+    [[nodiscard]] double next_fraction() noexcept { return static_cast<double>(next_word() >> 11) * 0x1p-53; }
+
     /// Returns compressible text: JSON records of 200 bytes with random fields, cut off after `bytes`.
     [[nodiscard]] std::string next_json(std::size_t bytes) {
         constexpr std::string_view record =

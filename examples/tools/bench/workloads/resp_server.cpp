@@ -94,7 +94,7 @@ net::task<std::unique_ptr<far_side>> redis_server::open(std::string address,
     co_return std::unique_ptr<far_side>(std::move(made));
 }
 
-net::task<std::optional<sample>> redis_server::take_sample() {
+net::task<std::optional<sample>> redis_server::take_sample(bool /*is_first*/) {
     co_await ask_info();
     const std::optional<double> cpu_s = redis_cpu_s(info_);
     if (!cpu_s) {

@@ -40,7 +40,7 @@ public:
     /// Performs the TLS handshake and the login, if they were asked for. Throws like open().
     [[nodiscard]] net::task<resp_client::connection> log_in(net::stream socket) const;
 
-    [[nodiscard]] net::task<std::optional<sample>> take_sample() override;
+    [[nodiscard]] net::task<std::optional<sample>> take_sample(bool is_first) override;
 
     [[nodiscard]] net::task<> end() override { co_return; }
 

@@ -1,5 +1,7 @@
 #include <tools/bench/workloads/workload.hpp>
 
+#include <phoenix/net/sleep.hpp>
+
 #include <tools/bench/runner/control.hpp>
 
 #include <optional>
@@ -19,6 +21,18 @@ net::task<> run_workers(net::scope& children, client_run* run,
         children.spawn(worker(run, number));
     }
     co_await children.join();
+}
+
+net::task<> until_due(schedule* times, recorder* seen) {
+    net::loop& here = co_await net::this_loop();
+    const net::monotonic_time now = here.backend().now();
+    if (times->is_idle()) {
+        times->start_at(now);
+    } else if (now < times->due()) {
+        co_await net::sleep_until(times->due());
+        seen->sent_late(here.backend().now() - times->due());
+    }
+    // Otherwise, the message has waited for its predecessor. That is latency, but not the sender's fault.
 }
 
 net::task<> serve_connections(net::scope& children, server_run* run,

@@ -2,7 +2,8 @@
 // and add it to the two lists at the end of this file.
 //
 // The client runs drive(), and the server runs answer() at the same time. Both are cancelled when the test ends. They
-// use the recorder `seen` to count completed messages, latencies and traffic.
+// use the recorder `seen` to count completed messages, latencies and traffic. A message counts only once it has arrived.
+// The client passes each worker's schedule to recorder::track(), so that messages that never arrive are measured, too.
 #pragma once
 
 #include <phoenix/net/channel.hpp>
@@ -85,6 +86,10 @@ struct workload {
 /// Runs plan::parallel workers, which are numbered from 0.
 [[nodiscard]] net::task<> run_workers(net::scope& children, client_run* run,
                                       net::task<> (*worker)(client_run*, std::uint64_t));
+
+/// Waits until the next message of a worker is due, and records its lateness. Only for workers that finish each message
+/// before they begin the next one.
+[[nodiscard]] net::task<> until_due(schedule* times, recorder* seen);
 
 /// Runs `handler` for each connection that the client opens.
 [[nodiscard]] net::task<> serve_connections(net::scope& children, server_run* run,

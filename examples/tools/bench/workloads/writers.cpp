@@ -10,10 +10,13 @@
 #include <chrono>
 #include <cstddef>
 #include <cstring>
+#include <functional>
+#include <queue>
 #include <span>
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace bench {
@@ -22,8 +25,8 @@ namespace {
 
 /// The beginning of each value.
 struct write_record {
-    std::uint64_t number = 0; ///< counts the writes to this object
-    std::int64_t due_ns = 0;  ///< the server's steady clock at the time when the write was due
+    std::uint64_t number = 0;  ///< counts the writes to this object
+    std::int64_t start_ns = 0; ///< see visible_write
 
     [[nodiscard]] std::string to_value(random_values& values, const plan& wanted) const {
         const std::size_t bytes = std::max<std::size_t>(wanted.bytes, sizeof *this);
@@ -44,17 +47,20 @@ struct write_record {
 
 class writer {
 public:
-    writer(server_run& run, replication::node& node, std::uint64_t number)
+    writer(server_run& run, replication::node& node, std::uint64_t number, net::monotonic_time start)
         : run_(run), self_(node), object_(node.open<text_register>(std::to_string(number))),
-          values_(run.here.random()), number_(number) {}
+          values_(run.here.random()), times_(run.wanted, number, start) {}
 
-    [[nodiscard]] std::uint64_t number() const noexcept { return number_; }
+    [[nodiscard]] net::monotonic_time due() const noexcept { return times_.due(); }
 
     /// Writes plan::pipeline values.
-    void write(net::monotonic_time due) {
-        for (std::uint64_t left = run_.wanted.pipeline; left > 0; --left) {
-            const std::string value =
-                write_record{written_++, due.time_since_epoch().count()}.to_value(values_, run_.wanted);
+    void write() {
+        if (!run_.wanted.is_open_loop()) {
+            times_.start_at(run_.here.backend().now());
+        }
+        for (std::uint64_t left = run_.wanted.pipeline; left > 0; --left, times_.advance()) {
+            const write_record record{times_.number(), times_.start().time_since_epoch().count()};
+            const std::string value = record.to_value(values_, run_.wanted);
             object_.update([&](auto& state, auto& me) { return state.set(me, value, self_.stamp()); });
         }
     }
@@ -64,16 +70,19 @@ private:
     replication::node& self_;
     replication::object<text_register> object_;
     random_values values_;
-    std::uint64_t number_;
-    std::uint64_t written_ = 0;
+    schedule times_;
 };
 
 net::task<> write_when_due(server_run* run, std::vector<writer>* writers) {
-    const net::monotonic_time start = run->here.backend().now();
+    using due_writer = std::pair<net::monotonic_time, std::size_t>;
+    std::priority_queue<due_writer, std::vector<due_writer>, std::greater<>> queue;
+    for (std::size_t index = 0; index < writers->size(); ++index) {
+        queue.emplace((*writers)[index].due(), index);
+    }
     for (std::uint64_t written = 0;; ++written) {
-        writer& next = (*writers)[written % writers->size()];
-        const net::monotonic_time due =
-            schedule(run->wanted, next.number(), start).due(written / writers->size());
+        const net::monotonic_time due = queue.top().first;
+        const std::size_t index = queue.top().second;
+        queue.pop();
         constexpr std::uint64_t writes_a_turn = 64;
         if (run->here.backend().now() < due) {
             co_await net::sleep_until(due);
@@ -81,7 +90,9 @@ net::task<> write_when_due(server_run* run, std::vector<writer>* writers) {
             // Unlike yield(), a timer lets the loop serve its sockets first. So an overloaded server keeps replying.
             co_await net::sleep_for(std::chrono::microseconds(1));
         }
-        next.write(due);
+        run->seen.sent_late(run->here.backend().now() - due);
+        (*writers)[index].write();
+        queue.emplace((*writers)[index].due(), index);
     }
 }
 
@@ -94,7 +105,7 @@ net::task<> write_when_visible(server_run* run, net::stream* client, std::vector
         if (index >= writers->size()) {
             throw std::runtime_error("the client names a writer that does not exist");
         }
-        (*writers)[index].write(run->here.backend().now());
+        (*writers)[index].write();
     }
 }
 
@@ -106,17 +117,10 @@ std::optional<visible_write> visible_write::from(const replication::change& chan
         return std::nullopt;
     }
     const write_record record = write_record::from_value(*state->value());
-    visible_write seen{.number = record.number, .due_ns = record.due_ns};
+    visible_write seen{.number = record.number, .start_ns = record.start_ns};
     const std::string_view key = change.object.key();
     std::from_chars(key.data(), key.data() + key.size(), seen.writer);
     return seen;
-}
-
-net::monotonic_time visible_write::due(std::uint64_t earlier, const plan& wanted) const noexcept {
-    const double gap_ns =
-        wanted.is_open_loop() ? static_cast<double>(wanted.parallel) / wanted.rate * 1e9 : 0;
-    const auto before_ns = static_cast<std::int64_t>(gap_ns * static_cast<double>(number - earlier));
-    return net::monotonic_time(net::nanoseconds(due_ns - before_ns));
 }
 
 replication::node_options writing_node(const server_run& run) {
@@ -132,15 +136,16 @@ replication::node_options writing_node(const server_run& run) {
 net::task<> run_writers(server_run* run, replication::node* node, net::stream* client, std::uint64_t server) {
     std::array<std::byte, 1> go{};
     co_await client->read_exactly(go);
+    const net::monotonic_time start = run->here.backend().now();
     std::vector<writer> writers;
     for (std::uint64_t number = server; number < run->wanted.parallel; number += run->wanted.servers) {
-        writers.emplace_back(*run, *node, number);
+        writers.emplace_back(*run, *node, number, start);
     }
     if (run->wanted.is_open_loop() && !writers.empty()) {
         co_await write_when_due(run, &writers);
     }
     for (writer& each : writers) {
-        each.write(run->here.backend().now());
+        each.write();
     }
     co_await write_when_visible(run, client, &writers);
 }

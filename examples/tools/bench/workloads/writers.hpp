@@ -1,8 +1,10 @@
 // The writers of the workloads `delta` and `cluster`, which run at servers.
 //
 // Each writer has an object of its own. In a closed loop, a writer waits until its last value is visible. The client
-// reports this over a separate connection. In an open loop, values are due at a fixed rate. If a node sees only the
-// last of several values, all of them count as visible from that moment.
+// reports this over a separate connection. In an open loop, values are due on a schedule.
+//
+// If an object has several new values, a node sends or shows only the last one. The others are *overwritten*, and are not
+// part of the throughput. Their latency lasts until the value that has replaced them is visible.
 #pragma once
 
 #include <tools/bench/workloads/peer_node.hpp>
@@ -20,15 +22,16 @@ inline constexpr std::string_view writers_remark =
 
 /// A write that has arrived at another node.
 struct visible_write {
-    std::uint64_t writer = 0; ///< from 0 to plan::parallel - 1
-    std::uint64_t number = 0; ///< counts the writes of this writer
-    std::int64_t due_ns = 0;  ///< the writer's steady clock at the time when the write was due
+    std::uint64_t writer = 0;  ///< from 0 to plan::parallel - 1
+    std::uint64_t number = 0;  ///< counts the writes of this writer
+    std::int64_t start_ns = 0; ///< the start of the writer's schedule, on the writer's steady clock
 
     /// Returns nothing if the object has no value.
     [[nodiscard]] static std::optional<visible_write> from(const replication::change& change);
 
-    /// Returns the time on the writer's clock at which the write `earlier` was due: this one, or one that it overwrote.
-    [[nodiscard]] net::monotonic_time due(std::uint64_t earlier, const plan& wanted) const noexcept;
+    [[nodiscard]] net::monotonic_time start() const noexcept {
+        return net::monotonic_time(net::nanoseconds(start_ns));
+    }
 };
 
 /// Returns the options of a server's node that has writers.

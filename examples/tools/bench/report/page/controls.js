@@ -73,8 +73,8 @@ class chart_frame {
     }
 }
 
-function figures_of({totals, client, server, unit}, latency) {
-    const figures = [];
+function figures_of({totals, client, server, unit, lateness_us}, latency) {
+    const figures = totals.missing ? [["did not arrive", in_count(totals.missing)]] : [];
     if (latency?.count > 1) {
         figures.push(["median", in_time(latency.value("p50"))]);
         if (latency.marks.some(([name]) => name === "p99.9")) {
@@ -84,6 +84,12 @@ function figures_of({totals, client, server, unit}, latency) {
     }
     if (latency) {
         figures.push(["payload", in_bits(totals.bits_per_s)]);
+    }
+    if (totals.overwritten) {
+        figures.push(["overwritten per second", in_count(totals.overwritten / totals.seconds)]);
+    }
+    if (lateness_us) {
+        figures.push(["sender's own lateness, p99", in_time(lateness_us.p99)]);
     }
     if (totals.bytes_per_delivery) {
         figures.push(["per delivery", in_bytes(totals.bytes_per_delivery)]);
@@ -104,7 +110,8 @@ function machines_of({client, server, unit, nodes}) {
     return [
         make("thead", {}, make("tr", {}, make("td", {}), ...sides.map(([name]) => make("th", {scope: "col"}, name)))),
         make("tbody", {}, ...row("CPU", "cpu", String), ...row("Cores", "cores", String),
-            ...row("Kernel", "kernel", String), ...row("I/O driver", "driver", String)),
+            ...row("Kernel", "kernel", String), ...row("I/O driver", "driver", String),
+            ...row("TCP retransmissions", "retransmissions", in_count)),
         make("tbody", {},
             make("tr", {}, make("th", {scope: "rowgroup", colSpan: sides.length + 1}, "Per " + singular(unit))),
             ...row("CPU time", "cpu_us_per_message", in_time), ...row("Sent", "sent_bytes_per_message", in_bytes),
@@ -112,6 +119,11 @@ function machines_of({client, server, unit, nodes}) {
 }
 
 function fill_charts(run, latency) {
+    element("sweep").hidden = !run.sweep?.steps.some(step => step.totals.messages > 0);
+    if (!element("sweep").hidden) {
+        new chart_frame(element("sweep"), new sweep_chart(run), "Latency against throughput",
+            "Each pair of dots is a test at another rate. A ring marks the highest throughput that meets the limit.");
+    }
     const [all, course] = [element("latency"), element("course")];
     all.hidden = !(latency?.count > 1);
     course.hidden = !(run.intervals?.length > 1);
@@ -141,7 +153,8 @@ function fill_page(run) {
     const started = new Date(run.started)
         .toLocaleString("en-GB", {dateStyle: "medium", timeStyle: "short", timeZone: "UTC"});
     element("what").textContent = `${run.workload} to ${run.target.replaceAll(",", ", ")}, ${started} UTC`;
-    element("options").textContent = options_of(run, latency) + (run.settings ? ` ${run.settings}` : "");
+    const step = run.sweep ? `The sweep had ${count_of(run.sweep.steps.length, "test")}; this page details one. ` : "";
+    element("options").textContent = step + options_of(run, latency) + (run.settings ? ` ${run.settings}` : "");
     element("figures").append(...figures_of(run, latency).map(([name, value]) =>
         make("div", {}, make("dt", {}, name), make("dd", {}, value))));
     fill_charts(run, latency);

@@ -2,7 +2,7 @@
 // Parts of charts. A chart is drawn anew for each width, so that its text keeps its size.
 //
 // A chart consists of panels, one above the other, which share the horizontal axis. A reader can choose a position on
-// this axis: a percentile, a sample, an interval, or a node. Each chart has these members:
+// this axis: a percentile, a sample, an interval, a node, or a step. Each chart has these members:
 //   panels                [{title, its, note}]; `its` names the colour, and `note` is shown while no position is chosen
 //   stops, first          the positions for the keyboard, and the index of the first one
 //   draw(width, stretch)  returns an SVG element for each panel; `stretch` is a factor for the usual height

@@ -13,9 +13,8 @@ const in_count = value => value >= 100 ? Math.round(value).toLocaleString("en") 
 
 /// Formats a value in the largest unit that is not larger than the value. Each unit is a pair [size, name].
 function in_units(value, units) {
-    const rounded = Number(value.toPrecision(3));
-    const [size, name] = units.findLast(([size]) => rounded >= size) || units[0];
-    return rounded ? together(in_digits(rounded / size), name) : "0";
+    const [size, name] = units.findLast(([size]) => Number((value / size).toPrecision(3)) >= 1) || units[0];
+    return value ? together(in_digits(value / size), name) : "0";
 }
 
 const in_time = microseconds =>
@@ -66,7 +65,18 @@ const courses = {
 
 /// Returns the main result as a list of clauses. Each clause is a list of strings and highlighted numbers. A
 /// highlighted number is a pair [number, colour of the matching chart].
-function headline_of({workload, unit, totals, options}, latency) {
+function headline_of({workload, unit, totals, options, failure, sweep}, latency) {
+    const units = together(...unit.split(" "));
+    if (failure) {
+        const lost = together(in_digits(100 * totals.missing / latency.count), "%");
+        return [["Failed: ", [lost, "latency"], ` of the ${units} did not arrive`]];
+    }
+    if (sweep) {
+        const limit = ["a p99 of at most ", [in_time(sweep.p99_limit_us), "latency"]];
+        return sweep.steps.some(step => step.meets_limit) ?
+            [["Up to ", [in_count(totals.messages_per_s), "rate"], ` ${units} per second `], ["with ", ...limit]] :
+            [["No rate has "], limit];
+    }
     const course = courses[workload];
     if (course && latency) {
         const objects = in_count(Math.max(1, Math.floor((options.objects || totals.messages) * course.moved)));
@@ -74,14 +84,15 @@ function headline_of({workload, unit, totals, options}, latency) {
             ["after ", [in_time(latency.value("p50")), "latency"]]];
     }
     const rate = in_count(totals.messages_per_s);
-    const units = together(...unit.split(" "));
     if (!latency) {
         return workload === "stream" ?
             [[[in_bits(totals.bits_per_s), "rate"], " "], [`in ${rate} ${units} per second`]] :
             [[[rate, "rate"], ` ${units} per second`]];
     }
     const [name, share] = latency.marks.findLast(([, share]) => share <= 0.99) || ["max"];
-    const is_behind = totals.messages_per_s < 0.99 * options.rate;
+    // Random arrivals alone can fall short of the rate, but they leave no backlog.
+    const backlog = totals.overdue + totals.missing + totals.overwritten;
+    const is_behind = totals.messages_per_s < 0.99 * options.rate && backlog > 0.01 * totals.messages;
     const reached = is_behind ? ["Only ", [rate, "rate"], ` of ${in_count(options.rate)}`] : [[rate, "rate"]];
     const verb = workload === "cluster" ? `reach ${count_of(options.servers, "node")} within` : "take at most";
     return [[...reached, ` ${units} per second; `],
@@ -90,7 +101,7 @@ function headline_of({workload, unit, totals, options}, latency) {
 
 /// Returns the options of the command in words.
 function options_of({workload, options}, latency) {
-    const {seconds, omit, parallel, bytes, rate, pipeline = 1} = options;
+    const {seconds, omit, parallel, bytes, rate, arrivals, reverse, pipeline = 1} = options;
     if (courses[workload]) {
         const [name, ...verb] = courses[workload].node.split(" ");
         const number = latency?.count ?? 0;
@@ -99,20 +110,20 @@ function options_of({workload, options}, latency) {
             (number > 1 ? ", one after the other: the headline is their median." : ".");
     }
     const [worker, action, pace] = {
-        stream: ["connection", "sent messages", "as fast as possible"],
+        stream: ["connection", reverse ? "received messages" : "sent messages", "as fast as possible"],
         delta: ["writer", "wrote values", "each when the previous one was visible at the other node"],
         cluster: ["writer", "wrote values", "each when the previous one was visible at all nodes"],
         resp: ["connection", "sent requests with values", "each after the reply to the previous one"],
     }[workload] || ["connection", "sent messages", "each after the reply to the previous one"];
     const batches = `${in_count(pipeline)} at once, and the next ones after all replies`;
     const due = (workload === "stream" ? in_bits(rate * bytes * 8) : `${in_count(rate)} per second`) +
-        (parallel > 1 ? " in all" : "");
+        (parallel > 1 ? " in all" : "") + (arrivals === "random" ? " at random times" : "");
     return `${capital(count_of(parallel, worker))} ${action} of ${in_bytes(bytes)}, ${rate ? due : pipeline > 1 ? batches : pace}, ` +
         `for ${in_duration(seconds)}${omit ? ` after a warm-up of ${in_duration(omit)}` : ""}.`;
 }
 
 /// Returns sentences that say how latency was measured.
-function method_of({program, workload, loop, options, clock, unit}, latency) {
+function method_of({program, workload, loop, options, clock, unit, totals}, latency) {
     if (!latency) {
         return [(workload === "stream" ? "Data flowed in one direction, without replies" : "No reply arrived") +
             `, so ${program} has no latency to report.`];
@@ -123,8 +134,9 @@ function method_of({program, workload, loop, options, clock, unit}, latency) {
         sentences.push(`Latency is the time from ${courses[workload].latency}.`);
     } else if (loop === "open") {
         const until = receivers ? ` until it was visible at ${receivers}` : "";
-        sentences.push(`Open loop: ${unit} were due at a fixed rate. Latency counts from the time when each was due` +
-            `${until}, so it includes any time in queues.`);
+        const when = options.arrivals === "random" ? "random times (Poisson)" : "even intervals";
+        sentences.push(`Open loop: ${unit} were due at ${when}. Latency counts from the time when each was due` +
+            `${until}, so it includes any time in queues, and the sender's own lateness.`);
     } else if (receivers) {
         sentences.push(`Closed loop: each writer waited until its value was visible at ${receivers} before it ` +
             "wrote again. Latency ends when the value is visible there.");
@@ -134,8 +146,16 @@ function method_of({program, workload, loop, options, clock, unit}, latency) {
     } else {
         sentences.push("Closed loop: each connection waited for a reply before it sent again. Latency is this wait.");
     }
+    if (totals.overwritten) {
+        sentences.push("An overwritten write was replaced on its way, so it is not part of the throughput. " +
+            "Its latency lasts until the later value is visible.");
+    }
+    if (totals.overdue || totals.missing) {
+        sentences.push(`The latencies include ${in_count(totals.overdue)} that arrived after the end` + (totals.missing ?
+            `, and ${in_count(totals.missing)} that did not arrive, with their age when the client gave up.` : "."));
+    }
     if (workload === "cluster") {
-        sentences.push("A delivery is one write that becomes visible at one other node. Its bytes include all " +
+        sentences.push("A delivery is one value that arrives at one other node. Its bytes include all " +
             "traffic between the nodes, without TCP headers.");
         if (clock.error_us) {
             sentences.push("The differences between the clocks were estimated and subtracted. Each latency may " +
