@@ -1,4 +1,4 @@
-"""The suite `delta`: the workloads delta and join of phoenix-bench. Measures the changes received per second, the time
+"""The suite `delta`: the workloads delta and join of phoenix-bench. Measures the writes and the values received per second, the time
 until a write is visible at the other node, the time until a new node has all entries, and the cost of scraping metrics."""
 
 import os
@@ -32,17 +32,19 @@ def play(scene, given, folder, client_options=(), server_options=()):
     """Returns the measurements of one run, by scene, label and unit."""
     run = run_workload(folder, *SCENES[scene], "-l", 16, "-t", given.seconds, "-O", 0 if scene == NEWCOMER else 0.2, *client_options,
                        server_options=server_options)
-    if "latency_us" not in run:
+    if not run["totals"]["messages"]:
         raise ProgramFailed(f"{scene}: no write arrived within {given.seconds:g} s")
+    totals = run["totals"]
+    writes = totals["messages"] + totals.get("overwritten", 0)
     if scene == NEWCOMER:
         found = {("fed", "s"): run["latency_us"]["mean"] / 1e6}
     elif scene.startswith("scraped"):
         found = cost_of_scrapes(folder, run)
     elif run["loop"] == "closed":
-        found = {("changes applied", "/s"): run["totals"]["messages_per_s"]}
+        found = {("writes, sent or overwritten", "/s"): writes / totals["seconds"], ("values received", "/s"): totals["messages_per_s"]}
     else:
         found = {(f"write to visible, {name}", "us"): run["latency_us"][name] for name in ("p50", "p99")}
-    found["CPU per change", "us"] = sum(run[side]["cpu_us_per_message"] for side in ("client", "server"))
+    found["CPU per write", "us"] = sum(run[side]["cpu_us_per_message"] for side in ("client", "server")) * totals["messages"] / writes
     return {(scene, *key): value for key, value in found.items()}
 
 

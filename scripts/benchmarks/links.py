@@ -16,7 +16,7 @@ def play(folder, seconds, speed, scene, compression):
     """Returns the values received per second for the scene "delta"; for "join", the inverse of the time to join."""
     load = ("-n", 100_000) if scene == "join" else ("-P", 10_000, "-O", 0.5)
     run = run_workload(folder, scene, *load, "--json-values", "-l", 200, "-t", seconds, "--compression", compression, mbit=SPEEDS[speed])
-    if "latency_us" not in run:
+    if not run["totals"]["messages"]:
         raise ProgramFailed(f"{speed}, {scene}: no value arrived within {seconds:g} s")
     return 1e6 / run["latency_us"]["mean"] if scene == "join" else run["totals"]["messages_per_s"]
 
