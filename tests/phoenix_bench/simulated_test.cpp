@@ -149,7 +149,7 @@ public:
 
     [[nodiscard]] std::string failure_of(plan wanted) {
         start(std::move(wanted));
-        BOOST_TEST_REQUIRE(all_.run_until([this] { return !failure_.empty(); }, 60s));
+        BOOST_TEST_REQUIRE(all_.run_until([this] { return !failure_.empty(); }, 90s));
         return failure_;
     }
 
@@ -620,6 +620,14 @@ BOOST_AUTO_TEST_CASE(after_a_cut_a_node_receives_only_what_has_changed) {
     const result seen = here.measure(wanted);
     BOOST_TEST(seen.total.messages() >= 20U);
     BOOST_TEST(seen.total.messages() % 20 == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(a_round_that_never_ends_fails_the_test) {
+    lab here;
+    here.stall(100ms);
+    plan wanted = test_of("converge");
+    wanted.objects = 100;
+    BOOST_TEST(here.failure_of(wanted).starts_with("the objects of a round did not arrive"));
 }
 
 BOOST_AUTO_TEST_CASE(lost_objects_are_repaired) {

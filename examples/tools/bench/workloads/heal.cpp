@@ -5,6 +5,7 @@
 // their values, as if a backup had been restored, and compares its objects with those of the server's node.
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/node_status.hpp>
 
@@ -18,6 +19,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <stdexcept>
 #include <string>
 
 namespace bench {
@@ -133,7 +135,13 @@ net::task<> repeat(net::scope& children, client_run* run, net::stream* server, r
     co_await ask(server, request::wait);
     ++run->ready;
     for (std::uint64_t round = 0;; ++round) {
-        co_await once(run, server, node, round);
+        // The measurement waits for the current round, so a stalled link would otherwise block it forever.
+        const auto first = co_await net::when_any(once(run, server, node, round), net::sleep_for(1min));
+        if (first.index() != 0) {
+            throw std::runtime_error(
+                "the objects of a round did not arrive within a minute: the link has stalled, "
+                "or --objects is too high");
+        }
         run->seen.completed(moved_objects(run->wanted));
     }
 }
