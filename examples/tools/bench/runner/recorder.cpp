@@ -42,10 +42,15 @@ std::string processor() {
 
 /// Adds up the retransmissions of all open TCP connections of this process. Nodes do not expose their sockets, so each
 /// descriptor is tried. The kernel always assigns the lowest free number, so a long gap marks the end.
-std::uint64_t count_retransmissions() noexcept {
+/// Returns nothing if there are so many descriptors that the time to ask them all would show in the latencies.
+std::optional<std::uint64_t> count_retransmissions() noexcept {
+    constexpr int descriptors_max = 400;
     constexpr int gap_max = 64;
     std::uint64_t total = 0;
     for (int descriptor = 0, gap = 0; gap < gap_max; ++descriptor) {
+        if (descriptor == descriptors_max) {
+            return std::nullopt;
+        }
         tcp_info found{};
         socklen_t size = sizeof found;
         const bool is_open =

@@ -82,14 +82,16 @@ net::task<net::stream> server_group::connect() {
 net::task<std::optional<sample>> server_group::take_sample(bool is_first) {
     net::task<> sampling = for_each(std::bind_front(&sample_member, is_first));
     co_await std::move(sampling);
-    sample sum{.at_s = members_.front().last.at_s};
+    sample sum{.at_s = members_.front().last.at_s, .retransmissions = 0};
     for (const member& each : members_) {
         sum.cpu_s += each.last.cpu_s;
         sum.messages += each.last.messages;
         sum.sent_bytes += each.last.sent_bytes;
         sum.received_bytes += each.last.received_bytes;
         sum.deliveries += each.last.deliveries;
-        sum.retransmissions = sum.retransmissions.value_or(0) + each.last.retransmissions.value_or(0);
+        sum.retransmissions = sum.retransmissions && each.last.retransmissions
+                                  ? std::optional(*sum.retransmissions + *each.last.retransmissions)
+                                  : std::nullopt;
         if (const std::optional<time_summary>& own = each.last.lateness) {
             const time_summary worst = sum.lateness.value_or(*own);
             sum.lateness = {std::max(worst.p50_ns, own->p50_ns), std::max(worst.p99_ns, own->p99_ns),
