@@ -407,9 +407,9 @@ LOADS = ("stream", "stream -R -P 8", "stream -b 5G", "ping -l 1K --pipeline 1000
 
 def stays_within_the_link(link, rate, load):
     """Compares the reported payload with the link's speed, and with the bytes that the kernels have sent. A cluster has
-    a node at each end, so it uses both directions."""
+    a node at each end."""
     workload, *options = load.split()
-    host, directions = (f"{SERVER},{CLIENT}", 2) if workload == "cluster" else (SERVER, 1)
+    host = f"{SERVER},{CLIENT}" if workload == "cluster" else SERVER
     before = sum(map(link.sent_bytes, link.spaces))
     status, output = link.ask(workload, *options, "-t", 3, "--json", host=host)
     carried = sum(map(link.sent_bytes, link.spaces)) - before
@@ -419,7 +419,7 @@ def stays_within_the_link(link, rate, load):
     say(f"  {load}: {totals['bits_per_s'] / 1e6:,.1f} Mbit/s, {totals['messages_per_s']:,.0f} /s; "
         f"{totals['overwritten']:,} overwritten, {totals['missing']:,} missing, exit status {status}")
     expect(status == ("failure" in result), f"{load}: expected the exit status to agree with the result")
-    expect(totals["bits_per_s"] <= directions * rate, f"{load}: expected at most the speed of the link")
+    expect(totals["bits_per_s"] <= rate, f"{load}: expected at most the speed of the link")
     has_random_values = "--json-values" not in options and "PING" not in options
     payload = totals["messages"] * result["options"]["bytes"] if has_random_values else totals["bits_per_s"] / 8 * totals["seconds"]
     expect(payload <= carried, f"{load}: expected at most {carried:,} bytes, found {payload:,.0f}")

@@ -412,6 +412,14 @@ BOOST_AUTO_TEST_CASE(a_closed_loop_that_has_stalled_shows_its_last_messages) {
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_closed_loop_fails_if_it_stalls_after_many_messages) {
+    lab here;
+    here.stall(2500ms);
+    const result seen = here.measure(test_of("ping"));
+    BOOST_TEST(seen.latencies_ns.count() > 200U);
+    BOOST_TEST(seen.failure().value_or("").starts_with("100 % of the round trips in flight did not arrive"));
+}
+
 BOOST_AUTO_TEST_CASE(messages_that_arrive_after_the_end_count_as_latencies_but_not_as_throughput) {
     lab here;
     here.stall(2500ms, 3500ms);

@@ -136,8 +136,15 @@ std::string describe_cpu_use(std::string_view side, const json::object& machine)
     return text;
 }
 
+/// Returns the number of messages of which at most 1 % may be missing. A closed loop sends nothing more once it has
+/// stalled, so only its messages in flight can be missing.
+std::uint64_t messages_at_stake(const result& test) noexcept {
+    const plan& wanted = test.wanted;
+    return wanted.is_open_loop() ? test.latencies_ns.count() : wanted.parallel * wanted.pipeline;
+}
+
 bool has_lost_too_many(const result& test) noexcept {
-    return test.missing * 100 > test.latencies_ns.count();
+    return test.missing * 100 > messages_at_stake(test);
 }
 
 } // namespace
@@ -167,19 +174,22 @@ double result::bits_per_s(const activity& part) const noexcept {
     // Fewer bytes arrive than the messages have if they are compressed, or if a request of `resp` contains no value.
     const std::uint64_t bytes =
         about.has_latency ? std::min(part.messages() * wanted.bytes, arrived) : arrived;
+    // The payload of a cluster is that of one link: a node does not receive the writes of its own writers.
+    const auto nodes = static_cast<double>(wanted.servers);
+    const double share = wanted.servers > 1 && wanted.parallel >= wanted.servers ? (nodes - 1) / nodes : 1;
     constexpr double bits = 8;
-    return static_cast<double>(bytes) * bits / part.seconds();
+    return static_cast<double>(bytes) * share * bits / part.seconds();
 }
 
 std::optional<std::string> result::failure() const {
     if (!has_lost_too_many(*this)) {
         return std::nullopt;
     }
-    const std::uint64_t all = latencies_ns.count();
+    const std::uint64_t all = messages_at_stake(*this);
     return fmt::format(
-        "{} % of the {} did not arrive ({} of {}): the link has stalled, or the load is too high",
+        "{} % of the {}{} did not arrive ({} of {}): the link has stalled, or the load is too high",
         short_number(100 * static_cast<double>(missing) / static_cast<double>(all)), about.unit,
-        count(missing), count(all));
+        wanted.is_open_loop() ? "" : " in flight", count(missing), count(all));
 }
 
 bool result::is_overloaded() const noexcept {

@@ -99,7 +99,7 @@ struct result {
         return static_cast<double>(total.messages()) / total.seconds();
     }
 
-    /// Returns a sentence if more than 1 % of the messages are missing.
+    /// Returns a sentence if more than 1 % of the messages are missing; in a closed loop, of those in flight.
     [[nodiscard]] std::optional<std::string> failure() const;
 
     /// Returns true if an open loop has failed, or has fallen behind its rate by more than 5 %.

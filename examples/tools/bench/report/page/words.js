@@ -68,8 +68,9 @@ const courses = {
 function headline_of({workload, unit, totals, options, failure, sweep}, latency) {
     const units = together(...unit.split(" "));
     if (failure) {
-        const lost = together(in_digits(100 * totals.missing / latency.count), "%");
-        return [["Failed: ", [lost, "latency"], ` of the ${units} did not arrive`]];
+        const at_stake = options.rate ? latency.count : options.parallel * options.pipeline;
+        const lost = together(in_digits(100 * totals.missing / at_stake), "%");
+        return [["Failed: ", [lost, "latency"], ` of the ${units}${options.rate ? "" : " in flight"} did not arrive`]];
     }
     if (sweep) {
         const limit = ["a p99 of at most ", [in_time(sweep.p99_limit_us), "latency"]];
