@@ -1,12 +1,12 @@
 // A server with one loop for each core: all-cores [ADDRESS]. The default address is 127.0.0.1:7000.
-// Each client is told which loop has got it. Try `nc 127.0.0.1 7000` a few times, and end the server with Ctrl-C.
+// Each client is told which loop has accepted it. Try `nc 127.0.0.1 7000` a few times, and end the server with Ctrl-C.
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/when_any.hpp>
 
 #include <algorithm>
+#include <cstdlib>
 #include <exception>
-#include <future>
 #include <iostream>
 #include <string>
 #include <thread>
@@ -29,12 +29,16 @@ task<> serve_on(unsigned core, endpoint address) {
 }
 
 void run_on_all_cores(const endpoint& address) {
-    std::vector<std::future<void>> threads;
+    std::vector<std::jthread> threads;
     for (unsigned core = 0; core < std::max(std::thread::hardware_concurrency(), 1U); ++core) {
-        threads.push_back(std::async(std::launch::async, [=] { loop().run(serve_on(core, address)); }));
-    }
-    for (std::future<void>& each : threads) {
-        each.get(); // rethrows the error of a loop
+        threads.emplace_back([=] {
+            try {
+                loop().run(serve_on(core, address));
+            } catch (const std::exception& error) {
+                std::cerr << "loop " << core << ": " << error.what() << '\n';
+                std::quick_exit(1);
+            }
+        });
     }
 }
 

@@ -53,7 +53,7 @@ net::task<> dial_announced(net::udp_socket& socket, replication::node& node) {
 net::task<> run(replication::node& node, std::string interface) {
     net::loop& here = co_await net::this_loop();
     const auto group = net::endpoint::parse("239.255.70.1:7900");
-    net::udp_socket socket(here, group, {.reuse_port = true, .multicast_interface = interface});
+    net::udp_socket socket(here, group, {.reuse_address = true, .multicast_interface = interface});
     socket.join(group);
     const std::string port = std::to_string(node.local_endpoint()->port());
     co_await net::when_all(node.run(), announce(socket, group, port), dial_announced(socket, node));

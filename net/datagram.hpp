@@ -15,7 +15,7 @@ struct datagram {
     /// socket at [::].
     endpoint peer;
     /// The address to answer from; its port does not matter. Only a socket at 0.0.0.0 or [::] sets it. Pass it on with
-    /// the answer: a machine may have several addresses, and clients drop answers from another one than they have asked.
+    /// the answer: a machine may have several addresses, and clients drop answers from any but the one they asked.
     endpoint local = {};
     /// Number of bytes that were cut off, because the datagram was longer than udp_options::datagram_bytes_max.
     std::size_t truncated_bytes = 0;

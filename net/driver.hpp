@@ -109,6 +109,9 @@ public:
     /// Returns the kernel's descriptor, or -1 if there is none.
     [[nodiscard]] virtual int native_descriptor(handle& target) const noexcept = 0;
 
+    /// Returns the number of descriptors that the process may have open.
+    [[nodiscard]] virtual std::size_t descriptor_limit() const noexcept { return SIZE_MAX; }
+
     [[nodiscard]] virtual bool submit(op& operation) noexcept = 0;
     virtual void cancel(op& operation) noexcept = 0;
 

@@ -35,7 +35,7 @@ public:
 
     /// Takes over a listening socket: the result of release(), or one from elsewhere, such as `{owned_fd(3)}` from
     /// systemd. Makes it nonblocking and close-on-exec. Its connections get the options `accepted`. Throws
-    /// std::system_error, and closes the socket, if it is no stream socket that listens, or if the loop is simulated.
+    /// std::system_error, and closes the socket, if it is not a listening stream socket, or if the loop is simulated.
     [[nodiscard]] static listener adopt(loop& owner, released_listener released,
                                         const stream_options& accepted = {});
 

@@ -346,7 +346,8 @@ public:
         }
     }
 
-    [[nodiscard]] std::size_t lingering() const noexcept { return lingering_; }
+    /// The number of closed streams that only wait for their peers. The streams keep it up to date.
+    [[nodiscard]] std::size_t& lingering_streams() noexcept { return lingering_streams_; }
 
     /// False if only closed streams and listeners could still keep the loop, or the io_context around it, from ending.
     [[nodiscard]] bool has_tasks() const noexcept {
@@ -427,6 +428,7 @@ private:
     strand* main_strand_ = nullptr;
     bool main_was_stopped_ = false;
     std::size_t lingering_ = 0;
+    std::size_t lingering_streams_ = 0;
     std::size_t owned_ = 0;
     bool destroying_ = false;
     // True if the loop is destroyed on a thread where its driver cannot run. Timers then fire immediately.

@@ -182,7 +182,7 @@ public:
     const std::span<const datagram> datagrams;
 };
 
-/// Waits until a descriptor has one of the `events` of poll(2), an error or a hang-up. Has no `target`.
+/// Waits until a descriptor has one of the `events` of poll(2), an error or a hang-up. The driver sets `target`.
 class poll_op : public op {
 public:
     poll_op(function completed, int descriptor, short events) noexcept

@@ -76,7 +76,8 @@ void udp_options::validate() const {
     size_in_range(owner, "datagram_bytes_max", datagram_bytes_max, 1, udp_payload_max, false);
     size_in_range(owner, "receive_buffer_bytes", receive_buffer_bytes, buffer_min, bytes_max, true);
     size_in_range(owner, "send_buffer_bytes", send_buffer_bytes, buffer_min, bytes_max, true);
-    in_range(owner, "multicast_hops", multicast_hops, 0, 255);
+    // Linux sends a multicast with a limit of 0 to the local network too, unless this machine has a member.
+    in_range(owner, "multicast_hops", multicast_hops, 1, 255);
 }
 
 } // namespace phoenix::net

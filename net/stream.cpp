@@ -3,6 +3,7 @@
 #include <phoenix/net/detail/op_awaiter.hpp>
 #include <phoenix/net/detail/socket.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/sleep.hpp>
 
 #include <fmt/format.h>
 
@@ -33,6 +34,7 @@ stream stream::adopt(loop& owner, released_stream connection, const stream_optio
     detail::prepare_adopted(connection.socket.get(), false);
     stream adopted(owner, owner.backend().attach(std::move(connection.socket)), options);
     owner.backend().configure(adopted.core_->connection(), options);
+    adopted.core_->assume_output();
     if (!connection.unread.empty()) {
         adopted.put_back(connection.unread);
     }
@@ -45,11 +47,16 @@ task<released_stream> stream::release() {
     }
     for (;;) {
         co_await flush();
-        opened(core_).receiver().interrupt();
-        if (core_->is_at_rest()) {
+        if (opened(core_).is_at_rest()) {
             break;
         }
-        co_await core_->next_change();
+        core_->receiver().interrupt();
+        if (core_->is_at_rest()) {
+            // A reader was dismissed. It may have bytes to put back, as read_exactly() does.
+            co_await yield();
+        } else {
+            co_await core_->next_change();
+        }
     }
     // The kernel reports an error only once, so the next owner would take a broken connection for an ended one.
     detail::stream_receiver& input = core_->receiver();

@@ -37,7 +37,7 @@ detail::udp_core& opened(detail::udp_core* core) {
 }
 
 /// Refuses a group whose datagrams the socket could never get. The kernel would accept most of these in silence.
-void check_group(const endpoint& group, const endpoint& local, bool is_dual) {
+void check_group(const endpoint& group, const endpoint& local, const udp_options& options) {
     const auto refuse = [&](std::string_view expected) {
         throw_error(errc::invalid_endpoint, fmt::format("the group {} for a socket at {}: expected {}",
                                                         group.to_string(), local.to_string(), expected));
@@ -48,6 +48,11 @@ void check_group(const endpoint& group, const endpoint& local, bool is_dual) {
     if (group.port() != local.port()) {
         refuse("the socket's port");
     }
+    if (options.reuse_port) {
+        // findings/reuseport-gives-multicasts-to-strangers.sh
+        refuse("udp_options::reuse_address instead of reuse_port, with which Linux loses multicasts");
+    }
+    const bool is_dual = local.family() == address_family::v6 && !options.v6_only;
     if (group.family() != local.family() && !is_dual) {
         refuse("a group of the socket's family");
     }
@@ -60,7 +65,7 @@ void check_group(const endpoint& group, const endpoint& local, bool is_dual) {
 void set_membership(detail::udp_core& core, const endpoint& group, bool joins) {
     driver& backend = core.owner().backend();
     const endpoint local = backend.local_endpoint(core.socket());
-    check_group(group, local, local.family() == address_family::v6 && !core.options().v6_only);
+    check_group(group, local, core.options());
     backend.set_membership(core.socket(), group, core.options().multicast_interface, joins);
 }
 
@@ -71,8 +76,8 @@ udp_socket::udp_socket(loop& owner, const endpoint& local, const udp_options& op
 
 task<> udp_socket::send(std::span<const datagram> batch) {
     const loop& here = co_await this_loop();
-    const datagram* refused = nullptr;
-    int refusal = 0;
+    std::error_code refusal;
+    std::string refused;
     while (!batch.empty()) {
         detail::op_awaiter<send_to_op> sending(batch);
         sending.target = &opened(core_).socket();
@@ -87,18 +92,19 @@ task<> udp_socket::send(std::span<const datagram> batch) {
         } else if (result == -ECANCELED) {
             throw_error(errc::canceled, "send a datagram");
         } else {
-            // One bad address must not cost the other peers their datagrams.
-            if (refused == nullptr) {
-                refused = &batch.front();
-                refusal = result;
+            // One bad address must not cost the other peers their datagrams. A close would have freed received ones.
+            opened(core_);
+            if (!refusal) {
+                refusal = make_error(-result);
+                refused = fmt::format("send {} bytes to {}{}", batch.front().data.size(),
+                                      batch.front().peer.to_string(),
+                                      result == -EACCES ? " (a broadcast needs udp_options::broadcast)" : "");
             }
             batch = batch.subspan(1);
         }
     }
-    if (refused != nullptr) {
-        const char* const hint = refusal == -EACCES ? " (a broadcast needs udp_options::broadcast)" : "";
-        throw_error(make_error(-refusal), fmt::format("send {} bytes to {}{}", refused->data.size(),
-                                                      refused->peer.to_string(), hint));
+    if (refusal) {
+        throw_error(refusal, refused);
     }
 }
 

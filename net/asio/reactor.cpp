@@ -14,7 +14,6 @@
 #include <system_error>
 #include <utility>
 
-#include <poll.h>
 #include <sys/socket.h>
 
 namespace phoenix::net::detail {
@@ -157,9 +156,6 @@ bool asio_driver::submit(op& operation) noexcept {
         default:
             return done_inline(operation, -EOPNOTSUPP);
         }
-    } catch (const std::system_error& refused) {
-        // epoll refused a watcher.
-        return done_inline(operation, -refused.code().value());
     } catch (...) {
         // Asio could not allocate memory for a handler.
         if (operation.state == op_state::in_flight) {
@@ -171,19 +167,10 @@ bool asio_driver::submit(op& operation) noexcept {
 
 bool asio_driver::send(send_op& operation) {
     // Most sends find room in the socket's buffer, and need no handler.
-    const int descriptor = native_descriptor(*operation.target);
+    if (const int result = attempt(operation); result != -EAGAIN || operation.eager) {
+        return done_inline(operation, result);
+    }
     const iovec& first = operation.pieces.front();
-    ssize_t sent = 0;
-    if (operation.pieces.size() == 1) {
-        sent = ::send(descriptor, first.iov_base, first.iov_len, MSG_NOSIGNAL | MSG_DONTWAIT);
-    } else {
-        operation.header.msg_iov = operation.pieces.data();
-        operation.header.msg_iovlen = operation.pieces.size();
-        sent = ::sendmsg(descriptor, &operation.header, MSG_NOSIGNAL | MSG_DONTWAIT);
-    }
-    if (sent >= 0 || operation.eager || (errno != EAGAIN && errno != EWOULDBLOCK)) {
-        return done_inline(operation, sent >= 0 ? static_cast<int>(sent) : -errno);
-    }
     start(operation);
     socket_of(operation).send(operation, {static_cast<const std::byte*>(first.iov_base), first.iov_len});
     return false;
@@ -202,19 +189,11 @@ bool asio_driver::connect(connect_op& operation) {
 }
 
 bool asio_driver::poll(poll_op& operation) {
-    pollfd asked{.fd = operation.descriptor, .events = operation.events, .revents = 0};
-    // This also answers for regular files, which epoll refuses.
-    if (::poll(&asked, 1, 0) > 0) {
-        return done_inline(operation, (asked.revents & POLLNVAL) != 0 ? -EBADF : 0);
-    }
     // Asio must not see the descriptor itself. It would make it nonblocking, also for other processes that share a
     // terminal or pipe. And epoll would refuse a second wait, or a descriptor that the program's Asio uses.
-    owned_fd watcher = open_watcher(operation.descriptor, operation.events);
-    if (!watcher) {
-        return done_inline(operation, -errno);
+    if (const int result = watch(operation); result != -EAGAIN) {
+        return done_inline(operation, result);
     }
-    operation.target = &attach(std::move(watcher));
-    operation.target->released = true;
     start(operation);
     socket_of(operation).wait_until_ready(operation, direction::in);
     return false;

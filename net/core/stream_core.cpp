@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <utility>
 
 namespace phoenix::net::detail {
 
@@ -16,9 +17,10 @@ constexpr nanoseconds longest_check = std::chrono::milliseconds(100);
 // A peer that takes this much gets more time. With less, a hostile peer could hold the stream almost for ever.
 constexpr std::uint64_t progress_bytes = std::uint64_t{64} * 1024;
 
-// Once its output is acknowledged, a stream lingers only for the sake of a peer that sends before it reads. It stops
-// doing so if more streams than this linger, so that such peers cannot use up the descriptors.
-constexpr std::size_t patient_streams_max = 64;
+// Peers that do not read must not use up the descriptors. If lingering streams hold more than this part of them, they
+// leave their output to the kernel, which delivers it unless the peer sends more. A stream whose output is acknowledged
+// lingers only for the sake of a peer that sends before it reads, so it gives way at half of that number.
+constexpr std::size_t descriptor_share = 16;
 
 } // namespace
 
@@ -42,9 +44,7 @@ void stream_core::abandon(close_mode mode) noexcept {
     loop_.linger_begins();
     changed_.set();
     sender_.close();
-    // An adopted socket may have output of its previous owner.
-    const bool has_output =
-        !sender_.is_done() || sender_.sent_bytes() > 0 || backend.unacknowledged_bytes(connection_) > 0;
+    const bool has_output = !sender_.is_done() || sender_.sent_bytes() > 0 || has_inherited_output_;
     if (mode != close_mode::deliver || !has_output || close_timeout_ == nanoseconds(0)) {
         end(mode == close_mode::reset);
     } else {
@@ -72,6 +72,7 @@ void stream_core::advance() noexcept {
             end(false);
         } else if (sender_.is_done() && phase_ == phase::sending) {
             phase_ = phase::lingering;
+            ++loop_.lingering_streams();
             if (loop_.backend().shutdown_send(connection_) != 0) {
                 end(false);
             }
@@ -86,7 +87,9 @@ void stream_core::advance() noexcept {
 }
 
 void stream_core::end(bool reset) noexcept {
-    phase_ = phase::ending;
+    if (std::exchange(phase_, phase::ending) == phase::lingering) {
+        --loop_.lingering_streams();
+    }
     loop_.disarm(*this);
     receiver_.stop(make_error_code(errc::closed));
     // If output is dropped, the peer must see a reset instead of the end of the stream.
@@ -108,8 +111,15 @@ void stream_core::check_delivery(timer& self) noexcept {
     }
     // The peer's kernel delays the acknowledgement of the stream's end, which counts as one byte.
     const bool is_delivered = here.phase_ == phase::lingering && unacknowledged <= 1;
-    const bool is_patient = here.loop_.has_tasks() && here.loop_.lingering() <= patient_streams_max;
-    if ((is_delivered && !is_patient) || now >= here.deadline_ || !backend.runs_here()) {
+    const std::size_t lingering_max = backend.descriptor_limit() / descriptor_share / (is_delivered ? 2 : 1);
+    const bool is_crowded = here.phase_ == phase::lingering && here.loop_.lingering_streams() > lingering_max;
+    if (is_crowded && !is_delivered) {
+        here.loop_.log(
+            log_level::warning, "net.stream", "too_many_closing",
+            "too many closed streams wait for their peers, so output may be lost: raise RLIMIT_NOFILE");
+    }
+    if ((is_delivered && !here.loop_.has_tasks()) || is_crowded || now >= here.deadline_ ||
+        !backend.runs_here()) {
         here.end(false);
     } else {
         here.check_interval_ = std::min(2 * here.check_interval_, longest_check);

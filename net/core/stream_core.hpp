@@ -40,6 +40,9 @@ public:
 
     [[nodiscard]] stream_sender& sender() noexcept { return sender_; }
 
+    /// Makes the stream close in stages even if it writes nothing itself, since a previous owner may have written.
+    void assume_output() noexcept { has_inherited_output_ = true; }
+
     /// True if no output is queued, and neither the driver nor the loop refers to this object.
     [[nodiscard]] bool is_at_rest() const noexcept { return receiver_.is_done() && sender_.is_done(); }
 
@@ -76,6 +79,7 @@ private:
     const nanoseconds close_timeout_;
     phase phase_ = phase::open;
     bool reset_ = false;
+    bool has_inherited_output_ = false;
     stream_receiver receiver_;
     stream_sender sender_;
     event changed_;

@@ -9,6 +9,8 @@
 #include <cstddef>
 #include <utility>
 
+#include <poll.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 namespace phoenix::net::detail {
@@ -22,6 +24,17 @@ void run_file_op(worker_job& job) noexcept {
     operation.result = run_blocking(operation);
 }
 
+int send_pieces(int descriptor, send_op& operation) noexcept {
+    constexpr int flags = MSG_NOSIGNAL | MSG_DONTWAIT;
+    const iovec& first = operation.pieces.front();
+    operation.header.msg_iov = operation.pieces.data();
+    operation.header.msg_iovlen = operation.pieces.size();
+    const ssize_t sent = operation.pieces.size() == 1
+                             ? ::send(descriptor, first.iov_base, first.iov_len, flags)
+                             : ::sendmsg(descriptor, &operation.header, flags);
+    return sent >= 0 ? static_cast<int>(sent) : -errno;
+}
+
 void run_offload_op(worker_job& job) noexcept {
     static_cast<offload_op&>(job).call();
 }
@@ -33,6 +46,8 @@ void kernel_driver::bind(loop& owner) {
     resolver_.emplace(owner);
     file_threads_.emplace(*this, file_threads_max, &run_file_op);
     offload_threads_.emplace(*this, owner.options().offload_threads, &run_offload_op);
+    // A process that an offloaded function starts would inherit the blocked signals, and ignore SIGTERM.
+    offload_threads_->inherit_signal_mask();
 }
 
 handle& kernel_driver::open_stream(const endpoint& peer, const stream_options& options) {
@@ -82,6 +97,11 @@ std::size_t kernel_driver::unacknowledged_bytes(handle& connection) noexcept {
     return detail::unacknowledged_bytes(native_descriptor(connection));
 }
 
+std::size_t kernel_driver::descriptor_limit() const noexcept {
+    rlimit limit{};
+    return ::getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : SIZE_MAX;
+}
+
 endpoint kernel_driver::local_endpoint(handle& target) {
     return detail::local_endpoint(native_descriptor(target));
 }
@@ -92,6 +112,9 @@ endpoint kernel_driver::peer_endpoint(handle& target) {
 
 int kernel_driver::attempt(op& operation) noexcept {
     const int descriptor = native_descriptor(*operation.target);
+    if (operation.kind == op_kind::send) {
+        return send_pieces(descriptor, static_cast<send_op&>(operation));
+    }
     if (operation.kind == op_kind::recv_from) {
         return receive_datagrams(descriptor, static_cast<recv_from_op&>(operation));
     }
@@ -109,6 +132,25 @@ int kernel_driver::attempt(op& operation) noexcept {
     } catch (const std::system_error& refused) {
         return -refused.code().value();
     }
+}
+
+int kernel_driver::watch(poll_op& operation) noexcept {
+    pollfd asked{.fd = operation.descriptor, .events = operation.events, .revents = 0};
+    // This also answers for regular files, which epoll refuses.
+    if (::poll(&asked, 1, 0) > 0) {
+        return (asked.revents & POLLNVAL) != 0 ? -EBADF : 0;
+    }
+    owned_fd watcher = open_watcher(operation.descriptor, operation.events);
+    if (!watcher) {
+        return -errno;
+    }
+    try {
+        operation.target = &attach(std::move(watcher));
+    } catch (const std::system_error& refused) {
+        return -refused.code().value();
+    }
+    operation.target->released = true;
+    return -EAGAIN;
 }
 
 bool kernel_driver::submit_to_threads(file_op& operation) noexcept {

@@ -30,6 +30,7 @@ public:
     void release(handle& target, bool reset) noexcept override;
     [[nodiscard]] int shutdown_send(handle& connection) noexcept override;
     [[nodiscard]] std::size_t unacknowledged_bytes(handle& connection) noexcept override;
+    [[nodiscard]] std::size_t descriptor_limit() const noexcept override;
     endpoint local_endpoint(handle& target) override;
     endpoint peer_endpoint(handle& target) override;
 
@@ -56,8 +57,12 @@ protected:
         return true;
     }
 
-    /// Performs an accept_op, recv_from_op or send_to_op without waiting. Returns its result, which may be -EAGAIN.
+    /// Performs an accept_op, send_op, recv_from_op or send_to_op without waiting. Returns its result, which may be -EAGAIN.
     [[nodiscard]] int attempt(op& operation) noexcept;
+
+    /// Returns the result of the operation if its descriptor is ready, or cannot be watched. Otherwise returns -EAGAIN,
+    /// and sets `target` to an epoll instance that is readable once the descriptor is ready, and closed afterwards.
+    [[nodiscard]] int watch(poll_op& operation) noexcept;
 
     [[nodiscard]] bool submit_to_resolver(resolve_op& operation) noexcept {
         return resolver_->submit(operation);

@@ -27,8 +27,8 @@ constexpr int ipv6_multicast_all = 29;
 struct message_parts {
     iovec payload;
     sockaddr_in6 peer;
-    /// A socket at [::] gets both kinds of packet information with an IPv4 datagram.
-    alignas(cmsghdr) std::byte control[CMSG_SPACE(sizeof(in_pktinfo)) + CMSG_SPACE(sizeof(in6_pktinfo))];
+    /// Has room for both kinds of packet information, and for the messages of options that a socket_hook may set.
+    alignas(cmsghdr) std::byte control[256];
 };
 
 /// Returns 0 for an empty name.
@@ -60,6 +60,13 @@ void set_multicast_options(int fd, bool is_v6, const udp_options& options) {
     static_cast<void>(::setsockopt(fd, IPPROTO_IPV6, ipv6_multicast_all, &off, sizeof off));
 }
 
+/// True if the message has this type, and was not cut short.
+template <class Info>
+bool holds(const cmsghdr& control, int level, int type) noexcept {
+    return control.cmsg_level == level && control.cmsg_type == type &&
+           control.cmsg_len >= CMSG_LEN(sizeof(Info));
+}
+
 template <class Info>
 Info read_control(const cmsghdr& control) noexcept {
     Info info;
@@ -82,12 +89,12 @@ void write_control(msghdr& header, int level, int type, const Info& info) noexce
 endpoint local_address(msghdr& header) noexcept {
     endpoint local;
     for (cmsghdr* each = CMSG_FIRSTHDR(&header); each != nullptr; each = CMSG_NXTHDR(&header, each)) {
-        if (each->cmsg_level == IPPROTO_IP && each->cmsg_type == IP_PKTINFO) {
+        if (holds<in_pktinfo>(*each, IPPROTO_IP, IP_PKTINFO)) {
             // Unlike the destination, this is an address of the machine even for a multicast or broadcast.
             const in_addr own = read_control<in_pktinfo>(*each).ipi_spec_dst;
             return endpoint::ipv4(std::bit_cast<std::array<std::uint8_t, 4>>(own), 0);
         }
-        if (each->cmsg_level == IPPROTO_IPV6 && each->cmsg_type == IPV6_PKTINFO) {
+        if (holds<in6_pktinfo>(*each, IPPROTO_IPV6, IPV6_PKTINFO)) {
             const auto info = read_control<in6_pktinfo>(*each);
             const std::uint32_t scope = IN6_IS_ADDR_LINKLOCAL(&info.ipi6_addr) ? info.ipi6_ifindex : 0;
             if (!IN6_IS_ADDR_MULTICAST(&info.ipi6_addr)) {
@@ -117,6 +124,7 @@ owned_fd open_udp(const endpoint& local, const udp_options& options) {
     const int fd = socket.get();
     const bool is_v6 = local.family() == address_family::v6;
     set_buffer_sizes(fd, options.receive_buffer_bytes, options.send_buffer_bytes);
+    set_option(fd, SOL_SOCKET, SO_REUSEADDR, options.reuse_address ? 1 : 0, "SO_REUSEADDR");
     set_option(fd, SOL_SOCKET, SO_REUSEPORT, options.reuse_port ? 1 : 0, "SO_REUSEPORT");
     set_option(fd, SOL_SOCKET, SO_BROADCAST, options.broadcast ? 1 : 0, "SO_BROADCAST");
     if (is_v6) {

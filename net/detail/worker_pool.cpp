@@ -10,6 +10,7 @@
 #include <condition_variable>
 #include <mutex>
 #include <new>
+#include <optional>
 #include <thread>
 #include <vector>
 
@@ -91,7 +92,10 @@ public:
 private:
     void try_start_thread() noexcept {
         try {
-            const without_signals masked;
+            std::optional<without_signals> masked;
+            if (settings_.blocks_signals) {
+                masked.emplace();
+            }
             threads_.emplace_back([self = shared_from_this()] { self->work(); });
         } catch (const std::exception&) { // NOLINT(bugprone-empty-catch)
             // The job waits for one of the existing threads.

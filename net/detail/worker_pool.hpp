@@ -26,6 +26,9 @@ public:
                 job_function discard = nullptr) noexcept
         : settings_{owner, threads_max, work, discard} {}
 
+    /// Lets the threads inherit the signal mask of the loop's thread, instead of blocking all signals.
+    void inherit_signal_mask() noexcept { settings_.blocks_signals = false; }
+
     worker_pool(const worker_pool&) = delete;
     worker_pool& operator=(const worker_pool&) = delete;
     ~worker_pool();
@@ -47,6 +50,7 @@ private:
         std::size_t threads_max;
         job_function work;
         job_function discard;
+        bool blocks_signals = true;
         /// The CPUs for the threads, which must not compete with a pinned loop (loop_options::cpu).
         cpu_set cpus = cpu_set::of_this_thread();
     };
@@ -54,7 +58,7 @@ private:
     /// In a forked child, abandons the threads and the lock of the parent.
     void leave_inherited() noexcept;
 
-    const settings settings_;
+    settings settings_;
     /// Null until the first job.
     std::shared_ptr<crew> crew_;
 };

@@ -42,6 +42,9 @@ public:
     /// operation keeps its file open, and the kernel cancels the operations of a dead process only some 10 ms later. A
     /// restarted program would find its address in use. An epoll instance does not keep its members open.
     owned_fd watcher;
+    /// An epoll instance that is readable while a stream has room for output. Only for a stream whose peer has ended its
+    /// side and does not read. The ring cannot wait for such a socket, since its polls always include POLLRDHUP.
+    owned_fd room_watcher;
 };
 
 int descriptor_of(const op& operation) noexcept {
@@ -165,6 +168,7 @@ public:
         if (!is_usable()) [[unlikely]] {
             // A forked child never deletes the handle.
             static_cast<uring_handle&>(target).watcher.reset();
+            static_cast<uring_handle&>(target).room_watcher.reset();
         }
         kernel_driver::release(target, reset);
     }
@@ -208,7 +212,10 @@ private:
 
     [[nodiscard]] bool submit_to_stream(op& operation) noexcept;
     [[nodiscard]] bool submit_when_readable(op& operation) noexcept;
-    [[nodiscard]] bool submit_poll(op& operation, int descriptor, short events) noexcept;
+    [[nodiscard]] bool send_or_watch(send_op& operation) noexcept;
+    [[nodiscard]] bool submit_when_ready(poll_op& operation) noexcept;
+    /// Completes the operation once the descriptor is readable.
+    [[nodiscard]] bool submit_poll(op& operation, int descriptor) noexcept;
     [[nodiscard]] bool submit_file(file_op& operation) noexcept;
     void start(op& operation, io_uring_sqe& entry) noexcept;
     [[nodiscard]] io_uring_sqe& next_entry() noexcept;
@@ -280,9 +287,13 @@ bool uring_driver::submit(op& operation) noexcept {
             operation, -static_cast<int>(ring_.was_forked() ? errc::loop_after_fork : errc::wrong_thread));
     }
     switch (operation.kind) {
+    case op_kind::send:
+        if (static_cast<uring_handle&>(*operation.target).room_watcher) [[unlikely]] {
+            return send_or_watch(static_cast<send_op&>(operation));
+        }
+        [[fallthrough]];
     case op_kind::recv:
     case op_kind::recv_stream:
-    case op_kind::send:
     case op_kind::connect:
         return submit_to_stream(operation);
     case op_kind::accept:
@@ -290,10 +301,8 @@ bool uring_driver::submit(op& operation) noexcept {
         return submit_when_readable(operation);
     case op_kind::send_to:
         return done_inline(operation, attempt(operation));
-    case op_kind::poll: {
-        const auto& polling = static_cast<poll_op&>(operation);
-        return submit_poll(operation, polling.descriptor, polling.events);
-    }
+    case op_kind::poll:
+        return submit_when_ready(static_cast<poll_op&>(operation));
     case op_kind::resolve:
         return submit_to_resolver(static_cast<resolve_op&>(operation));
     case op_kind::offload:
@@ -327,7 +336,8 @@ bool uring_driver::submit_to_stream(op& operation) noexcept {
         // must not have this flag: after a partial send, the kernel would try to send the rest, and if that
         // failed, it would report only the number of bytes sent, not the error.
         const int flags = MSG_NOSIGNAL | (sending.eager ? MSG_WAITALL | MSG_DONTWAIT : 0);
-        if (sending.pieces.size() == 1) {
+        // If the ring cannot wait for the socket, a sendmsg fails with EAGAIN, whereas a send would block a thread.
+        if (sending.pieces.size() == 1 && sending.eager) {
             const iovec& piece = sending.pieces.front();
             ::io_uring_prep_send(&entry, descriptor, piece.iov_base, piece.iov_len, flags);
         } else {
@@ -368,13 +378,30 @@ bool uring_driver::submit_when_readable(op& operation) noexcept {
     if (!socket.watcher) {
         socket.watcher = detail::open_watcher(socket.descriptor, POLLIN);
     }
-    return socket.watcher ? submit_poll(operation, socket.watcher.get(), POLLIN)
-                          : done_inline(operation, -errno);
+    return socket.watcher ? submit_poll(operation, socket.watcher.get()) : done_inline(operation, -errno);
 }
 
-bool uring_driver::submit_poll(op& operation, int descriptor, short events) noexcept {
+bool uring_driver::send_or_watch(send_op& operation) noexcept {
+    if (const int result = attempt(operation); result != -EAGAIN || operation.eager) {
+        return done_inline(operation, result);
+    }
+    return submit_poll(operation, static_cast<uring_handle&>(*operation.target).room_watcher.get());
+}
+
+bool uring_driver::submit_when_ready(poll_op& operation) noexcept {
+    if (operation.events == POLLIN) {
+        return submit_poll(operation, operation.descriptor);
+    }
+    // The ring's own poll would also end because the peer has ended its side, although nothing can be written yet
+    // (findings/io-uring-poll-for-output-ends-at-half-close.sh).
+    const int result = watch(operation);
+    return result == -EAGAIN ? submit_poll(operation, descriptor_of(operation))
+                             : done_inline(operation, result);
+}
+
+bool uring_driver::submit_poll(op& operation, int descriptor) noexcept {
     io_uring_sqe& entry = next_entry();
-    ::io_uring_prep_poll_add(&entry, descriptor, static_cast<unsigned>(events));
+    ::io_uring_prep_poll_add(&entry, descriptor, POLLIN);
     start(operation, entry);
     return false;
 }
@@ -642,9 +669,16 @@ void uring_driver::sent(send_op& operation, int result) noexcept {
         // complete_eager() completes the operation at the end of the turn.
         operation.result = result;
         operation.reported = true;
-    } else {
-        complete(operation, result);
+        return;
     }
+    auto& socket = static_cast<uring_handle&>(*operation.target);
+    if (socket.room_watcher && result >= 0) [[unlikely]] {
+        result = attempt(operation);
+    } else if (result == -EAGAIN) [[unlikely]] {
+        socket.room_watcher = detail::open_watcher(socket.descriptor, POLLOUT);
+        result = socket.room_watcher ? -EAGAIN : -errno;
+    }
+    complete(operation, result);
 }
 
 void uring_driver::complete_eager() noexcept {

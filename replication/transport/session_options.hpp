@@ -79,7 +79,8 @@ struct session_options {
     /// compressor.hpp states how much memory this needs.
     std::uint32_t compression_window_bytes = 64 * 1024;
 
-    net::stream_options stream;
+    /// The close timeout is short, so that an unreachable peer hardly delays the end of the process.
+    net::stream_options stream{.close_timeout = std::chrono::seconds(1)};
 
     /// Maximum number of clients (client.hpp) that a node serves at a time; may be 0. Further clients are refused.
     std::size_t clients_max = 4096;

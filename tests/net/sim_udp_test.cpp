@@ -40,9 +40,9 @@ task<> collect(std::vector<int>* numbers, bool joins) {
     }
 }
 
-task<> send_numbers(endpoint to, int hops) {
+task<> send_numbers(endpoint to) {
     loop& here = co_await this_loop();
-    udp_socket socket(here, endpoint::any_v4(0), {.multicast_hops = hops});
+    udp_socket socket(here, endpoint::any_v4(0));
     for (std::size_t number = 0; number < count; ++number) {
         const std::string text = std::to_string(number);
         co_await socket.send(text, to);
@@ -59,9 +59,9 @@ struct lan {
         all.run_for(1ms);
     }
 
-    void send(const endpoint& to, int hops = 1) {
+    void send(const endpoint& to) {
         at_first = at_second = at_stranger = {};
-        sender.here().spawn(send_numbers(to, hops));
+        sender.here().spawn(send_numbers(to));
         all.run_for(1s);
     }
 
@@ -122,9 +122,6 @@ BOOST_AUTO_TEST_CASE(a_multicast_reaches_the_members_whose_link_is_open) {
     in.send(group());
     BOOST_TEST(in.at_first.size() == 0U);
     BOOST_TEST(in.at_second.size() == count);
-
-    in.send(group(), 0);
-    BOOST_TEST(in.at_second.size() == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_paused_receiver_keeps_only_what_fits_into_its_buffer) {

@@ -510,7 +510,7 @@ task<> skip_text(tls_stream& from, std::size_t size) {
 
 task<> refuse_many(tls_lab& lab) {
     std::vector<stream> strangers;
-    for (int count = 0; count < 100; ++count) {
+    for (int count = 0; count < 40; ++count) {
         connection ends = co_await connect_pair(lab.door);
         // A handshake message of an unknown type, which the server answers with an alert.
         co_await ends.client.write(std::string_view("\x16\x03\x01\0\x04\x63\0\0\0", 9));
@@ -519,9 +519,9 @@ task<> refuse_many(tls_lab& lab) {
     }
     loop& here = co_await this_loop();
     co_await sleep_for(200ms);
-    BOOST_TEST(here.lingering() == 64U);
+    BOOST_TEST(here.lingering_streams() == 40U);
     co_await sleep_for(6s);
-    BOOST_TEST(here.lingering() == 0U);
+    BOOST_TEST(here.lingering_streams() == 0U);
 }
 
 task<> say_and_wait(stream socket, std::string text) {
@@ -573,7 +573,7 @@ BOOST_AUTO_TEST_CASE(a_few_key_updates_are_accepted_but_neither_many_nor_a_reneg
     expect_error(in.lab.server, tls_errc::protocol_violation, "");
 }
 
-BOOST_AUTO_TEST_CASE(only_a_few_refused_clients_can_keep_their_sockets_open) {
+BOOST_AUTO_TEST_CASE(refused_clients_get_time_to_read_the_alert_but_cannot_keep_their_sockets) {
     scene in;
     in.around->run(refuse_many(in.lab));
 }

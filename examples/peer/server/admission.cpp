@@ -3,8 +3,6 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/when_any.hpp>
 
-#include <peer/server/linger.hpp>
-
 #include <fmt/format.h>
 
 #include <utility>
@@ -29,7 +27,7 @@ net::task<std::optional<client_stream>> admission::admit(net::stream socket, net
         co_return peer;
     }
     run_.access().count_rejected_connection();
-    co_await turn_away(*peer, refusal);
+    co_await peer->write(refusal);
     co_return std::nullopt;
 }
 
@@ -53,17 +51,6 @@ net::task<std::optional<client_stream>> admission::shake_hands(net::stream socke
         co_return std::nullopt;
     }
     co_return client_stream(std::move(std::get<0>(first)));
-}
-
-net::task<> admission::turn_away(client_stream& peer, std::string_view why) {
-    co_await peer.write(why);
-    // Without a limit, a flood of refused clients would keep the listener from accepting others.
-    const std::optional<net::semaphore::permit> permit = lingering_.try_acquire();
-    if (permit) {
-        co_await peer.shutdown_send();
-        const std::uint64_t nothing = 0;
-        co_await discard_input(peer, after_refusal, nothing);
-    }
 }
 
 std::string admission::try_to_admit(const net::endpoint& address, net::loop& here) {

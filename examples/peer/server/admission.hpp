@@ -9,7 +9,6 @@
 
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/semaphore.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
 #include <peer/acl/login_throttle.hpp>
@@ -28,8 +27,6 @@ namespace resp {
 
 class admission {
 public:
-    /// Maximum number of refused clients that are given time to read their error.
-    static constexpr std::size_t lingering_max = 64;
     /// See waiting_room.
     static constexpr std::chrono::seconds grace{2};
     static_assert(grace > login_throttle::delay);
@@ -60,14 +57,12 @@ private:
     shake_hands(net::stream socket, net::endpoint address, const net::tls_context* tls);
     /// Makes room for a client. Returns the error for one that cannot be served, or an empty text.
     [[nodiscard]] std::string try_to_admit(const net::endpoint& address, net::loop& here);
-    [[nodiscard]] net::task<> turn_away(client_stream& peer, std::string_view why);
 
     executor& run_;
     const std::size_t clients_max_;
     const std::size_t handshakes_max_;
     waiting_room handshakes_{grace};
     waiting_room unauthenticated_{grace};
-    net::semaphore lingering_{lingering_max};
     /// The number of clients that were refused because of `clients_max_`.
     std::uint64_t refused_clients_ = 0;
     std::uint64_t evicted_clients_ = 0;

@@ -9,13 +9,14 @@
 namespace resp {
 
 std::size_t make_room_for_clients(std::size_t wanted) noexcept {
-    // Descriptors reserved for links to peers, and for connections that are being refused or are waiting to be served.
-    constexpr rlim_t others = 256;
+    // Descriptors reserved for files, links to peers, and connections that are waiting to be served. In addition, the
+    // closed streams of the two loops may hold an eighth of all descriptors (docs/guides/networking.md).
+    constexpr rlim_t others = 192;
     rlimit limit{};
     if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) {
         return wanted;
     }
-    const rlim_t needed = wanted + others;
+    const rlim_t needed = (wanted + others) * 8 / 7 + 1;
     if (limit.rlim_cur < needed && limit.rlim_cur < limit.rlim_max) {
         rlimit raised = limit;
         raised.rlim_cur = std::min(needed, limit.rlim_max);
@@ -23,7 +24,7 @@ std::size_t make_room_for_clients(std::size_t wanted) noexcept {
             limit = raised;
         }
     }
-    return limit.rlim_cur >= needed ? wanted : std::max(limit.rlim_cur, others + 1) - others;
+    return limit.rlim_cur >= needed ? wanted : std::max(limit.rlim_cur / 8 * 7, others + 1) - others;
 }
 
 void keep_standard_streams() noexcept {

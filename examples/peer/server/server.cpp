@@ -81,7 +81,7 @@ constexpr net::nanoseconds poll_interval = 50ms;
 constexpr std::size_t ahead_bytes_max = 256UL * 1024;
 
 /// Each port accepts this many connections beyond its limits, for clients that are being refused or evicted.
-constexpr std::size_t surplus_max = admission::lingering_max + 16;
+constexpr std::size_t surplus_max = 16;
 
 /// State shared by all connections of all ports.
 struct service {
@@ -1019,7 +1019,7 @@ net::task<> connection::close() {
     reply_.clear();
     is_closing_ = true;
     start_sending();
-    const bool has_ended = co_await discard_input(peer_, after_error, sent_bytes_);
+    const bool has_ended = co_await discard_input(peer_, sent_bytes_);
     if (has_ended) {
         co_await senders_->join();
     }

@@ -31,9 +31,17 @@ bool is_for_many(const endpoint& address) noexcept {
 } // namespace
 
 udp_end::udp_end(sim_driver& owner, const endpoint& local, const udp_options& options)
-    : binding{local, options.reuse_port, options.v6_only}, owner_(owner), options_(options),
+    : binding{local, options.reuse_address || options.reuse_port, options.v6_only}, owner_(owner),
+      options_(options),
       capacity_(options.receive_buffer_bytes != 0 ? 2 * options.receive_buffer_bytes
                                                   : owner.around().options().connection_bytes) {}
+
+endpoint udp_end::address_for_answers(const endpoint& asked) const noexcept {
+    if (!is_for_many(asked)) {
+        return asked.with_port(0);
+    }
+    return asked.family() == address_family::v4 ? owner_.source_for(asked, 0) : endpoint();
+}
 
 int udp_end::receive(recv_from_op& operation) {
     if (arrived_.empty()) {
@@ -46,8 +54,7 @@ int udp_end::receive(recv_from_op& operation) {
         std::copy_n(next.data.begin(), size, operation.buffers[i].begin());
         operation.received[i] = {.data = operation.buffers[i].first(size),
                                  .peer = next.from,
-                                 .local = is_any(local) && !is_for_many(next.to) ? next.to.with_port(0)
-                                                                                 : endpoint(),
+                                 .local = is_any(local) ? address_for_answers(next.to) : endpoint(),
                                  .truncated_bytes = next.data.size() - size};
         occupied_ -= next.data.size() + datagram_overhead;
         arrived_.pop_front();
@@ -101,9 +108,7 @@ int udp_end::send(const datagram& message) {
         return 0;
     }
     for (const node_number each : owner_.around().udp_ports().machines_at(to.port())) {
-        if (each == here || is_broadcast(to) || options_.multicast_hops > 0) {
-            send_over_link(sent, each);
-        }
+        send_over_link(sent, each);
     }
     return 0;
 }

@@ -2,6 +2,7 @@
 //
 // Each datagram travels by itself, so it may overtake others. It is lost if its link is not open or is overloaded, if
 // no socket wants it, or if that socket's buffer is full. All machines share one network for multicasts and broadcasts.
+// Machines have no IPv6 address on that network, so an IPv6 multicast comes from the sender's IPv4 address.
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
@@ -40,6 +41,9 @@ private:
         endpoint from;
         endpoint to;
     };
+
+    /// Returns datagram::local for a datagram that was sent to `asked`.
+    [[nodiscard]] endpoint address_for_answers(const endpoint& asked) const noexcept;
 
     /// Returns 0, or a negated errno.
     [[nodiscard]] int send(const datagram& message);

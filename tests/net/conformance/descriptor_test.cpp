@@ -88,6 +88,20 @@ task<> wait_for_room() {
     co_await when_all(writable(ends.in.get()), call_later(read));
 }
 
+task<> wait_for_room_after_a_half_close() {
+    loop& here = co_await this_loop();
+    std::array<int, 2> ends{};
+    BOOST_REQUIRE(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends.data()) == 0);
+    const owned_fd own(ends[0]);
+    stream peer = stream::adopt(here, {owned_fd(ends[1])});
+    const std::array<char, 4096> page{};
+    while (::write(own.get(), page.data(), page.size()) > 0) {
+    }
+    co_await peer.shutdown_send();
+    co_await expect_to_wait(writable(own.get()));
+    co_await when_any(read_to_end(peer), writable(own.get()));
+}
+
 task<> wait_for_other_kinds() {
     const testing::temporary_folder folder;
     const std::string path = folder.path() + "/new";
@@ -153,6 +167,39 @@ task<> release_under_a_read() {
     co_await code_of(read_once(broken.server));
     const std::error_code failure = co_await code_of(release_stream(broken.server));
     check_code(failure, std::errc::connection_reset);
+}
+
+task<> read_ten_bytes(stream& from) {
+    co_await read_text(from, 10);
+}
+
+task<> send_in_parts(stream& to) {
+    for (const char* const part : {"01", "23", "45"}) {
+        co_await to.write(part);
+        co_await turns(2);
+    }
+}
+
+task<> release_after(stream& from, int count, int yields, released_stream& released) {
+    co_await turns(count);
+    for (int left = yields; left > 0; --left) {
+        co_await yield();
+    }
+    released = co_await from.release();
+}
+
+/// The reader has taken some bytes, and must put them back, also if it was just woken.
+task<> release_under_a_partial_read(int after_turns, int yields) {
+    loop& here = co_await this_loop();
+    listener door(here, endpoint::loopback_v4(0));
+    connection pair = co_await connect_pair(door);
+    released_stream released;
+    co_await when_all(code_of(read_ten_bytes(pair.server)), send_in_parts(pair.client),
+                      release_after(pair.server, after_turns, yields, released));
+    co_await pair.client.close();
+    stream adopted = stream::adopt(here, std::move(released));
+    const std::string arrived = co_await read_to_end(adopted);
+    BOOST_TEST(arrived == "012345");
 }
 
 task<> accept_and_keep(listener& door, std::vector<stream>& accepted) {
@@ -256,6 +303,10 @@ CONFORMANCE_CASE(a_task_can_wait_for_room_in_a_pipe, needs_kernel) {
     row.open(loop_options())->run(wait_for_room());
 }
 
+CONFORMANCE_CASE(a_full_socket_is_not_writable_because_its_peer_has_ended_its_side, needs_kernel) {
+    row.open(loop_options())->run(wait_for_room_after_a_half_close());
+}
+
 CONFORMANCE_CASE(a_task_can_wait_for_any_kind_of_descriptor, needs_kernel) {
     row.open(loop_options())->run(wait_for_other_kinds());
 }
@@ -276,6 +327,12 @@ CONFORMANCE_CASE(a_connection_moves_to_another_loop_without_losing_data, needs_k
 
 CONFORMANCE_CASE(a_release_ends_a_read_and_hides_no_failure, needs_kernel) {
     row.open(loop_options())->run(release_under_a_read());
+}
+
+CONFORMANCE_CASE(a_release_loses_no_bytes_of_an_unfinished_read, needs_kernel) {
+    for (int point = 0; point < 30; ++point) {
+        row.open(loop_options())->run(release_under_a_partial_read(point / 3, point % 3));
+    }
 }
 
 CONFORMANCE_CASE(a_released_listener_loses_no_connection, needs_kernel) {

@@ -68,6 +68,35 @@ task<> expect_a_short_sleep() {
     BOOST_TEST(precise == 50);
 }
 
+task<> write_and_flush(stream& to, std::size_t writes, std::size_t bytes) {
+    const std::string data(bytes, 'x');
+    for (std::size_t left = writes; left > 0; --left) {
+        co_await to.write(data);
+    }
+    co_await to.flush();
+    co_await to.shutdown_send();
+}
+
+task<> expect_rest_then_read(stream& client, std::size_t bytes) {
+    loop& here = co_await this_loop();
+    // A spinning loop would never come to rest.
+    for (std::uint64_t before = 0; before != here.statistics().operations;) {
+        before = here.statistics().operations;
+        co_await sleep_for(20ms);
+    }
+    const std::string arrived = co_await read_to_end(client);
+    BOOST_TEST(arrived.size() == bytes);
+}
+
+task<> stall_after_a_half_close(std::size_t writes, std::size_t bytes) {
+    loop& here = co_await this_loop();
+    listener door(here, endpoint::loopback_v4(0), narrow_listener());
+    connection pair = co_await connect_pair(door, narrow());
+    co_await pair.client.shutdown_send();
+    co_await when_all(write_and_flush(pair.server, writes, bytes),
+                      expect_rest_then_read(pair.client, writes * bytes));
+}
+
 /// Returns the number of the machine's threads that wait for I/O.
 int threads_in_io_wait() {
     std::ifstream lines("/proc/stat");
@@ -99,6 +128,11 @@ CONFORMANCE_CASE(bulk_senders_get_equal_shares, needs_kernel) {
     for (connection& each : pairs) {
         each.client.reset();
     }
+}
+
+CONFORMANCE_CASE(a_loop_rests_while_a_peer_that_has_ended_its_side_does_not_read, needs_nothing) {
+    row.open(loop_options())->run(stall_after_a_half_close(150, 1000));
+    row.open(loop_options())->run(stall_after_a_half_close(1, 150'000));
 }
 
 CONFORMANCE_CASE(timers_are_not_rounded_up_to_milliseconds, needs_nothing) {

@@ -1,6 +1,7 @@
 // A closed stream delivers what was written, although its peer still sends.
 #include <phoenix/net/when_all.hpp>
 
+#include "child.hpp"
 #include "machine.hpp"
 #include "suite.hpp"
 #include "talk.hpp"
@@ -11,6 +12,7 @@
 #include <optional>
 #include <thread>
 
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -53,11 +55,15 @@ task<> close_under_heartbeats(bool calls_close) {
 }
 
 /// The client reads only after its whole request was taken, as most clients of HTTP do.
-task<> refuse_an_upload() {
+task<> refuse_an_upload(bool moves) {
     loop& here = co_await this_loop();
     listener door(here, endpoint::loopback_v4(0));
     connection pair = co_await connect_pair(door);
     co_await pair.server.write("too large");
+    if (moves) {
+        released_stream released = co_await pair.server.release();
+        pair.server = stream::adopt(here, std::move(released));
+    }
     co_await pair.server.close();
     co_await pair.client.write(std::string(8 << 20, 'u'));
     const std::string answer = co_await read_to_end(pair.client);
@@ -95,24 +101,59 @@ task<> close_before_a_slow_reader(std::size_t bytes_a_second, std::size_t& total
     }
 }
 
-task<> close_many(std::size_t count) {
+/// Runs in a child process that may have 1,024 descriptors.
+task<> close_before_peers_that_never_end() {
+    loop& here = co_await this_loop();
+    listener door(here, endpoint::loopback_v4(0), {.accepted = {.close_timeout = 1h}});
+    std::vector<connection> pairs;
+    while (pairs.size() < 100) {
+        connection pair = co_await connect_pair(door);
+        co_await pair.server.write("bye");
+        pairs.push_back(std::move(pair));
+    }
+    const std::size_t expected = open_descriptors() - pairs.size() + 32;
+    for (connection& each : pairs) {
+        const stream closed = std::move(each.server);
+    }
+    while (open_descriptors() > expected) {
+        co_await sleep_for(5ms);
+    }
+    expect(open_descriptors() == expected, "expected 32 streams to go on lingering");
+    for (connection& each : pairs) {
+        const std::string last = co_await read_to_end(each.client);
+        expect(last == "bye", "expected the last words, found " + last);
+    }
+}
+
+/// Runs in a child process that may have 320 descriptors.
+task<> close_before_peers_that_never_read() {
     loop& here = co_await this_loop();
     listener door(here, endpoint::loopback_v4(0), {.accepted = {.close_timeout = 1h}});
     std::vector<stream> clients;
+    const std::string answer(40'000, 'a');
     const std::size_t before = open_descriptors();
-    while (clients.size() < count) {
-        connection pair = co_await connect_pair(door);
-        co_await pair.server.write("bye");
+    while (clients.size() < 60) {
+        connection pair = co_await connect_pair(door, narrow());
+        co_await pair.server.write(answer);
         clients.push_back(std::move(pair.client));
     }
-    // One descriptor may belong to the listener.
-    while (open_descriptors() > before + count + 64 + 1) {
+    while (open_descriptors() >
+           before + clients.size() + 320 / 16 + 1) { // the listener may have a second one
         co_await sleep_for(5ms);
     }
+    // These clients send nothing more, so the kernel delivers the rest.
     for (stream& each : clients) {
-        const std::string last = co_await read_to_end(each);
-        BOOST_TEST(last == "bye");
+        const std::string arrived = co_await read_to_end(each);
+        expect(arrived == answer, "expected the whole answer");
     }
+}
+
+std::string run_with_limit(const driver_row& row, rlim_t descriptors, task<> (*work)()) {
+    return in_child([&] {
+        const rlimit few{descriptors, descriptors};
+        expect(::setrlimit(RLIMIT_NOFILE, &few) == 0, "expected to lower the limit");
+        row.open({.log = {.level = log_level::error}})->run(work());
+    });
 }
 
 task<> answer_one(listener& door, std::size_t bytes) {
@@ -147,7 +188,8 @@ CONFORMANCE_CASE(a_close_delivers_all_output_although_the_peer_still_sends, need
 }
 
 CONFORMANCE_CASE(a_closed_stream_takes_input_until_the_peer_is_ready_to_read, needs_nothing) {
-    row.open(loop_options())->run(refuse_an_upload());
+    row.open(loop_options())->run(refuse_an_upload(false));
+    row.open(loop_options())->run(refuse_an_upload(row.uses_kernel));
 }
 
 CONFORMANCE_CASE(a_closed_stream_takes_input_only_until_its_timeout, needs_nothing) {
@@ -166,7 +208,11 @@ CONFORMANCE_CASE(the_close_timeout_spares_a_steady_reader_but_not_a_trickle, nee
 }
 
 CONFORMANCE_CASE(peers_that_never_close_keep_only_a_few_descriptors_open, needs_kernel) {
-    row.open(loop_options())->run(close_many(100));
+    BOOST_TEST(run_with_limit(row, 1024, &close_before_peers_that_never_end) == "");
+}
+
+CONFORMANCE_CASE(peers_that_never_read_cannot_use_up_the_descriptors, needs_kernel) {
+    BOOST_TEST(run_with_limit(row, 320, &close_before_peers_that_never_read) == "");
 }
 
 CONFORMANCE_CASE(the_end_of_a_loop_waits_for_delivery_but_not_for_the_peers_end, needs_kernel) {

@@ -13,6 +13,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <csignal>
 #include <functional>
 #include <latch>
 #include <memory>
@@ -176,7 +177,22 @@ task<> offload_in_combinators() {
     BOOST_TEST(std::get<0>(all) + std::get<1>(all) == 4);
 }
 
+task<> expect_no_blocked_signals() {
+    const auto blocks_termination = [] {
+        sigset_t blocked;
+        ::pthread_sigmask(SIG_SETMASK, nullptr, &blocked);
+        return ::sigismember(&blocked, SIGTERM) == 1;
+    };
+    const bool is_blocked = co_await offload(blocks_termination);
+    BOOST_TEST(!is_blocked);
+}
+
 } // namespace
+
+// A process that the function starts would inherit the mask, and ignore SIGTERM.
+CONFORMANCE_CASE(an_offloaded_function_has_the_signal_mask_of_its_loop, needs_kernel) {
+    row.open(loop_options())->run(expect_no_blocked_signals());
+}
 
 CONFORMANCE_CASE(offload_returns_the_result_or_throws_the_exception_on_the_loop, needs_nothing) {
     row.open(loop_options())->run(offload_each_kind(row.uses_kernel));

@@ -97,7 +97,13 @@ task<> send_a_batch_with_bad_addresses() {
 /// Without datagram::local, the answer would come from 127.0.0.1.
 task<> ask_a_second_address(endpoint wildcard) {
     loop& here = co_await this_loop();
-    udp_socket server(here, wildcard);
+    // The kernel puts the control messages of these options before the one with the address.
+    const auto ask_for_more = [](int descriptor) {
+        const int on = 1;
+        ::setsockopt(descriptor, SOL_SOCKET, SO_TIMESTAMP, &on, sizeof on);
+        ::setsockopt(descriptor, SOL_SOCKET, SO_RCVMARK, &on, sizeof on);
+    };
+    udp_socket server(here, wildcard, {.prepare = ask_for_more});
     udp_socket client(here, endpoint::loopback_v4(0));
     const endpoint asked = endpoint::ipv4("127.0.0.2", server.local_endpoint().port());
     co_await client.send("question", asked);
@@ -109,8 +115,11 @@ task<> ask_a_second_address(endpoint wildcard) {
 }
 
 task<> close_later(udp_socket& socket) {
+    loop& here = co_await this_loop();
     co_await turns(3);
+    const endpoint own = socket.local_endpoint();
     socket.close();
+    const udp_socket successor(here, own);
 }
 
 task<> close_and_bind_again() {
@@ -171,7 +180,7 @@ task<> time_out_under_a_flood() {
 /// Throws on errors, since it also runs in a child process.
 task<> multicast(endpoint wildcard, endpoint group, endpoint other_group, std::string interface) {
     loop& here = co_await this_loop();
-    const udp_options options{.reuse_port = true, .multicast_interface = interface};
+    const udp_options options{.reuse_address = true, .multicast_interface = interface};
     udp_socket first(here, wildcard, options);
     udp_socket second(here, wildcard, options);
     first.join(group);
@@ -291,6 +300,7 @@ CONFORMANCE_CASE(a_group_that_could_never_be_heard_is_refused, needs_nothing) {
     const auto world = row.open(loop_options());
     udp_socket any(world->here(), endpoint::any_v4(0));
     udp_socket one(world->here(), endpoint::loopback_v4(0));
+    udp_socket shared(world->here(), endpoint::any_v4(0), {.reuse_port = true});
     const auto refusal = [](udp_socket& socket, const char* group, int shift, const char* expected) {
         const auto port = static_cast<std::uint16_t>(socket.local_endpoint().port() + shift);
         const std::string error = error_of([&] { socket.join(endpoint::parse(group).with_port(port)); });
@@ -299,6 +309,7 @@ CONFORMANCE_CASE(a_group_that_could_never_be_heard_is_refused, needs_nothing) {
     refusal(any, "10.0.0.1:0", 0, "expected a multicast address");
     refusal(any, "239.255.0.1:0", 1, "expected the socket's port");
     refusal(any, "[ff05::11]:0", 0, "expected a group of the socket's family");
+    refusal(shared, "239.255.0.1:0", 0, "expected udp_options::reuse_address");
     refusal(one, "239.255.0.1:0", 0, "expected a socket at 0.0.0.0");
 }
 

@@ -23,8 +23,9 @@ void check(PGconn* database, bool succeeded) {
 
 net::task<std::string> query(PGconn* database, std::string sql) {
     check(database, PQsendQuery(database, sql.c_str()) == 1);
-    while (PQflush(database) == 1) {
-        co_await net::writable(PQsocket(database));
+    while (PQflush(database) != 0) {
+        co_await net::when_any(net::writable(PQsocket(database)), net::readable(PQsocket(database)));
+        check(database, PQconsumeInput(database) == 1);
     }
     std::string last;
     for (;;) {
