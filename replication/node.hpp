@@ -34,7 +34,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/agents/cache/cache_options.hpp>
-#include <phoenix/replication/causal/causal_service.hpp>
+#include <phoenix/replication/causal/causal_options.hpp>
 #include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/change.hpp>
 #include <phoenix/replication/cluster/departure.hpp>
@@ -98,6 +98,11 @@ class agent;
 class agent_service;
 class schema;
 } // namespace agents
+
+namespace causal {
+class causal_service;
+class handler;
+} // namespace causal
 
 namespace detail {
 struct client_access;
@@ -367,8 +372,8 @@ public:
     /// an option is invalid, if the name is in use, or if the node has restored objects with another number of shards.
     [[nodiscard]] placement::keyspace& open_keyspace(const placement::space_options& layout);
 
-    /// Opens the causal broadcast, which lives as long as the node. Call this once, before run(), on all members.
-    /// Throws errc::invalid_options otherwise, or if node_options::causal is invalid.
+    /// Opens the causal broadcast (causal/causal_service.hpp), which lives as long as the node. Call this once, before
+    /// run(), on all members. Throws errc::invalid_options otherwise, or if node_options::causal is invalid.
     causal::causal_service& open_causal(const std::shared_ptr<causal::handler>& handler);
 
     /// Like the function above, for a causal::pure_store. The optional argument is a causal::pure_callbacks.

@@ -5,8 +5,8 @@
 #include <phoenix/net/datagram.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/op.hpp>
 #include <phoenix/net/socket_options.hpp>
+#include <phoenix/net/udp_op.hpp>
 
 #include <cstddef>
 #include <memory>

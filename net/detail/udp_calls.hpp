@@ -2,9 +2,9 @@
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
-#include <phoenix/net/op.hpp>
 #include <phoenix/net/owned_fd.hpp>
 #include <phoenix/net/socket_options.hpp>
+#include <phoenix/net/udp_op.hpp>
 
 #include <string>
 

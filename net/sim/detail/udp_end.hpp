@@ -6,11 +6,11 @@
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
-#include <phoenix/net/op.hpp>
 #include <phoenix/net/sim/detail/port_table.hpp>
 #include <phoenix/net/sim/journal.hpp>
 #include <phoenix/net/sim/node_number.hpp>
 #include <phoenix/net/socket_options.hpp>
+#include <phoenix/net/udp_op.hpp>
 
 #include <cstddef>
 #include <deque>

@@ -50,9 +50,13 @@ BOOST_AUTO_TEST_CASE(a_large_command_delays_no_heartbeat_and_is_sent_once) {
     net::sim::random_source random(1, "command");
     std::string large(400'000, ' ');
     std::ranges::generate(large, [&] { return static_cast<char>(random.below(256)); });
-    for (const link_compression compression : {link_compression::none, link_compression::zlib}) {
-        service_lab here({.is_bootstrapped = false, .latency = 1ms, .bytes_per_second = 500'000});
-        here.at(1).node_settings.session.compression = compression;
+    for (std::uint64_t seed = 1; seed <= 16; ++seed) {
+        BOOST_TEST_INFO_SCOPE("seed " << seed);
+        lab_options options{.is_bootstrapped = false, .latency = 1ms, .bytes_per_second = 500'000};
+        options.seed = seed;
+        service_lab here(options);
+        here.at(1).node_settings.session.compression =
+            seed % 4 == 0 ? link_compression::none : link_compression::zlib;
         here.restart(1);
         here.all.run_for(2s);
         here.bootstrap();
@@ -65,10 +69,12 @@ BOOST_AUTO_TEST_CASE(a_large_command_delays_no_heartbeat_and_is_sent_once) {
         here.written.push_back(large);
         here.all.run_for(10ms);
         here.write(2, "milk");
+        // If both sides dialled, a second link could replace the first, and would begin the command again.
+        here.at(3).node_settings.peers.clear();
         here.restart(3);
         BOOST_TEST(here.has_converged());
         BOOST_TEST((here.status(2).term == before));
-        BOOST_TEST(here.all.counted().bytes - bytes < 4 * large.size());
+        BOOST_TEST(here.all.counted().bytes - bytes < 7 * large.size() / 2);
     }
 }
 
