@@ -11,6 +11,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/telemetry/json_log.hpp>
