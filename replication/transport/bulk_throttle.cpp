@@ -33,7 +33,9 @@ net::monotonic_time bulk_throttle::ready_at(net::monotonic_time now) noexcept {
     if (delay_.count() == 0) {
         return now;
     }
-    if (is_draining_ || sent_ - confirmed_ >= window_) {
+    // Two compressed frames can fall just short of the window. A third would exceed it by half, which on a slow link
+    // holds up heartbeats for too long.
+    if (is_draining_ || sent_ - confirmed_ >= window_ - window_ / 32) {
         current_.was_full = true;
         awaits_pace_ = false;
         return net::no_deadline;
@@ -63,11 +65,8 @@ std::size_t bulk_throttle::frame_bytes_max() const noexcept {
     if (delay_.count() == 0) {
         return std::numeric_limits<std::size_t>::max();
     }
-    // The first burst after a pause may meet a slow link, so its last frame must not reach far beyond the window.
-    const std::uint64_t room = window_ - std::min(window_, sent_ - confirmed_);
-    const std::uint64_t bytes =
-        is_busy() ? scale_bytes(window_, delay_, base_ + delay_) / 2 : std::min(window_ / 2, room);
-    return std::max<std::size_t>(bytes, step_bytes());
+    const std::uint64_t bytes = is_busy() ? scale_bytes(window_, delay_, base_ + delay_) : window_;
+    return std::max<std::size_t>(bytes / 2, step_bytes());
 }
 
 std::size_t bulk_throttle::step_bytes() const noexcept {

@@ -50,6 +50,7 @@ BOOST_AUTO_TEST_CASE(a_loss_of_more_than_one_percent_is_stated_first) {
         latencies.record(1);
     }
     test.latencies_ns = latencies.snapshot();
+    test.wanted.rate = 1000;
     test.missing = 10;
     BOOST_TEST(!test.failure().has_value());
     test.missing = 11;
