@@ -41,11 +41,14 @@ def read_everywhere(peers, command, right):
 
 
 def hangup(cluster, driver):
-    """A peer must survive SIGHUP, which it receives when its terminal closes or its log is rotated."""
+    """A peer must survive SIGHUP, which it receives when its terminal closes or its log is rotated. On SIGUSR1,
+    it logs its tasks."""
     first, _ = cluster.mesh([driver] * 2)
     first.process.send_signal(signal.SIGHUP)
     with first.client() as client:
         expect(client("PING") == "PONG", "expected a peer to keep running after SIGHUP")
+    first.process.send_signal(signal.SIGUSR1)
+    within(10, lambda: "awaiting listener::accept_awaiter" in first.log_text(), "a dump of the tasks after SIGUSR1")
 
 
 def start_with_log_in_pipe(peer):
