@@ -23,6 +23,9 @@ constexpr std::size_t small_own_buffer_bytes = 1024;
 // The stream returns to its small buffer after this many consecutive receives that would have fitted into it.
 constexpr std::uint8_t short_receives_to_shrink = 8;
 
+// A stream that has received in bulk borrows buffers again after this many consecutive receives that did not fill its own.
+constexpr std::uint8_t short_receives_to_borrow = 3;
+
 } // namespace
 
 stream_receiver::stream_receiver(stream_core& core, loop& owner, handle& source) noexcept
@@ -174,8 +177,13 @@ void stream_receiver::note_received(int result) noexcept {
         return;
     }
     own_received_ = static_cast<std::uint32_t>(result);
-    avoids_lending_ = own_received_ == once_.buffer.size();
-    if (own_received_ > small_own_buffer_bytes) {
+    if (avoids_lending_) {
+        // One short receive proves nothing: TCP often refills a busy socket only once it is empty.
+        const bool is_filled = own_received_ == once_.buffer.size();
+        short_receives_ = is_filled ? 0 : static_cast<std::uint8_t>(short_receives_ + 1);
+        avoids_lending_ = is_filled || (own_is_large_ && short_receives_ < short_receives_to_borrow);
+        own_was_filled_ = avoids_lending_;
+    } else if (own_received_ > small_own_buffer_bytes) {
         short_receives_ = 0;
     } else if (own_is_large_) {
         own_was_filled_ = ++short_receives_ < short_receives_to_shrink;
@@ -213,6 +221,7 @@ void stream_receiver::arrived(recv_stream_op& self, lent_buffer& buffer) noexcep
     here.has_borrowed_ = true;
     if (here.queued_bytes_ > here.loop_.options().write_block_bytes) [[unlikely]] {
         here.avoids_lending_ = here.own_was_filled_ = true;
+        here.short_receives_ = 0;
     }
     here.has_arrived();
 }
