@@ -2,6 +2,7 @@
 
 #include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/owned_fd.hpp>
 
 #include "far_process.hpp"
 #include "program_options.hpp"
@@ -33,20 +34,7 @@ int checked(long result, const char* call) {
     return static_cast<int>(result);
 }
 
-class owned_fd {
-public:
-    explicit owned_fd(int descriptor) noexcept : descriptor_(descriptor) {}
-
-    owned_fd(const owned_fd&) = delete;
-    owned_fd& operator=(const owned_fd&) = delete;
-
-    ~owned_fd() { ::close(descriptor_); }
-
-    [[nodiscard]] int get() const noexcept { return descriptor_; }
-
-private:
-    int descriptor_;
-};
+using phoenix::net::owned_fd;
 
 void set_no_delay(const owned_fd& socket) {
     const int on = 1;
