@@ -1,6 +1,6 @@
 // Counts the instructions of a TCP round trip of 64 bytes, for both ends together and without the kernel. Valgrind
 // cannot run io_uring, and virtual machines often have no counters. So the program single-steps a child process.
-// Prints a line of JSON for each driver, with the median of 100 round trips.
+// Prints a line of JSON for each driver, with the median of 15 round trips.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/when_any.hpp>
@@ -19,6 +19,9 @@ namespace {
 
 using namespace phoenix::net;
 
+// Each step takes tens of microseconds, and the counts hardly vary.
+constexpr int rounds = 15;
+
 task<> echo(stream& peer) {
     for (;;) {
         const auto data = co_await peer.read_some();
@@ -29,7 +32,7 @@ task<> echo(stream& peer) {
 /// After the warm-up, raises SIGUSR1 between the round trips.
 task<> ask(stream& peer) {
     const std::string message(64, 'x');
-    for (int round = -1000; round <= 100; ++round) {
+    for (int round = -1000; round <= rounds; ++round) {
         if (round >= 0) {
             std::raise(SIGUSR1);
         }
@@ -79,7 +82,7 @@ int main() {
             continue;
         }
         std::vector<long> steps = count_steps(driver);
-        if (steps.size() < 100) {
+        if (std::ssize(steps) < rounds) {
             std::fputs("the child process has failed, or ptrace is not allowed\n", stderr);
             return 1;
         }
