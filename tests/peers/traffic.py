@@ -50,7 +50,8 @@ def check_file(given, file):
     expect(whole[-1]["kind"] == "bye", f"expected a bye at the end, found {whole[-1]}")
     kinds = {frame["kind"] for frame in frames(given, "--kind", "bye", "--kind", "batch", "--peer", "9", "--peer", "2", file)}
     expect(kinds == {"batch", "bye"}, f"expected repeated filters to add up, found {kinds}")
-    content = file.read_bytes()
+    # Damages a copy. Peer 2 is taking over the original, and would truncate it if it saw it empty during a rewrite.
+    content, file = file.read_bytes(), file.with_name("damaged")
     file.write_bytes(content[:-5])
     expect(frames(given, file) == whole[:-1], "expected all frames before a torn end")
     expect("ends within a frame" in tool(given, file).stderr, "expected a remark about the torn end")
