@@ -3,8 +3,10 @@
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/detail/flat.hpp>
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
+#include <functional>
 #include <span>
 #include <string_view>
 
@@ -44,6 +46,52 @@ constexpr std::uint64_t data_row_flag = 4;
             .keeps_data = (row.flags & data_row_flag) != 0};
 }
 
+struct flat_holding {
+    std::uint64_t node;
+    std::uint64_t space;
+
+    friend auto operator<=>(const flat_holding&, const flat_holding&) = default;
+};
+
+/// The wire format of the holdings of some rows.
+struct holding_columns {
+    explicit holding_columns(std::span<const list_row> all) {
+        for (const list_row& row : all) {
+            for (const auto& [space, numbers] : row.holdings) {
+                keys.push_back({row.node, space});
+                shards.add(numbers);
+            }
+        }
+    }
+
+    [[nodiscard]] std::size_t size_in_bytes() const noexcept {
+        return (sizeof(flat_holding) + 4) * keys.size() + 2 * shards.values.size();
+    }
+
+    std::vector<flat_holding> keys;
+    lists_writer<std::uint16_t> shards;
+};
+
+/// Precondition: `to` is sorted by node.
+template <class Table>
+void read_holdings(const Table& flat, std::span<list_row> to) {
+    constexpr std::string_view where = "holdings";
+    const auto keys = detail::rows<flat_holding>(where, flat.holdings());
+    const auto shards = read_lists(where, keys.size(), flat.shard_ends(), column(where, flat.shards()));
+    for (std::size_t index = 0; index < keys.size(); ++index) {
+        const auto row = std::ranges::lower_bound(to, keys[index].node, {}, &list_row::node);
+        if (row == to.end() || row->node != keys[index].node ||
+            (index > 0 && keys[index] <= keys[index - 1])) {
+            refuse(where, "nodes that have rows and their keyspaces, in ascending order", keys[index].node);
+        }
+        if (shards[index].empty() ||
+            std::ranges::adjacent_find(shards[index], std::greater_equal()) != shards[index].end()) {
+            refuse(where, "at least one shard of a keyspace, in ascending order", keys[index].space);
+        }
+        row->holdings[keys[index].space] = owned(shards[index]);
+    }
+}
+
 void check_list_rows(std::string_view where, std::span<const list_row> all, const limits& bounds) {
     std::uint64_t previous = 0;
     for (const list_row& each : all) {
@@ -64,6 +112,13 @@ std::uint32_t checksum_of(const raft_member_list& list) noexcept {
         const flat_list_row row = flatten(each);
         sum = crc32c(std::as_bytes(std::span(&row, 1)), sum);
         sum = crc32c(std::as_bytes(std::span(each.address)), sum);
+        if (each.claim != 0) {
+            sum = crc32c(std::as_bytes(std::span(&each.claim, 1)), sum);
+        }
+        for (const auto& [space, shards] : each.holdings) {
+            sum = crc32c(std::as_bytes(std::span(&space, 1)), sum);
+            sum = crc32c(std::as_bytes(std::span(shards)), sum);
+        }
     }
     return sum;
 }
@@ -73,18 +128,29 @@ frame encode(const raft_member_list& message, const limits& bounds) {
     check_list_rows("raft_member_list.rows", message.rows, bounds);
     std::vector<flat_list_row> flat;
     lists_writer<std::byte> addresses;
+    std::vector<std::uint64_t> claims;
     for (const list_row& each : message.rows) {
         flat.push_back(flatten(each));
         addresses.add_text(each.address);
+        if (each.claim != 0) {
+            claims.resize(message.rows.size());
+            claims[flat.size() - 1] = each.claim;
+        }
     }
+    const holding_columns holdings(message.rows);
     message_builder out(raft_member_list::kind, bounds,
-                        (sizeof(flat_list_row) + 4) * flat.size() + addresses.values.size());
+                        (sizeof(flat_list_row) + 4) * flat.size() + addresses.values.size() +
+                            8 * claims.size() + holdings.size_in_bytes());
     const auto flat_rows = out.rows<wire::ListRow>(flat);
     const auto flat_ends = out.column(addresses.ends);
     const auto flat_addresses = out.text(text(addresses.values));
+    const auto flat_claims = out.column(claims);
+    const auto keys = out.rows<wire::Holding>(holdings.keys);
+    const auto shard_ends = out.column(holdings.shards.ends);
+    const auto shards = out.column(holdings.shards.values);
     return out.finish(wire::CreateRaftMemberList(out.flat(), message.cluster_id, message.group,
                                                  message.number, flat_rows, flat_ends, flat_addresses,
-                                                 message.checksum));
+                                                 message.checksum, flat_claims, keys, shard_ends, shards));
 }
 
 raft_member_list raft_member_list::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -94,10 +160,16 @@ raft_member_list raft_member_list::read(std::span<const std::byte> payload, cons
     const auto addresses = read_lists("raft_member_list.address_ends", found.size(), flat.address_ends(),
                                       std::as_bytes(std::span<const char>(text(flat.addresses()))));
     raft_member_list message{flat.cluster_id(), flat.group(), flat.number(), {}, flat.checksum()};
+    const auto claims = column("raft_member_list.claims", flat.claims());
+    if (!claims.empty()) {
+        require_rows("raft_member_list.claims", found.size(), claims.size());
+    }
     for (std::size_t row = 0; row < found.size(); ++row) {
         message.rows.push_back(expand(found[row], text(addresses[row])));
+        message.rows.back().claim = claims.empty() ? 0 : claims[row];
     }
     check_list_rows("raft_member_list.rows", message.rows, bounds);
+    read_holdings(flat, message.rows);
     return message;
 }
 
@@ -114,12 +186,16 @@ list_status list_status::read(std::span<const std::byte> payload, const limits& 
 
 frame encode(const list_request& message, const limits& bounds) {
     check_list_rows("list_request.node", {&message.row, 1}, bounds);
-    message_builder out(list_request::kind, bounds, message.row.address.size());
+    const holding_columns holdings({&message.row, 1});
+    message_builder out(list_request::kind, bounds, message.row.address.size() + holdings.size_in_bytes());
     const flat_list_row row = flatten(message.row);
     const auto address = out.text(message.row.address);
-    return out.finish(wire::CreateListRequest(out.flat(), message.cluster_id, row.node, row.revision,
-                                              row.listing, row.flags, address, message.is_relayed,
-                                              message.row.disks));
+    const auto keys = out.rows<wire::Holding>(holdings.keys);
+    const auto shard_ends = out.column(holdings.shards.ends);
+    const auto shards = out.column(holdings.shards.values);
+    return out.finish(wire::CreateListRequest(
+        out.flat(), message.cluster_id, row.node, row.revision, row.listing, row.flags, address,
+        message.is_relayed, message.row.disks, message.row.claim, keys, shard_ends, shards));
 }
 
 list_request list_request::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -127,6 +203,8 @@ list_request list_request::read(std::span<const std::byte> payload, const limits
     const flat_list_row row{flat.node(), flat.revision(), flat.listing(), flat.flags()};
     list_request message{flat.cluster_id(), expand(row, text(flat.address())), flat.is_relayed()};
     message.row.disks = flat.disks();
+    message.row.claim = flat.claim();
+    read_holdings(flat, {&message.row, 1});
     check_list_rows("list_request.node", {&message.row, 1}, bounds);
     return message;
 }

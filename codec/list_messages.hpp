@@ -10,10 +10,14 @@
 #include <phoenix/codec/message.hpp>
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
 namespace phoenix::codec {
+
+/// For the id of each keyspace, the numbers of some shards, ascending. No list is empty.
+using shard_sets = std::map<std::uint64_t, std::vector<std::uint16_t>>;
 
 /// A member or a former member.
 struct list_row {
@@ -33,6 +37,11 @@ struct list_row {
     /// Only in the request of a leaving node with `keeps_data`: a hash of the other members with that flag, at the time
     /// of its handover.
     std::uint64_t disks = 0;
+    /// The node's number for this version of `holdings`. If it is 0, the node has not reported yet, and may hold any
+    /// shard.
+    std::uint64_t claim = 0;
+    /// The shards of which the node may store data.
+    shard_sets holdings = {};
 
     [[nodiscard]] bool is_member() const noexcept { return listing % 2 == 0; }
 

@@ -26,6 +26,16 @@ struct member_zone {
     friend auto operator<=>(const member_zone&, const member_zone&) = default;
 };
 
+/// The part that a node's copy plays in the quorums of a shard (docs/reference/wire.md). Neither number decreases.
+struct member_standing {
+    /// Modulo 4: 0 if the copy is not counted, 1 while it enrols, 2 while it may confirm writes, 3 while it is retired.
+    std::uint64_t step = 0;
+    /// The node's `listing` in the cluster when the copy last heard a quorum.
+    std::uint64_t listing = 0;
+
+    friend bool operator==(const member_standing&, const member_standing&) = default;
+};
+
 struct member {
     static constexpr std::size_t uncovered_max = 8;
     static constexpr std::uint32_t exclusion_max = 1U << 30;
@@ -59,6 +69,8 @@ struct member {
     std::vector<std::uint64_t> marks = {};
     /// Outlasts a restart, unlike types and limits, so that shards stay in place.
     member_zone zone = {};
+    /// Used only in the list of a placed shard. Outlasts the node's copy.
+    member_standing standing = {};
 
     friend bool operator==(const member&, const member&) = default;
 };

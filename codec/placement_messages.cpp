@@ -51,15 +51,17 @@ frame encode(const placement_copies& message, const limits& bounds) {
     message_builder out(placement_copies::kind, bounds, std::span(rows).size_bytes());
     return out.finish(wire::CreatePlacementCopies(out.flat(), message.space, message.groups, message.factor,
                                                   message.view, out.rows<wire::PlacementCopy>(rows),
-                                                  message.is_leaving));
+                                                  message.is_leaving, message.question, message.answer,
+                                                  message.list));
 }
 
 placement_copies placement_copies::read(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::PlacementCopies>(kind, payload, bounds);
-    placement_copies message{flat.space(), flat.groups(), flat.factor(), flat.view(), {}, flat.is_leaving()};
+    placement_copies message{flat.space(),      flat.groups(),   flat.factor(), flat.view(), {},
+                             flat.is_leaving(), flat.question(), flat.answer(), flat.list()};
     for (const auto& row : rows<wire::PlacementCopy>("placement_copies.copies", flat.copies())) {
         message.copies.push_back(
-            {row.group(), read_enum("placement_copies.stage", row.stage(), copy_stage::standing_in),
+            {row.group(), read_enum("placement_copies.stage", row.stage(), copy_stage::stopping),
              row.is_holder() != 0, row.serves() != 0, row.incarnation(), row.offer(), row.equal_replicas()});
     }
     check_placement(message);
@@ -117,7 +119,7 @@ frame encode(const placement_reply& message, const limits& bounds) {
     const auto token = out.column(std::as_bytes(std::span(message.token)));
     return out.finish(wire::CreatePlacementReply(out.flat(), static_cast<std::uint8_t>(message.status),
                                                  flat_nodes, flat_missing, state, error, message.cause, token,
-                                                 message.remaining));
+                                                 message.remaining, message.is_met));
 }
 
 placement_reply placement_reply::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -129,7 +131,8 @@ placement_reply placement_reply::read(std::span<const std::byte> payload, const 
                             .error = std::string(text(flat.error())),
                             .cause = flat.cause(),
                             .token = std::string(text(bytes(flat.token()))),
-                            .remaining = flat.remaining()};
+                            .remaining = flat.remaining(),
+                            .is_met = flat.is_met()};
     check_placement(message, bounds);
     return message;
 }

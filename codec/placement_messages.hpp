@@ -20,11 +20,12 @@ namespace phoenix::codec {
 
 /// The progress of a node's replica of a shard.
 enum class copy_stage : std::uint8_t {
-    absent,  ///< the node has no replica
-    empty,   ///< the replica waits for its first data, or is receiving that data from a single node
-    loading, ///< the replica is catching up with all other replicas
-    loaded,  ///< the replica has caught up
-    standing_in, ///< the replica is no longer assigned, but counts towards levels until its successors have their data
+    absent,     ///< the node has no replica
+    incomplete, ///< the node has skipped some data, so nobody may rely on its replica, or on its having none
+    empty,      ///< the replica waits for its first data, or is receiving that data from a single node
+    loading,    ///< the replica is catching up with all other replicas, or lacks the evidence to open
+    loaded,     ///< the replica is open
+    stopping,   ///< the replica has been open, but its process is about to end
 };
 
 /// One node's replica of one shard.
@@ -62,6 +63,12 @@ struct placement_copies {
     /// True if the sender is about to leave the member list, and wants other members to hold its shards. Ignored if
     /// `view` is 0.
     bool is_leaving = false;
+    /// The number of the sender's latest question, and of the latest one that it has received. An answer says that
+    /// the sender has announced the present state of all its replicas. Both are ignored if `view` is 0.
+    std::uint64_t question = 0;
+    std::uint64_t answer = 0;
+    /// The number of the Raft-managed member list that the sender used when it answered; 0 for none.
+    std::uint64_t list = 0;
 
     [[nodiscard]] static placement_copies read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const placement_copies&, const placement_copies&) = default;
@@ -161,6 +168,8 @@ struct placement_reply {
     std::string token = {};
     /// The number of bytes of the result that follow `state`.
     std::uint64_t remaining = 0;
+    /// True if the request has met its level. For a majority read, the size of `nodes` does not tell.
+    bool is_met = false;
 
     [[nodiscard]] static placement_reply read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const placement_reply&, const placement_reply&) = default;

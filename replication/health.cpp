@@ -70,7 +70,7 @@ bool readiness_probe::awaits_shards(const node_status& status) {
     for (const placement::space_status& space : status.keyspaces) {
         if (!space.has_started || space.loading > 0) {
             is_loading = true;
-            lacks_member = lacks_member || !space.awaited.empty();
+            lacks_member = lacks_member || !space.awaited.empty() || !space.awaited_holders.empty();
         }
         progress += space.counters.loaded + space.counters.moved_bytes;
     }

@@ -1,6 +1,7 @@
 #include <phoenix/replication/cluster/list_exchange.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/cluster/holder_record.hpp>
 #include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/transport/close_reason.hpp>
@@ -10,6 +11,7 @@
 #include <algorithm>
 #include <array>
 #include <exception>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -69,6 +71,11 @@ void list_exchange::adopt(codec::raft_member_list list, protocol_output& out) {
     if (is_in_second_round_ && node_->keeps_data() && other_members_with_data(list, self_) != other_disks()) {
         to_hand_over_.reset(); // a node that has left may have handed its data to this one
     }
+    // Most lists of a cluster with keyspaces differ only in their holders.
+    const auto listing_of = [](const codec::list_row& row) {
+        return std::tuple(row.node, row.listing, row.is_dismissed);
+    };
+    const bool has_same_members = std::ranges::equal(list.rows, current_.rows, {}, listing_of, listing_of);
     current_ = std::move(list);
     has_adopted_ = is_unsettled_ = true;
     retry_due_ = {};
@@ -85,7 +92,7 @@ void list_exchange::adopt(codec::raft_member_list list, protocol_output& out) {
     update_dialling();
     node_->adopt(current_);
     if (current_.number != 0) {
-        out.log(net::log_level::info, "member_list_adopted",
+        out.log(has_same_members ? net::log_level::debug : net::log_level::info, "member_list_adopted",
                 fmt::format("member list {} has {} members{}", current_.number, count_members(current_),
                             has_member(current_, self_) ? "" : ", but not this node"),
                 {{"list", current_.number}, {"members", count_members(current_)}});
@@ -262,7 +269,8 @@ void list_exchange::tick(net::monotonic_time now, protocol_output& out) {
     } else if (is_handing_over()) {
         repeat_handover();
     }
-    if (retry_due_ <= now) {
+    const std::uint64_t claim = node_->holders().claim();
+    if (std::exchange(claim_seen_, claim) != claim || retry_due_ <= now) {
         const std::optional<codec::list_row> wanted = own_request();
         retry_due_ = wanted ? net::later(now, retry_interval) : net::no_deadline;
         if (wanted) {
@@ -324,8 +332,12 @@ void list_exchange::check() const noexcept {
 // --- Requests.
 
 codec::list_row list_exchange::own_row(const codec::raft_member_list& in) const {
-    return joining_row(
-        in, {.node = self_, .address = address_, .can_vote = can_vote_, .keeps_data = node_->keeps_data()});
+    return joining_row(in, {.node = self_,
+                            .address = address_,
+                            .can_vote = can_vote_,
+                            .keeps_data = node_->keeps_data(),
+                            .claim = node_->holders().claim(),
+                            .holdings = node_->holders().own()});
 }
 
 std::optional<codec::list_row> list_exchange::own_request() const {
@@ -337,7 +349,7 @@ std::optional<codec::list_row> list_exchange::own_request() const {
     const bool is_member = own != nullptr && own->is_member();
     if (!has_handed_over_) {
         const bool is_up_to_date = is_member && own->address == address_ && own->can_vote == can_vote_ &&
-                                   own->keeps_data == node_->keeps_data();
+                                   own->keeps_data == node_->keeps_data() && node_->holders().is_up_to_date();
         return is_up_to_date ? std::nullopt : std::optional(own_row(current_));
     }
     if (has_left() || is_handing_over()) {

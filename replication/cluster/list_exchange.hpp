@@ -202,6 +202,8 @@ private:
     /// The link that carried the last attempt.
     link_id last_asked_{};
     net::monotonic_time retry_due_ = net::no_deadline;
+    /// The value of holder_record::claim() at the last tick.
+    std::uint64_t claim_seen_ = 0;
     /// Requests of members for addresses that are not in the list yet.
     requests moves_;
     /// The addresses that the node dials only because of this exchange.

@@ -61,10 +61,16 @@ codec::list_row joining_row(const codec::raft_member_list& in, codec::list_row w
 }
 
 codec::list_row removing_row(const codec::list_row& present, departure kind) {
-    return {.node = present.node,
-            .revision = present.revision + 1,
-            .listing = present.listing | 1,
-            .is_dismissed = kind == departure::for_good};
+    codec::list_row removed{.node = present.node,
+                            .revision = present.revision + 1,
+                            .listing = present.listing | 1,
+                            .is_dismissed = kind == departure::for_good};
+    if (!removed.is_dismissed) {
+        // The node keeps its copies, so it stays a holder.
+        removed.claim = present.claim;
+        removed.holdings = present.holdings;
+    }
+    return removed;
 }
 
 bool is_applicable(const codec::raft_member_list& to, const codec::list_row& request) {

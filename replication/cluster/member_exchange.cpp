@@ -18,12 +18,12 @@ namespace {
 
 /// Maximum size of a frame with several rows, in words of eight bytes.
 constexpr std::size_t page_words = 64;
-/// One row raises a node's `listing` or `exclusion` by about this much at most, so that no mistake can exhaust them.
+/// One row raises each of a node's counters by about this much at most, so that no mistake can exhaust them.
 constexpr std::uint64_t listing_step_max = 1U << 16U;
 
 [[nodiscard]] std::size_t size_of(const codec::member& row) noexcept {
     return 8 + row.types.size() + row.skipped.size() + row.marks.size() + 3 * row.uncovered.size() +
-           (row.zone.incarnation != 0 ? 2 : 0);
+           (row.zone.incarnation != 0 ? 2 : 0) + (row.standing.step != 0 ? 2 : 0);
 }
 
 /// Returns the limits that a row specifies. A limit of 0 is replaced by its default.
@@ -178,6 +178,10 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
     const std::uint32_t exclusion = known != members_.rows().end() ? known->second.exclusion : 0;
     if (row.exclusion > exclusion + listing_step_max) {
         row.exclusion = static_cast<std::uint32_t>(exclusion / 2 * 2 + listing_step_max + row.exclusion % 2);
+    }
+    const std::uint64_t step = known != members_.rows().end() ? known->second.standing.step : 0;
+    if (row.standing.step > step + listing_step_max) {
+        row.standing.step = step / 4 * 4 + listing_step_max + row.standing.step % 4;
     }
     if (row.zone.incarnation > row.incarnation) {
         // The node itself could never correct this claim.

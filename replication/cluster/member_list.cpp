@@ -42,6 +42,8 @@ void join(codec::member& known, const codec::member& row) {
     const codec::member_zone zone = std::max(known.zone, row.zone);
     const bool is_named = known.is_named || row.is_named;
     const std::uint32_t exclusion = std::max(known.exclusion, row.exclusion);
+    const codec::member_standing standing{std::max(known.standing.step, row.standing.step),
+                                          std::max(known.standing.listing, row.standing.listing)};
     if (row.incarnation > known.incarnation) {
         known = row;
     } else if (row.incarnation == known.incarnation) {
@@ -59,6 +61,7 @@ void join(codec::member& known, const codec::member& row) {
     known.is_named = is_named;
     known.zone = zone;
     known.exclusion = exclusion;
+    known.standing = standing;
 }
 
 } // namespace

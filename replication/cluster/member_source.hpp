@@ -21,6 +21,7 @@
 namespace phoenix::replication {
 
 class format_catalog;
+class holder_record;
 class member_source;
 
 /// The operations on a node's links and members. Only the source may use those that change the members or the writes.
@@ -68,6 +69,8 @@ public:
 
     /// The formats of the program's data, to which a service may add its own.
     [[nodiscard]] virtual format_catalog& formats() noexcept = 0;
+
+    [[nodiscard]] virtual const holder_record& holders() const noexcept = 0;
 
     /// True if the node keeps its objects on disk.
     [[nodiscard]] virtual bool keeps_data() const noexcept = 0;

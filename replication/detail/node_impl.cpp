@@ -96,7 +96,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                                              options.directory, options.durability)),
       shard_({owner, types_, members_, clocks_, work_, *this, log_.get()}, first_identity(owner, options),
              shard_options_of(options, std::make_shared<trace_hub>(trace_hub{options.tracing}))),
-      placed_({owner, types_, list_, clocks_, shard_, log_.get(), options.placement.log_bytes_max},
+      placed_({owner, types_, list_, clocks_, shard_, work_, log_.get(), options.placement.log_bytes_max},
               shard_options_of(options, shard_.tracing().hub())),
       domains_(domain_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), options.session, *this),
@@ -721,6 +721,7 @@ void node_impl::set_source(member_source& source) {
 void node_impl::adopt(const codec::raft_member_list& list) {
     if (list.number != 0) {
         list_.adopt(list);
+        placed_.holders().adopt(list);
         members_changed();
     }
     const bool was_non_member = std::exchange(is_non_member_, !list_.is_listed(self().node));

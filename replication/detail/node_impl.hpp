@@ -207,6 +207,8 @@ private:
 
     [[nodiscard]] std::string leaving_obstacle() const override;
 
+    [[nodiscard]] const holder_record& holders() const noexcept override { return placed_.holders(); }
+
     [[nodiscard]] bool keeps_data() const noexcept override { return shard_.has_disk(); }
 
     [[nodiscard]] bool is_durable_at(const crdt::replica_id& peer,

@@ -33,7 +33,7 @@ namespace {
                 fmt::format("{}that {} nodes can meet (space_options::factor)", expected, space.factor));
 }
 
-result<acknowledgements> result_in(const codec::placement_reply& reply, std::uint32_t copies, node_id self) {
+result<acknowledgements> result_in(const codec::placement_reply& reply, node_id self) {
     switch (reply.status) {
     case codec::reply_status::elsewhere:
         return result<>::rejected(detail::cause_of(reply, errc::unavailable), reply.error);
@@ -47,8 +47,12 @@ result<acknowledgements> result_in(const codec::placement_reply& reply, std::uin
         break;
     }
     const auto own = static_cast<std::size_t>(std::ranges::count(reply.nodes, self));
-    return consistency_level::nodes(copies).check(
-        {from_wire(reply.nodes), from_wire(reply.missing), reply.nodes.size() - own});
+    acknowledgements found{from_wire(reply.nodes), from_wire(reply.missing), reply.nodes.size() - own};
+    result<> status;
+    if (!reply.is_met) {
+        status = result<>::unconfirmed(errc::level_not_met, "level not met: " + to_string(found));
+    }
+    return {std::move(status), std::move(found)};
 }
 
 [[nodiscard]] std::uint64_t token_part_of(const codec::placement_request& request) noexcept {
@@ -99,7 +103,7 @@ run_request(detail::space_machine& space, detail::request_client& client, codec:
         }
     }
     codec::placement_reply reply = co_await client.call(space, request, timeout, extras.preferred, trace);
-    result<acknowledgements> met = result_in(reply, request.copies, space.shared().self.node);
+    result<acknowledgements> met = result_in(reply, space.shared().self.node);
     operation_reply answer{std::move(met.value), std::move(reply.state)};
     if (extras.token != nullptr && has_key && !extend_token(*extras.token, request, reply) && met) {
         met = result<>::unconfirmed(errc::limit_exceeded,
@@ -317,7 +321,10 @@ space_status keyspace::status() const {
 }
 
 shard_status keyspace::status(std::uint32_t shard) const {
-    return space_.shard(shard).status();
+    const detail::shard_replica& replica = space_.shard(shard);
+    shard_status now = replica.status();
+    now.holders = space_.shared().node.loop != nullptr ? replica.holders() : std::vector<node_id>();
+    return now;
 }
 
 std::uint64_t keyspace::define_raw(const std::string& name, operation_body body) {

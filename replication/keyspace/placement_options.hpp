@@ -23,6 +23,10 @@ struct space_options {
     /// prefix, all keys with that prefix must have the same tag. By default, the tag is the text between the first `{`
     /// and the next `}`, as in Redis Cluster.
     std::string_view (*tag_of)(std::string_view key) = nullptr;
+    /// If true, misses are preferred to errors. A shard whose holders cannot be reached then opens after
+    /// placement_options::load_timeout with the data that it has, and a majority read may miss a confirmed write. Data
+    /// that was removed meanwhile can return with those holders. See space_counters::opened_without_evidence.
+    bool is_cache = false;
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;
@@ -32,8 +36,8 @@ struct placement_options {
     /// The number of shards for the fields of agents, for each replication factor: 1 to 4096. It must be equal on all
     /// nodes, and cannot change later.
     std::uint32_t field_shards = 256;
-    /// Time from the start of loading after which a copy no longer waits for members that are unreachable, or that
-    /// have a different member list.
+    /// The time for which a restarted copy with an intact disk waits for absent members before it opens. An empty copy
+    /// waits without a limit, except in a cache (space_options::is_cache).
     net::nanoseconds load_timeout = std::chrono::seconds(3);
 
     /// Maximum number of shards of one keyspace that this node receives at the same time.

@@ -220,7 +220,6 @@ void placement_service::observe_node(net::monotonic_time now) {
     if (list.is_listed(node_self_->node)) {
         members.insert(std::ranges::lower_bound(members, node_self_->node), node_self_->node);
     }
-    const bool was_alone = shared.members.size() == 1 && members.size() > 1;
     shared.self = *node_self_;
     shared.members = std::move(members);
     shared.has_started = shared.has_started || others_->phase() == codec::node_phase::open;
@@ -242,7 +241,7 @@ void placement_service::observe_node(net::monotonic_time now) {
         }
     }
     for (auto& [id, space] : parts_->spaces) {
-        space.machine.reassign(now, was_alone);
+        space.machine.reassign(now);
     }
     parts_->observed = condition;
 }
@@ -372,6 +371,10 @@ void placement_service::write_metrics(telemetry::metric_writer& out) const {
     auto objects = out.gauge("phoenix_placement_objects", "Objects in the copies of this node.");
     auto awaited = out.gauge("phoenix_placement_awaited_members",
                              "Members that are unreachable, or that have a different member list.");
+    auto degraded =
+        out.gauge("phoenix_placement_degraded_shards", "Shards with a copy that is closed or unreachable.");
+    auto unavailable = out.gauge("phoenix_placement_unavailable_shards",
+                                 "Shards of which no reachable copy serves requests.");
     auto writes = out.counter("phoenix_placement_writes_total", "Writes of this node's program, by outcome.");
     auto reads = out.counter("phoenix_placement_reads_total", "Reads of this node's program, by outcome.");
     auto forwarded = out.counter("phoenix_placement_forwarded_total", "Requests sent to other nodes.");
@@ -402,6 +405,8 @@ void placement_service::write_metrics(telemetry::metric_writer& out) const {
         add(shards, "role", "leaving", now.leaving);
         objects.add({space}, now.objects);
         awaited.add({space}, now.awaited.size());
+        degraded.add({space}, now.degraded);
+        unavailable.add({space}, now.unavailable);
         add(writes, "outcome", "applied", now.counters.writes_applied);
         add(writes, "outcome", "rejected", now.counters.writes_rejected);
         add(writes, "outcome", "unknown", now.counters.writes_unknown);
@@ -409,6 +414,7 @@ void placement_service::write_metrics(telemetry::metric_writer& out) const {
         add(reads, "outcome", "failed", now.counters.reads_failed);
         forwarded.add({space}, now.counters.forwarded);
         add(copies, "event", "loaded", now.counters.loaded);
+        add(copies, "event", "opened_without_evidence", now.counters.opened_without_evidence);
         add(copies, "event", "dropped", now.counters.dropped);
         add(copies, "event", "reloaded", now.counters.reloads);
         moved.add({space}, now.counters.moved_bytes);

@@ -19,8 +19,8 @@ namespace phoenix::replication::placement {
 /// A node's relation to a shard.
 enum class shard_role : std::uint8_t {
     none,    ///< the node is not a replica, and has no copy
-    loading, ///< the node is a replica, but has not caught up yet
-    holding, ///< the node is a replica, and has caught up
+    loading, ///< the node is a replica, but does not count towards levels yet
+    holding, ///< the node is a replica, has caught up, and counts towards levels
     leaving, ///< the node is no longer a replica, and keeps its copy until the replicas have acknowledged it
 };
 
@@ -46,6 +46,10 @@ struct shard_status {
     /// Collection, expiry and repair in this node's copy. The counters begin at the creation of the copy.
     gc_status gc = {};
     convergence_status convergence = {};
+    /// The nodes that may store data of the shard, ascending.
+    std::vector<node_id> holders = {};
+    /// The nodes that should have an open copy, but lack one or are not linked to this node; ascending.
+    std::vector<node_id> missing = {};
 };
 
 /// Numbers of events since the keyspace was added.
@@ -68,6 +72,8 @@ struct space_counters {
     std::uint64_t expired_objects = 0;
     std::uint64_t repaired_objects = 0;
     std::uint64_t reloads = 0;
+    /// Copies of a cache (space_options::is_cache) that have opened although an absent holder may have more data.
+    std::uint64_t opened_without_evidence = 0;
 };
 
 struct space_status {
@@ -93,10 +99,17 @@ struct space_status {
     std::size_t pinned_bytes = 0;
     /// For each node that holds up collection, expiry or the folding of counters, the number of affected copies.
     std::map<node_id, std::size_t> blocked_by = {};
+    /// Among all shards of the keyspace, the number with missing copies (shard_status::missing), and the number of
+    /// which neither this node nor a linked one serves a copy.
+    std::size_t degraded = 0;
+    std::size_t unavailable = 0;
+    /// The absent holders for which this node's loading copies wait, ascending.
+    std::vector<node_id> awaited_holders = {};
 
-    /// True if this node has exactly the shards that it should have, and all members agree on the member list.
+    /// True if this node has exactly the shards that it should have, no shard lacks a copy, and all members agree on
+    /// the member list.
     [[nodiscard]] bool is_settled() const noexcept {
-        return has_started && loading == 0 && leaving == 0 && awaited.empty();
+        return has_started && loading == 0 && leaving == 0 && degraded == 0 && awaited.empty();
     }
 };
 

@@ -89,6 +89,7 @@ std::unique_ptr<placed_shard> placed_shards::create(const shard_id& id, std::str
 // --- Restored copies.
 
 void placed_shards::restore(const shard_id& id, std::string name) {
+    holders_.add(id.space, id.number);
     unclaimed_[id] = create(id, std::move(name), node_.log_bytes_max, 0);
 }
 
@@ -101,6 +102,7 @@ std::vector<std::unique_ptr<placed_shard>> placed_shards::claim(std::uint64_t sp
             claimed.push_back(std::move(each->second));
         } else if (!disk.is_writing_snapshot()) {
             disk.drop(nullptr);
+            holders_.remove(space, each->first.number);
         } else {
             ++each;
             continue;

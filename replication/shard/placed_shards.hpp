@@ -7,6 +7,7 @@
 // links, but writes snapshots, so it does not pin the journal. Use these classes only on the loop's thread.
 #pragma once
 
+#include <phoenix/replication/cluster/holder_record.hpp>
 #include <phoenix/replication/shard/shard.hpp>
 
 #include <map>
@@ -46,7 +47,7 @@ private:
 
     [[nodiscard]] named_peers expected_peers() const override { return host_->expected_peers(); }
 
-    [[nodiscard]] bool may_finish_loading() const override { return host_->may_finish_loading(); }
+    [[nodiscard]] bool may_finish_loading() override { return host_->may_finish_loading(); }
 
     [[nodiscard]] bool has_unsent_frames() const noexcept override {
         return host_ != nullptr && host_->has_unsent_frames();
@@ -72,6 +73,8 @@ public:
         member_list& members;
         clock_exchange& clocks;
         shard& ordinary;
+        /// Causes a tick of the node.
+        net::event& work;
         /// Null if the node has no directory.
         shard_log* log;
         /// See placement_options::log_bytes_max.
@@ -80,6 +83,10 @@ public:
 
     /// `options` are those of the ordinary objects.
     placed_shards(const context& node, shard_options options) : node_(node), options_(std::move(options)) {}
+
+    [[nodiscard]] holder_record& holders() noexcept { return holders_; }
+
+    [[nodiscard]] const holder_record& holders() const noexcept { return holders_; }
 
     /// Returns an incarnation for a copy that is later than `above`, and than that of the node.
     [[nodiscard]] std::uint64_t next_incarnation(std::uint64_t above) const;
@@ -115,6 +122,7 @@ private:
 
     const context node_;
     const shard_options options_;
+    holder_record holders_{node_.members, node_.loop, node_.work};
     std::map<shard_id, placed_shard*> hosted_;
     std::map<shard_id, std::unique_ptr<placed_shard>> unclaimed_;
 };

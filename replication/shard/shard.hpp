@@ -75,7 +75,7 @@ public:
     [[nodiscard]] virtual std::string loading_obstacle() const { return {}; }
 
     /// While this is false, the shard keeps loading. It then asks its peers anew which batches they have.
-    [[nodiscard]] virtual bool may_finish_loading() const { return true; }
+    [[nodiscard]] virtual bool may_finish_loading() { return true; }
 
     /// True if some outgoing frames have not been handed to the kernel yet.
     [[nodiscard]] virtual bool has_unsent_frames() const noexcept = 0;
@@ -225,6 +225,8 @@ public:
     [[nodiscard]] crdt::buffer_allocator& buffers() noexcept { return delta_.buffers(); }
 
     [[nodiscard]] anti_entropy& repairs() noexcept { return repair_; }
+
+    [[nodiscard]] barriers& rounds() noexcept { return barriers_; }
 
     [[nodiscard]] absence_monitor& absences() noexcept { return gc_.absences(); }
 

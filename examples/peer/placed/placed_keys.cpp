@@ -1,6 +1,7 @@
 #include <peer/placed/placed_keys.hpp>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>
@@ -85,7 +86,11 @@ std::string placed_keys::describe() const {
     add("shards_loading", now.loading);
     add("shards_leaving", now.leaving);
     add("shards_idle", now.idle);
+    add("shards_degraded", now.degraded);
+    add("shards_unavailable", now.unavailable);
     add("awaited_members", now.awaited.size());
+    add("awaited_holders", fmt::format("{}", fmt::join(now.awaited_holders, ",")));
+    add("opened_without_evidence", now.counters.opened_without_evidence);
     add("stored_keys", now.objects);
     add("deleted_keys", now.removed_objects);
     add("forwarded_requests", now.counters.forwarded);

@@ -124,7 +124,7 @@ net::task<codec::placement_reply> request_client::call(space_machine& space,
                 ++attempts;
                 continue;
             }
-            const bool is_met = reply.status == reply_status::done && reply.nodes.size() >= request.copies;
+            const bool is_met = reply.status == reply_status::done && reply.is_met;
             if (is_read ? is_met || reply.status == reply_status::refused
                         : reply.status != reply_status::elsewhere) {
                 co_return reply;

@@ -140,7 +140,7 @@ std::optional<codec::placement_reply> request_server::finish(net::monotonic_time
         return moving_reply();
     }
     codec::placement_reply reply = count(open);
-    const bool is_met = reply.nodes.size() >= open.request.copies;
+    const bool is_met = reply.is_met;
     const bool is_throttled = !is_read && shard_.is_throttled();
     if ((!is_met || is_throttled || open.awaits_disk) && open.deadline > now) {
         return std::nullopt;
@@ -166,8 +166,8 @@ codec::placement_reply request_server::count(open_request& open) {
     replication::detail::shard& data = shard_.copy()->data();
     const consistency_level count = consistency_level::nodes(open.request.copies);
     const consistency_level wanted = open.request.is_durable ? count.durable() : count;
-    const bool needs_peers =
-        open.request.copies > (shard_.counts_here() || shard_.is_standing_in() ? 1U : 0U);
+    const shard_quorum& quorum = *shard_.quorum();
+    const bool needs_peers = !quorum.is_met_alone(open.request.copies);
     acknowledgements members{{shared_.self.node}, {}};
     if (open.request.is_read()) {
         if (needs_peers) {
@@ -188,8 +188,10 @@ codec::placement_reply request_server::count(open_request& open) {
             open.awaits_disk &&
             !own_disk.is_met_by(data.writes().acknowledged(*open.mark, own_disk, open.relied_on));
     }
-    const acknowledgements found = shard_.towards_levels(members);
-    return {.nodes = to_wire(found.nodes), .missing = to_wire(found.missing)};
+    const shard_quorum::tally found = open.request.is_read()
+                                          ? quorum.count_read(members.nodes, open.request.copies)
+                                          : quorum.count_write(members.nodes, open.request.copies);
+    return {.nodes = to_wire(found.nodes), .missing = to_wire(found.missing), .is_met = found.is_met};
 }
 
 bool request_server::read(open_request& open, std::size_t& budget) {

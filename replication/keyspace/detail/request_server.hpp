@@ -1,7 +1,5 @@
 // Carries out the reads and writes of one shard, and answers each once it has met its level or its time is up.
-//
-// A node counts towards a level if it is a replica according to this node's member list. It must also have announced
-// that it has loaded its copy and will keep it. Not thread-safe.
+// shard_quorum.hpp decides which nodes count towards a level. Not thread-safe.
 #pragma once
 
 #include <phoenix/replication/keyspace/detail/key_scan.hpp>

@@ -16,6 +16,7 @@
 #include <map>
 #include <memory>
 #include <set>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication::placement::detail {
@@ -68,9 +69,38 @@ struct service_state {
     std::uint64_t last_offer = 0;
 };
 
+/// The exchange of one keyspace's announcements on one link.
+struct space_link {
+    /// The last view that was announced in each direction; 0 before the first.
+    std::uint64_t view = 0;
+    std::uint64_t announced_view = 0;
+    /// The last value of codec::placement_copies::is_leaving in each direction.
+    bool is_leaving = false;
+    bool announced_leaving = false;
+    /// This node's last question on the link, the peer's answer, and the member list under which it has answered.
+    std::uint64_t asked = 0;
+    std::uint64_t answer = 0;
+    std::uint64_t list = 0;
+    /// The peer's last question, and this node's last answer.
+    std::uint64_t question = 0;
+    std::uint64_t answered = 0;
+    /// True if the peer has other options for this keyspace. Its announcements are then ignored.
+    bool is_mismatched = false;
+    /// A peer ignores announcements until it opens the keyspace. So it gets only an empty one, the greeting, until it
+    /// has sent one itself.
+    bool has_space = false;
+    bool is_greeted = false;
+};
+
 struct space_state {
     /// The number of replicas that consistency_level::majority needs.
     [[nodiscard]] std::size_t majority() const noexcept { return options.factor / 2 + 1; }
+
+    /// Returns the number of a question that the end of this tick sends to all peers. Call it only during a tick.
+    [[nodiscard]] std::uint64_t ask() noexcept {
+        question += std::exchange(is_question_due, true) ? 0 : 1;
+        return question;
+    }
 
     /// Returns a text such as "shard 3 of 'carts'".
     [[nodiscard]] std::string name_of(std::uint32_t shard) const;
@@ -94,6 +124,10 @@ struct space_state {
     std::vector<node_id> unreachable = {};
     /// The number of shards that are receiving their first data; at most placement_options::moves_max.
     std::size_t moves = 0;
+    std::map<link_id, space_link> links = {};
+    /// See codec::placement_copies::question.
+    std::uint64_t question = 0;
+    bool is_question_due = false;
     space_counters counters = {};
     /// Empty if the copies have no companions.
     companion_factory make_companion = {};

@@ -73,6 +73,10 @@ void shard_copy::remove_member(node_id node, departure kind) {
     exchange_.remove_member(node, true, kind == departure::for_good);
 }
 
+void shard_copy::set_standing(node_id node, const codec::member_standing& entry) {
+    exchange_.merge({.node = node, .incarnation = list_.rows().at(node).incarnation, .standing = entry});
+}
+
 bool shard_copy::is_incomplete() const noexcept {
     return std::ranges::any_of(data_.objects().skipped_types(), [this](std::uint64_t type) {
         return space_.shared.member_types.contains(type);

@@ -28,15 +28,12 @@ void add_counters(const shard_status& copy, space_counters& sum) noexcept {
 
 // --- Input.
 
-void shard_replica::reassign(net::monotonic_time now, bool was_alone) {
+void shard_replica::reassign(net::monotonic_time now) {
     const service_state& shared = space_.shared;
-    const std::vector<node_id> before = std::exchange(
-        replicas_, replicas_of(space_.id, number_, space_.candidates, space_.options.factor, space_.zones));
-    const bool was_counted = counts_here() || is_standing_in();
+    replicas_ = replicas_of(space_.id, number_, space_.candidates, space_.options.factor, space_.zones);
     const bool was_replica =
         std::exchange(is_replica_, shared.has_started && !shared.is_retiring &&
                                        std::ranges::binary_search(replicas_, shared.self.node));
-    is_standing_in_ = was_counted && !is_replica_ && !shared.is_retiring && !was_alone;
     if (copy_ == nullptr || copy_->data().is_stopping()) {
         return;
     }
@@ -46,22 +43,26 @@ void shard_replica::reassign(net::monotonic_time now, bool was_alone) {
     if (shared.is_stopping) {
         return data.begin_stop();
     }
-    // Writes may have met their level without this copy while it was not a replica, or while its node was unknown.
-    if (is_replica_ &&
-        (!(was_replica || was_counted) || was_alone || (data.is_loading() && replicas_ != before))) {
+    if (is_replica_ && !was_replica) {
         load_deadline_ = net::later(now, shared.options.load_timeout);
-        data.suspend();
-        data.life().begin(now);
+        // Writes have met their level without a copy that is not counted.
+        if (!quorum_->is_counted(shared.self.node)) {
+            close(now);
+        }
     }
 }
 
 void shard_replica::link_up(link_id link) {
     peers_[link] = {.node = space_.shared.links.at(link).replica.node, .announced = {.group = number_}};
+    if (quorum_) {
+        quorum_->restart();
+    }
 }
 
 void shard_replica::link_down(net::monotonic_time now, link_id link) noexcept {
     if (copy_ != nullptr) {
         copy_->close_channel(now, link);
+        quorum_->restart();
     }
     if (source_ && source_->link == link) {
         release_source();
@@ -71,7 +72,14 @@ void shard_replica::link_down(net::monotonic_time now, link_id link) noexcept {
 }
 
 void shard_replica::receive(net::monotonic_time now, link_id link, const codec::placement_copy& theirs) {
-    peers_.at(link).theirs = theirs;
+    const copy_stage before = std::exchange(peers_.at(link).theirs, theirs).stage;
+    if (quorum_ && theirs.stage != before) {
+        quorum_->restart();
+    }
+    // A newcomer loads from this copy. A copy that is open already shows that this node has lost an earlier one.
+    if (has_opened_alone_ && before == copy_stage::absent && theirs.stage == copy_stage::loaded) {
+        close(now);
+    }
     if (theirs.serves) {
         servers_.insert(link);
     } else {
@@ -114,7 +122,7 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
             copy_->data().publish_capabilities();
         }
         watch_identity(now);
-        needs_review_ = needs_review_ || !counts_here() || is_removal_due_ ||
+        needs_review_ = needs_review_ || !counts_here() || is_removal_due_ || quorum_->is_busy() ||
                         members_seen_ != copy_->members().changes().count();
         if (needs_review_) {
             advance(now, is_in_use);
@@ -125,12 +133,10 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
         const bool was_loading = copy_->data().is_loading();
         due = copy_->tick(now);
         if (was_loading && copy_->data().is_current()) {
-            is_restored_ = false;
-            suspect_absent_nodes();
-            ++space_.counters.loaded;
+            end_loading();
         }
         due = std::min({due, space_.shared.is_retiring ? net::no_deadline : identity_.renewal_due(),
-                        is_removal_due_ ? next_removal_ : net::no_deadline,
+                        is_removal_due_ ? next_removal_ : net::no_deadline, quorum_->next_tick(now),
                         was_loading && load_deadline_ > now ? load_deadline_ : net::no_deadline});
     }
     if (space_.shared.next_move > now && needs_source()) {
@@ -153,9 +159,15 @@ void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
     update_members(now);
     update_channels(now);
     const service_state& shared = space_.shared;
-    is_standing_in_ = is_standing_in() && needs_stand_in();
-    if (is_replica_ || is_standing_in_ || !shared.has_started || shared.is_retiring ||
-        (!is_empty_ && !has_loaded_peer())) {
+    if (counts_here()) {
+        quorum_->advance(now);
+        has_opened_alone_ = has_opened_alone_ && quorum_->counted().size() <= 1;
+    }
+    if (is_replica_ && role() == shard_role::loading && load_deadline_ <= now && !has_warned_ && !source_) {
+        warn_of_absent_holders();
+    }
+    if (is_replica_ || !shared.has_started || shared.is_retiring ||
+        (!is_empty_ && (quorum_->is_counted(shared.self.node) || !has_loaded_peer()))) {
         if (std::exchange(departure_, std::nullopt)) {
             copy_->data().accept_writes();
         }
@@ -168,6 +180,7 @@ void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
 
 void shard_replica::create_copy(net::monotonic_time now) {
     const service_state& shared = space_.shared;
+    shared.node.placed->holders().add(space_.id, number_);
     host(now, shared.node.placed->create({space_.id, space_.options.shards, number_}, space_.name_of(number_),
                                          shared.options.log_bytes_max, incarnation_));
 }
@@ -176,7 +189,9 @@ void shard_replica::host(net::monotonic_time now, std::unique_ptr<placed_shard> 
     incarnation_ = placed->data.self().incarnation;
     copy_ = std::make_shared<shard_copy>(space_, std::move(placed), static_cast<shard_host&>(*this));
     identity_ = identity_watch(ack_options().repeat_interval);
-    is_running_ = is_restored_ = false;
+    quorum_.emplace(space_, number_, *copy_, peers_, replicas_);
+    intact_with_.reset();
+    is_running_ = has_opened_alone_ = has_warned_ = false;
     is_empty_ = true;
     load_deadline_ = net::later(now, space_.shared.options.load_timeout);
 }
@@ -184,7 +199,9 @@ void shard_replica::host(net::monotonic_time now, std::unique_ptr<placed_shard> 
 void shard_replica::restore(net::monotonic_time now, std::unique_ptr<placed_shard> placed) {
     host(now, std::move(placed));
     is_empty_ = false;
-    is_restored_ = copy_->data().disk()->is_filled();
+    if (copy_->data().disk()->is_filled()) {
+        intact_with_.emplace();
+    }
 }
 
 void shard_replica::watch_identity(net::monotonic_time now) {
@@ -216,11 +233,19 @@ void shard_replica::watch_identity(net::monotonic_time now) {
     }
 }
 
+void shard_replica::renew_incarnation() {
+    if (intact_with_) {
+        intact_with_->merge(copy_->data().delta().joined());
+    }
+    overtake(0);
+}
+
 void shard_replica::overtake(std::uint64_t highest) {
     const net::monotonic_time now = space_.shared.node.loop->now();
     identity_.renewed(now);
     incarnation_ = space_.shared.node.placed->next_incarnation(std::max(highest, incarnation_));
     copy_->data().begin_incarnation(incarnation_, [&] { close_channels(now); });
+    quorum_->restart();
 }
 
 // --- Loading.
@@ -229,13 +254,27 @@ bool shard_replica::has_waited(net::monotonic_time now) const noexcept {
     return space_.awaited.empty() || load_deadline_ <= now;
 }
 
+void shard_replica::close(net::monotonic_time now) {
+    intact_with_.reset();
+    has_opened_alone_ = false;
+    if (!copy_->data().is_stopping()) {
+        copy_->data().suspend();
+        copy_->data().life().begin(now);
+    }
+}
+
 void shard_replica::advance_empty(net::monotonic_time now) {
+    // Otherwise, another node could take the shard for empty while this one stores its data.
+    if (!quorum_->is_recorded() && !space_.options.is_cache) {
+        return;
+    }
     if (source_ && !peers_.at(source_->link).has_data()) {
         release_source();
     }
     if (!source_) {
         const std::optional<link_id> best = choose_source();
-        is_empty_ = best || !has_waited(now);
+        // An absent holder may come with all the data, which should then arrive only once.
+        is_empty_ = best || !(absent_holders().empty() || (space_.options.is_cache && load_deadline_ <= now));
         if (best && space_.moves < space_.shared.options.moves_max && space_.shared.next_move <= now) {
             source_ = source{*best};
             ++space_.moves;
@@ -303,53 +342,48 @@ named_peers shard_replica::expected_peers() const {
     return named;
 }
 
-bool shard_replica::may_finish_loading() const {
-    // A peer with an older member list still acknowledges writes without this copy.
+bool shard_replica::may_finish_loading() {
+    const auto lacks_channel = [this](const auto& each) {
+        return each.second.has_data() && !copy_->channels().contains(each.first);
+    };
     if (stage() != copy_stage::loading || !space_.shared.has_started ||
-        !has_waited(space_.shared.node.loop->now())) {
+        std::ranges::any_of(peers_, lacks_channel)) {
         return false;
     }
-    std::set<node_id> loaded;
-    for (const auto& [link, peer] : peers_) {
-        if (peer.theirs.stage == copy_stage::standing_in ||
-            (peer.has_data() && !copy_->channels().contains(link))) {
-            return false;
-        }
-        // Levels do not wait for former replicas, so their copies may lack an acknowledged write.
-        if (peer.is_loaded_replica()) {
-            loaded.insert(peer.node);
+    // An intact disk is trusted, as in Raft. The wait only lets the copy fetch the writes that were not durable yet.
+    const net::monotonic_time now = space_.shared.node.loop->now();
+    const bool is_intact = intact_with_ && intact_with_->leq(copy_->data().delta().joined()) &&
+                           quorum_->is_counted(space_.shared.self.node);
+    return (is_intact && has_waited(now)) || quorum_->may_open(load_deadline_ <= now);
+}
+
+void shard_replica::end_loading() {
+    ++space_.counters.loaded;
+    if (!intact_with_) {
+        has_opened_alone_ = space_.shared.members.size() == 1;
+        if (quorum_->has_given_up()) {
+            ++space_.counters.opened_without_evidence;
+            log(net::log_level::warning, "shard_opened_without_evidence",
+                "this cache goes on without holders that may have more data");
         }
     }
-    // Like a node, a copy that had loaded before its restart goes on without the peers that do not return.
-    if (is_restored_ && !copy_->data().delta().joined().empty()) {
-        return true;
+    intact_with_.emplace();
+    // A copy that returns with one of these nodes may have data that this one is about to remove and collect.
+    for (const node_id node : absent_holders()) {
+        if (!copy_->members().rows().contains(node)) {
+            copy_->remove_member(node, departure::for_now);
+        }
     }
-    // Otherwise, the unreachable members must not be able to form a majority of the replicas. If shards can have moved
-    // unnoticed, any member may have been a replica.
-    const member_list& cluster = *space_.shared.node.members;
-    const bool knows_copies = is_restored_ || (cluster.number() == 0 && !cluster.configured().empty());
-    const auto suspects = std::ranges::count_if(space_.unreachable, [&](node_id node) {
-        return !knows_copies || (copy_->members().rows().contains(node) && copy_->members().is_listed(node));
-    });
-    return std::cmp_less(suspects, space_.majority()) || loaded.size() >= space_.majority();
+}
+
+void shard_replica::warn_of_absent_holders() {
+    if (const std::vector<node_id> absent = absent_holders(); !absent.empty() && !space_.options.is_cache) {
+        has_warned_ = true;
+        log(net::log_level::warning, "shard_closed", "this copy stays closed; " + advice_on_holders(absent));
+    }
 }
 
 // --- Dropping.
-
-bool shard_replica::needs_stand_in() const {
-    std::size_t filled = 0;
-    bool is_any_filling = false;
-    bool is_any_waiting = false;
-    for (const auto& [link, peer] : peers_) {
-        if (std::ranges::binary_search(replicas_, peer.node)) {
-            filled += peer.has_data() ? 1 : 0;
-            is_any_filling = is_any_filling || !peer.has_data();
-            is_any_waiting = is_any_waiting || peer.theirs.stage == copy_stage::loading;
-        }
-    }
-    // The replicas that this node cannot reach may never come, and must not hold up the others.
-    return filled < std::min(space_.majority(), replicas_.size()) && (is_any_filling || !is_any_waiting);
-}
 
 bool shard_replica::is_handed_over() {
     replication::detail::shard& data = copy_->data();
@@ -362,7 +396,7 @@ bool shard_replica::is_handed_over() {
     }
     const std::vector<node_id> confirmed = data.depart(*departure_).nodes;
     return !replicas_.empty() && std::ranges::all_of(replicas_, [&](node_id node) {
-        const shard_peer* const peer = find_peer(node);
+        const shard_peer* const peer = quorum_->find_peer(node);
         return peer != nullptr && peer->is_loaded_replica() && std::ranges::binary_search(confirmed, node);
     });
 }
@@ -373,17 +407,22 @@ void shard_replica::drop_copy(net::monotonic_time now) {
             return; // the end of the snapshot causes a tick
         }
         disk->drop([this] {
+            space_.shared.node.placed->holders().remove(space_.id, number_);
             is_dropping_ = false;
             needs_review_ = true;
             space_.wake(number_);
         });
         is_dropping_ = true;
+    } else {
+        space_.shared.node.placed->holders().remove(space_.id, number_);
     }
     log(net::log_level::debug, "shard_dropped", "the replicas have everything, so this node frees its copy");
     add_counters(status(), space_.counters);
     close_channels(now);
     departure_.reset();
     is_removal_due_ = false;
+    quorum_.reset();
+    has_opened_alone_ = false;
     std::exchange(copy_, nullptr)->drop();
     ++space_.counters.dropped;
 }
@@ -424,20 +463,6 @@ void shard_replica::update_members(net::monotonic_time now) {
         if (may_remove) {
             copy_->remove_member(node, *kind);
             next_removal_ = net::later(now, std::chrono::seconds(1));
-        }
-    }
-}
-
-void shard_replica::suspect_absent_nodes() {
-    std::vector<node_id> absent = space_.unreachable;
-    for (const auto& [node, row] : space_.shared.node.members->rows()) {
-        if (row.listing % 2 != 0 && !row.is_dismissed) {
-            absent.push_back(node);
-        }
-    }
-    for (const node_id node : absent) {
-        if (!copy_->members().rows().contains(node)) {
-            copy_->remove_member(node, departure::for_now);
         }
     }
 }
@@ -538,7 +563,7 @@ void shard_replica::close_channels(net::monotonic_time now) noexcept {
 void shard_replica::announce(announcements& outgoing) {
     codec::placement_copy own = announced_;
     for (auto& [link, peer] : peers_) {
-        if (own.stage != copy_stage::absent) {
+        if (own.stage >= copy_stage::empty) {
             own.offer = peer.offer;
         } else {
             // A copy can return after a crash until its drop is durable.
@@ -569,11 +594,12 @@ copy_stage shard_replica::stage() const noexcept {
 
 codec::placement_copy shard_replica::describe() const noexcept {
     if (stage() == copy_stage::absent) {
-        return {.group = number_};
+        return {.group = number_, .stage = copy_ != nullptr ? copy_stage::incomplete : copy_stage::absent};
     }
     const auto equal = std::ranges::count_if(replicas_, [this](node_id node) { return is_equal_to(node); });
     return {.group = number_,
-            .stage = is_standing_in() ? copy_stage::standing_in : stage(),
+            .stage =
+                stage() == copy_stage::loaded && space_.shared.is_retiring ? copy_stage::stopping : stage(),
             .is_holder = is_replica_,
             .serves = serves(),
             .incarnation = incarnation_,
@@ -585,34 +611,47 @@ bool shard_replica::is_equal_to(node_id node) const noexcept {
            copy_->data().repairs().is_equal_to({node, copy_->data().progress().incarnation_of(node)});
 }
 
-const shard_peer* shard_replica::find_peer(node_id node) const {
-    for (const auto& [link, channel] : copy_->channels()) {
-        if (channel.peer == crdt::replica_id{node, copy_->data().progress().incarnation_of(node)}) {
-            return &peers_.at(link);
-        }
-    }
-    return nullptr;
+std::vector<node_id> shard_replica::holders() const {
+    return find_holders(space_, number_);
 }
 
-acknowledgements shard_replica::towards_levels(const acknowledgements& members) const {
-    const auto counts = [this](node_id node) {
-        if (node == space_.shared.self.node) {
-            return counts_here() || is_standing_in();
+std::vector<node_id> shard_replica::absent_holders() const {
+    std::vector<node_id> absent = holders();
+    std::erase(absent, space_.shared.self.node);
+    for (const auto& [link, peer] : peers_) {
+        if (space_.links.at(link).view != 0) {
+            std::erase(absent, peer.node);
         }
-        const shard_peer* const peer = find_peer(node);
-        return peer != nullptr &&
-               (peer->theirs.stage == copy_stage::standing_in ||
-                (peer->is_loaded_replica() && std::ranges::binary_search(replicas_, node)));
-    };
-    acknowledgements found;
-    std::ranges::copy_if(members.nodes, std::back_inserter(found.nodes), counts);
-    std::ranges::set_difference(replicas_, found.nodes, std::back_inserter(found.missing));
-    return found;
+    }
+    return absent;
+}
+
+std::vector<node_id> shard_replica::missing_copies() const {
+    std::vector<node_id> missing;
+    std::ranges::set_union(replicas_, quorum_ ? quorum_->counted() : std::vector<node_id>(),
+                           std::back_inserter(missing));
+    if (stage() == copy_stage::loaded) {
+        std::erase(missing, space_.shared.self.node);
+    }
+    // The servers include all open replicas. A former replica that is counted has a channel to this copy.
+    for (const link_id link : servers_) {
+        std::erase(missing, peers_.at(link).node);
+    }
+    std::erase_if(missing, [this](node_id node) { return quorum_ && quorum_->is_open(node); });
+    return missing;
+}
+
+shard_role shard_replica::role() const noexcept {
+    if (is_replica_) {
+        return counts_here() && quorum_->may_confirm(space_.shared.self.node) ? shard_role::holding
+                                                                              : shard_role::loading;
+    }
+    return copy_ != nullptr || is_dropping_ ? shard_role::leaving : shard_role::none;
 }
 
 bool shard_replica::serves() const noexcept {
     return stage() == copy_stage::loaded && !space_.shared.is_retiring && !departure_ &&
-           (is_replica_ || is_standing_in_ || !has_loaded_peer());
+           (is_replica_ || (quorum_->is_counted(space_.shared.self.node) && !has_loaded_peer()));
 }
 
 bool shard_replica::has_loaded_peer() const noexcept {
@@ -620,12 +659,10 @@ bool shard_replica::has_loaded_peer() const noexcept {
 }
 
 shard_status shard_replica::status() const {
-    shard_status now{.replicas = replicas_, .objects = copy_ != nullptr ? copy_->data().objects().size() : 0};
-    if (is_replica_) {
-        now.role = counts_here() ? shard_role::holding : shard_role::loading;
-    } else if (copy_ != nullptr || is_dropping_) {
-        now.role = shard_role::leaving;
-    }
+    shard_status now{.role = role(),
+                     .replicas = replicas_,
+                     .objects = copy_ != nullptr ? copy_->data().objects().size() : 0,
+                     .missing = missing_copies()};
     if (copy_ != nullptr) {
         replication::detail::shard& data = copy_->data();
         now.is_idle = counts_here() && data.progress().is_asleep() && data.repairs().is_asleep();
@@ -636,6 +673,8 @@ shard_status shard_replica::status() const {
 }
 
 void shard_replica::add_status(space_status& sum) const {
+    sum.degraded += missing_copies().empty() ? 0 : 1;
+    sum.unavailable += serves() || !servers_.empty() ? 0 : 1;
     if (!is_replica_ && copy_ == nullptr) {
         return;
     }
@@ -643,6 +682,11 @@ void shard_replica::add_status(space_status& sum) const {
     sum.loading += own.role == shard_role::loading ? 1 : 0;
     sum.holding += own.role == shard_role::holding ? 1 : 0;
     sum.leaving += own.role == shard_role::leaving ? 1 : 0;
+    for (const node_id node : own.role == shard_role::loading ? absent_holders() : std::vector<node_id>()) {
+        if (std::ranges::count(sum.awaited_holders, node) == 0) {
+            sum.awaited_holders.push_back(node);
+        }
+    }
     sum.objects += own.objects;
     sum.idle += own.is_idle ? 1 : 0;
     sum.differing +=
@@ -709,7 +753,7 @@ void shard_replica::add_convergence(convergence_status& sum) const {
 
 net::task<result<transfer_status>> shard_replica::request_full_sync(node_id peer) const {
     const bool is_here = is_replica_ || copy_ != nullptr;
-    const bool has_channel = copy_ != nullptr && find_peer(peer) != nullptr;
+    const bool has_channel = quorum_ && quorum_->find_peer(peer) != nullptr;
     result<transfer_status> synced;
     if (has_channel) {
         replication::detail::shard& data = copy_->data();

@@ -4,12 +4,11 @@
 //   any stage -> absent                             once it is not, and the replicas have everything
 //
 // An empty copy has a channel to a single source, so the shard is sent only once. It then loads like any shard, from all
-// other copies. No step relies on the nodes having equal member lists. In particular, this node drops its copy only
-// after the replicas have confirmed that they keep the shard. A confirmation counts only if it was made after this node
-// gave up the shard. So two nodes never both drop a shard, each relying on the other's copy.
+// other copies, and stays closed until it has evidence that it lacks no confirmed write (shard_quorum.hpp).
 //
-// If most replicas change at once, the former ones stand in for them, and count towards levels. No copy finishes loading
-// beside a stand-in. So a majority of the new replicas has every write that a majority of the former ones acknowledged.
+// No step relies on the nodes having equal member lists. In particular, this node drops its copy only after the
+// replicas have retired it, and have confirmed that they keep the shard. A confirmation counts only if it was made
+// after this node gave up the shard. So two nodes never both drop a shard, each relying on the other's copy.
 //
 // Collection and expiry wait for the copy's members: the replicas, and every node that any copy has had a channel to. A
 // member is removed once it confirms that it has no copy, or when it is removed from the cluster.
@@ -19,6 +18,8 @@
 #include <phoenix/replication/cluster/identity_watch.hpp>
 #include <phoenix/replication/keyspace/detail/service_state.hpp>
 #include <phoenix/replication/keyspace/detail/shard_copy.hpp>
+#include <phoenix/replication/keyspace/detail/shard_peer.hpp>
+#include <phoenix/replication/keyspace/detail/shard_quorum.hpp>
 
 #include <cstdint>
 #include <map>
@@ -32,28 +33,6 @@ namespace phoenix::replication::placement::detail {
 
 using replication::detail::read_tracker;
 
-struct shard_peer {
-    node_id node = 0;
-    /// The last announcement in each direction.
-    codec::placement_copy theirs = {};
-    codec::placement_copy announced = {};
-    /// This node's offer of a channel (shard_copy.hpp); 0 for none. A peer without a copy answers by repeating it.
-    std::uint64_t offer = 0;
-    /// The incarnation and the listing of the peer among the copy's members when such an answer was asked for.
-    std::optional<std::pair<std::uint64_t, std::uint64_t>> asked_at = {};
-
-    [[nodiscard]] bool has_copy() const noexcept { return theirs.stage != codec::copy_stage::absent; }
-
-    [[nodiscard]] bool has_data() const noexcept { return theirs.stage >= codec::copy_stage::loading; }
-
-    [[nodiscard]] bool is_loaded_replica() const noexcept {
-        return theirs.stage == codec::copy_stage::loaded && theirs.is_holder;
-    }
-};
-
-/// An entry for each link.
-using shard_peers = std::map<link_id, shard_peer>;
-
 /// For each link, the announcements that have not been sent yet.
 using announcements = std::map<link_id, std::vector<codec::placement_copy>>;
 
@@ -63,9 +42,8 @@ public:
 
     // --- Input. The shard needs a tick after each call.
 
-    /// Chooses the replicas among space_state::candidates. If `was_alone`, the copy has loaded without knowing any
-    /// other node.
-    void reassign(net::monotonic_time now, bool was_alone);
+    /// Chooses the replicas among space_state::candidates.
+    void reassign(net::monotonic_time now);
 
     /// Must be called when space_state::awaited or the links have changed.
     void review() noexcept { needs_review_ = true; }
@@ -79,7 +57,10 @@ public:
     void restore(net::monotonic_time now, std::unique_ptr<placed_shard> placed);
 
     /// Destroys the copy, since its node is about to be destroyed.
-    void detach() noexcept { copy_.reset(); }
+    void detach() noexcept {
+        quorum_.reset();
+        copy_.reset();
+    }
 
     /// Produces all output that is due, and returns the latest time for the next call. The copy is not dropped while
     /// it `is_in_use`.
@@ -90,6 +71,9 @@ public:
     /// Null if this node has no copy. Valid until the next tick.
     [[nodiscard]] shard_copy* copy() const noexcept { return copy_.get(); }
 
+    /// Null if this node has no copy.
+    [[nodiscard]] const shard_quorum* quorum() const noexcept { return quorum_ ? &*quorum_ : nullptr; }
+
     [[nodiscard]] const shard_peers& peers() const noexcept { return peers_; }
 
     /// A subset of peers() that includes all which serve requests. It does not grow with the cluster.
@@ -98,20 +82,18 @@ public:
     /// Ascending.
     [[nodiscard]] const std::vector<node_id>& replicas() const noexcept { return replicas_; }
 
+    /// Returns the nodes that may store data of the shard, ascending.
+    [[nodiscard]] std::vector<node_id> holders() const;
+    /// Returns the other holders that have announced nothing, ascending.
+    [[nodiscard]] std::vector<node_id> absent_holders() const;
+
     /// True if this node is a replica, and has loaded.
     [[nodiscard]] bool counts_here() const noexcept {
         return is_replica_ && stage() == codec::copy_stage::loaded;
     }
 
-    /// True if this node is no longer a replica, but its copy still counts towards a level.
-    [[nodiscard]] bool is_standing_in() const noexcept {
-        return is_standing_in_ && stage() == codec::copy_stage::loaded;
-    }
-
-    /// Restricts the acknowledgements of the copy's members to the replicas that have loaded, and to the stand-ins.
-    [[nodiscard]] acknowledgements towards_levels(const acknowledgements& members) const;
-
-    /// True if this node accepts requests. A former replica does so until a replica has loaded.
+    /// True if this node accepts requests. A former replica does so while it is counted, and finds no replica
+    /// that has loaded.
     [[nodiscard]] bool serves() const noexcept;
 
     /// True while another copy is further behind than delta_options::lag_max allows.
@@ -150,24 +132,23 @@ private:
     [[nodiscard]] codec::copy_stage stage() const noexcept;
     [[nodiscard]] codec::placement_copy describe() const noexcept;
 
-    /// Returns what the latest copy of another member has announced; null if there is no channel to that copy.
-    [[nodiscard]] const shard_peer* find_peer(node_id node) const;
     /// True if the latest copy of another member was equal to this node's copy at their last comparison.
     [[nodiscard]] bool is_equal_to(node_id node) const noexcept;
-    /// True while too few replicas have received the shard to form a majority.
-    [[nodiscard]] bool needs_stand_in() const;
     [[nodiscard]] bool has_loaded_peer() const noexcept;
+    [[nodiscard]] shard_role role() const noexcept;
+    /// See shard_status::missing.
+    [[nodiscard]] std::vector<node_id> missing_copies() const;
 
     // --- shard_host
 
     [[nodiscard]] named_peers expected_peers() const override;
-    [[nodiscard]] bool may_finish_loading() const override;
+    [[nodiscard]] bool may_finish_loading() override;
 
     [[nodiscard]] bool has_unsent_frames() const noexcept override {
         return space_.shared.node.has_unsent_frames();
     }
 
-    void renew_incarnation() override { overtake(0); }
+    void renew_incarnation() override;
 
     void overtake(std::uint64_t highest) override;
 
@@ -180,6 +161,10 @@ private:
     void watch_identity(net::monotonic_time now);
     /// True once all members have announced the same view as this node, or the load timeout has passed.
     [[nodiscard]] bool has_waited(net::monotonic_time now) const noexcept;
+    /// Makes the copy load again, and open only on evidence.
+    void close(net::monotonic_time now);
+    void end_loading();
+    void warn_of_absent_holders();
     void advance_empty(net::monotonic_time now);
     [[nodiscard]] std::optional<link_id> choose_source() const;
     void release_source() noexcept;
@@ -192,8 +177,6 @@ private:
     // --- The copy's members and channels.
 
     void update_members(net::monotonic_time now);
-    /// Records that the nodes which could not be asked during loading may return with a copy.
-    void suspect_absent_nodes();
     /// Returns the way in which a member has left, if it has. May ask the member whether it has a copy.
     [[nodiscard]] std::optional<departure> find_departure(const codec::member& row);
     void update_channels(net::monotonic_time now);
@@ -209,8 +192,6 @@ private:
     std::vector<node_id> replicas_;
     /// True if this node is among `replicas_`, has started, and is not retiring.
     bool is_replica_ = false;
-    /// True only while the copy has counted towards levels without a break since this node was a replica.
-    bool is_standing_in_ = false;
     shard_peers peers_;
     std::set<link_id> servers_;
     /// The result of describe() at the last announce().
@@ -219,12 +200,19 @@ private:
 
     /// Shared with its task, once `is_running_`.
     std::shared_ptr<shard_copy> copy_;
+    /// Exists as long as `copy_`.
+    std::optional<shard_quorum> quorum_;
     bool is_running_ = false;
     bool is_empty_ = false;
     /// True while a dropped copy is still on the disk.
     bool is_dropping_ = false;
-    /// True from restore() until the copy has loaded, if it had loaded before the restart.
-    bool is_restored_ = false;
+    /// Set if the copy has been open, also before a restart. It has all writes that it has confirmed once it has joined
+    /// these batches, which a reload has dropped.
+    std::optional<batch_vector> intact_with_;
+    /// True if the copy has opened while this node knew no other, and no other copy is counted yet.
+    bool has_opened_alone_ = false;
+    /// True once the log has said that the copy waits for absent holders.
+    bool has_warned_ = false;
     /// The latest incarnation of any copy of this process.
     std::uint64_t incarnation_ = 0;
     identity_watch identity_{ack_options().repeat_interval};

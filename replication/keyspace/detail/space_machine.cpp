@@ -49,7 +49,7 @@ space_machine::space_machine(service_state& shared, const space_options& options
 
 // --- Input.
 
-void space_machine::reassign(net::monotonic_time now, bool was_alone) {
+void space_machine::reassign(net::monotonic_time now) {
     is_census_due_ = true;
     for (const node_id node : shared().members) {
         if (shared().has_started && !space_.zones.empty() && node != shared().self.node &&
@@ -67,7 +67,7 @@ void space_machine::reassign(net::monotonic_time now, bool was_alone) {
         replica.restore(now, std::move(each));
     }
     for (slot& each : slots_) {
-        each.shard.reassign(now, was_alone);
+        each.shard.reassign(now);
     }
 }
 
@@ -173,7 +173,17 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
         schedule(each.group, at_once);
         slots_[each.group].shard.receive(now, link, each);
     }
-    if (message.view != 0 && (from.view != message.view || from.is_leaving != message.is_leaving)) {
+    if (message.view == 0) {
+        return;
+    }
+    is_answer_due_ = std::exchange(from.question, message.question) != message.question || is_answer_due_;
+    // An answer to a question that was never asked is a mistake, and must not count for a later one.
+    if (message.answer != from.answer && message.answer <= from.asked) {
+        from.answer = message.answer;
+        from.list = message.list;
+        is_census_due_ = true;
+    }
+    if (from.view != message.view || from.is_leaving != message.is_leaving) {
         // A node's row precedes its announcements.
         newcomers_.erase(shared().links.at(link).replica.node);
         from.view = message.view;
@@ -268,7 +278,7 @@ void space_machine::tick(net::monotonic_time now, protocol_output& out) {
         std::erase_if(departed_, is_over) + std::erase_if(newcomers_, is_over) > 0 || is_census_due_;
     if (has_changed) {
         if (space_.view == 0 || find_candidates() != space_.candidates) {
-            reassign(now, false);
+            reassign(now);
         }
         take_census();
     }
@@ -287,7 +297,7 @@ void space_machine::tick(net::monotonic_time now, protocol_output& out) {
             schedule(shard, at_once);
         }
     }
-    if (has_changed || !outgoing_.empty()) {
+    if (has_changed || !outgoing_.empty() || space_.is_question_due || is_answer_due_) {
         send_announcements(out);
     }
     PHOENIX_ASSERT(space_.moves <= shared().options.moves_max, "the number of moves is bounded",
@@ -326,20 +336,27 @@ void space_machine::send_announcements(protocol_output& out) {
         }
         std::span<const codec::placement_copy> rest = outgoing_[link];
         while (!rest.empty() || peer.announced_view != space_.view ||
-               peer.announced_leaving != shared().is_leaving) {
+               peer.announced_leaving != shared().is_leaving || peer.asked != space_.question ||
+               peer.answered != peer.question) {
             const auto page = rest.first(std::min(rest.size(), codec::placement_copies::page_size));
             rest = rest.subspan(page.size());
             peer.announced_view = rest.empty() ? space_.view : 0;
             peer.announced_leaving = shared().is_leaving;
+            peer.asked = space_.question;
+            peer.answered = peer.question;
             out.send(link, codec::encode(codec::placement_copies{id(),
                                                                  options().shards,
                                                                  options().factor,
                                                                  peer.announced_view,
                                                                  {page.begin(), page.end()},
-                                                                 peer.announced_leaving}));
+                                                                 peer.announced_leaving,
+                                                                 peer.asked,
+                                                                 peer.answered,
+                                                                 shared().node.members->number()}));
         }
     }
     outgoing_.clear();
+    space_.is_question_due = is_answer_due_ = false;
 }
 
 net::monotonic_time space_machine::next_tick() const noexcept {
@@ -394,6 +411,9 @@ std::string space_machine::describe_replicas(std::uint32_t number) const {
     add_nodes("; replicas: ", shard(number).replicas());
     add_nodes("; members that are unreachable, lack the keyspace or have another member list: ",
               space_.awaited);
+    if (const std::vector<node_id> absent = shard(number).absent_holders(); !absent.empty()) {
+        text += "; " + advice_on_holders(absent);
+    }
     return text;
 }
 
@@ -405,6 +425,7 @@ space_status space_machine::status() const {
     for (const slot& each : slots_) {
         each.shard.add_status(now);
     }
+    std::ranges::sort(now.awaited_holders);
     return now;
 }
 

@@ -26,8 +26,8 @@ public:
     space_machine(const space_machine&) = delete;
     space_machine& operator=(const space_machine&) = delete;
 
-    /// Must be called when the node's condition in service_state has changed. For `was_alone`, see shard_replica.
-    void reassign(net::monotonic_time now, bool was_alone);
+    /// Must be called when the node's condition in service_state has changed.
+    void reassign(net::monotonic_time now);
 
     void for_each_copy(const std::function<void(replication::detail::shard&)>& visit) const;
 
@@ -84,21 +84,6 @@ private:
         bool is_throttled = false;
     };
 
-    struct space_link {
-        /// The last view that was announced in each direction; 0 before the first.
-        std::uint64_t view = 0;
-        std::uint64_t announced_view = 0;
-        /// The last value of codec::placement_copies::is_leaving in each direction.
-        bool is_leaving = false;
-        bool announced_leaving = false;
-        /// True if the peer has other options for this keyspace. Its announcements are then ignored.
-        bool is_mismatched = false;
-        /// A peer ignores announcements until it opens the keyspace. So it gets only an empty one, the greeting, until
-        /// it has sent one itself.
-        bool has_space = false;
-        bool is_greeted = false;
-    };
-
     void schedule(std::uint32_t shard, net::monotonic_time due);
     [[nodiscard]] std::vector<node_id> find_candidates() const;
     [[nodiscard]] std::vector<std::uint64_t> find_zones() const;
@@ -115,7 +100,7 @@ private:
     std::deque<slot> slots_;
     /// An entry for each slot whose `due` is not net::no_deadline.
     std::set<std::pair<net::monotonic_time, std::uint32_t>> timers_;
-    std::map<link_id, space_link> links_;
+    std::map<link_id, space_link>& links_ = space_.links;
     /// Leaving members whose link has closed after they had freed all copies, and the time until which they do not
     /// count as candidates. Such a node closes its links a moment before this node adopts the list without it.
     std::map<node_id, net::monotonic_time> departed_;
@@ -127,6 +112,8 @@ private:
     announcements outgoing_;
     /// True if a link, a view or the member list has changed since the last tick.
     bool is_census_due_ = false;
+    /// True if a peer has asked a question since the last tick.
+    bool is_answer_due_ = false;
 };
 
 } // namespace phoenix::replication::placement::detail
