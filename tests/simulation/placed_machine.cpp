@@ -1,8 +1,11 @@
 #include "placed_machine.hpp"
 
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
+#include "cluster_run.hpp"
 #include "packing.hpp"
 
 #include <algorithm>
@@ -20,6 +23,12 @@ namespace {
 }
 
 [[nodiscard]] net::task<> run_placed(net::sim::node* on, placed_machine* self) {
+    for (bool is_ready = self->options.directory.size() <= 1; !is_ready;) {
+        const std::string failure =
+            co_await replication::failure_of(ensure_directory(self->options.directory));
+        is_ready = failure.empty();
+        co_await net::sleep_for(std::chrono::milliseconds(is_ready ? 0 : 100));
+    }
     replication::node peer(on->here(), self->types, self->options);
     self->placed.emplace(peer, self->layout);
     self->running = &peer;

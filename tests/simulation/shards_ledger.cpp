@@ -1,13 +1,19 @@
 #include "shards_ledger.hpp"
 
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/backup/backup_file.hpp>
+#include <phoenix/replication/core/failure.hpp>
+#include <phoenix/replication/keyspace/rendezvous.hpp>
 #include <phoenix/replication/shard/shard.hpp>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
+#include <array>
 #include <chrono>
 #include <iterator>
+#include <set>
 
 namespace phoenix::simulation {
 
@@ -19,6 +25,18 @@ using stored_counter = crdt::expiring<replication::counter>;
 /// A share with a huge total is not collected before its incarnation ends (crdt/core/share_table.hpp).
 constexpr std::size_t items_per_object = 14;
 
+constexpr const char* shards_backup_path = "/backup";
+
+[[nodiscard]] net::task<> save_shards(replication::node& node) {
+    [[maybe_unused]] const auto summary = co_await replication::write_backup(node, shards_backup_path);
+}
+
+[[nodiscard]] net::task<> restore_archives(replication::node& node) {
+    const replication::restore_options options{.prefix = "archive"};
+    [[maybe_unused]] const auto counts =
+        co_await replication::restore_backup(node, shards_backup_path, options);
+}
+
 /// Returns null unless the node serves the key's shard.
 [[nodiscard]] const replication::object_store* served_objects(placement::keyspace& space,
                                                               const std::string& key) {
@@ -28,7 +46,8 @@ constexpr std::size_t items_per_object = 14;
 
 } // namespace
 
-shards_ledger::shards_ledger(std::uint64_t seed) : random_(seed, "shards ledger") {
+shards_ledger::shards_ledger(std::uint64_t seed, std::uint32_t factor)
+    : random_(seed, "shards ledger"), majority_(factor / 2 + 1) {
     for (std::uint64_t left = random_.between(2, 8); left > 0; --left) {
         in_use_.push_back(&create(object_kind::set));
         in_use_.push_back(&create(object_kind::counter));
@@ -36,16 +55,16 @@ shards_ledger::shards_ledger(std::uint64_t seed) : random_(seed, "shards ledger"
 }
 
 shards_ledger::object& shards_ledger::create(object_kind kind) {
-    const char* const name = kind == object_kind::set     ? "set"
-                             : kind == object_kind::lease ? "lease"
-                                                          : "counter";
-    return objects_.emplace_back(object{kind, fmt::format("{}:{}", name, objects_.size())});
+    constexpr std::array names{"set", "counter", "lease", "archive"};
+    return objects_.emplace_back(
+        object{kind, fmt::format("{}:{}", names.at(static_cast<std::size_t>(kind)), objects_.size())});
 }
 
 // --- Requests.
 
 shards_ledger::client shards_ledger::connect(placed_machine& machine) {
     placement::keyspace& space = machine.placed->space;
+    machines_[machine.options.id] = &machine;
     return {&machine,
             space.define<element_set, std::string>(
                 "add", [](auto set, const std::string& element) { set.add(element); }),
@@ -59,19 +78,60 @@ shards_ledger::client shards_ledger::connect(placed_machine& machine) {
             })};
 }
 
+void shards_ledger::disconnect(const placed_machine& machine) {
+    const placement::keyspace& space = machine.placed->space;
+    auto& seen = last_seen_[machine.options.id];
+    seen.clear();
+    for (const object& each : objects_) {
+        if (const replication::object_store* const objects = space.find_store(space.shard_of(each.key))) {
+            seen[each.key] = read(*objects, each);
+        }
+    }
+}
+
 net::task<bool> shards_ledger::request(client from, replication::consistency_level level,
                                        net::nanoseconds timeout) {
     object*& chosen = in_use_[random_.below(in_use_.size())];
     if (chosen->items.size() == items_per_object) {
         chosen = &create(chosen->kind);
     }
-    const std::uint64_t action = random_.below(12);
+    const std::uint64_t action = random_.below(20);
     if (action == 0) {
         return lease(from, level, timeout);
     }
+    if (action == 1) {
+        return archives_.empty() || random_.below(2) == 0
+                   ? add(from, *archives_.emplace_back(&create(object_kind::archive)), level, timeout)
+                   : remove(from, *archives_[random_.below(archives_.size())], level, timeout);
+    }
+    if (action >= 13) {
+        const object& wanted = action % 2 == 0 ? *chosen : objects_[random_.below(objects_.size())];
+        return check_read(from, wanted, action > 14, timeout);
+    }
     // Counters are reset less often, so that they have shares to fold.
-    const bool removes = action <= (chosen->kind == object_kind::set ? 4U : 1U);
+    const bool removes = action <= (chosen->kind == object_kind::set ? 5U : 2U);
     return removes ? remove(from, *chosen, level, timeout) : add(from, *chosen, level, timeout);
+}
+
+net::task<> shards_ledger::demand(client from, std::uint32_t shard) {
+    object& made = create(object_kind::set);
+    while (from.machine->placed->space.shard_of(made.key) != shard) {
+        made.key += std::to_string(random_.below(10));
+        made.key.resize(made.key.size() < 40 ? made.key.size() : 20);
+    }
+    const std::chrono::seconds timeout(3);
+    const replication::consistency_level level = replication::consistency_level::majority.durable();
+    const bool is_written = co_await add(from, made, level, timeout);
+    const bool is_read = co_await check_read(from, made, true, timeout);
+    if (!is_written || !is_read) {
+        fail(fmt::format("node {} cannot {} shard {}, although a majority of its copies is open and linked",
+                         from.machine->options.id, is_written ? "read" : "write", shard));
+    }
+}
+
+shards_ledger::promise shards_ledger::promise_of(moment began, replication::consistency_level level,
+                                                 const replication::acknowledgements& found) {
+    return {began, now(), level.depends_on_members() || majority_ == 1, found.nodes};
 }
 
 net::task<bool> shards_ledger::add(client from, object& to, replication::consistency_level level,
@@ -82,10 +142,11 @@ net::task<bool> shards_ledger::add(client from, object& to, replication::consist
     placement::request_options options;
     if (to.kind == object_kind::lease) {
         options.lifetime = std::chrono::milliseconds(random_.between(100, 2'000));
-        added.may_be_gone = added.must_be_gone = true;
+        added.may_be_gone = added.must_expire = true;
     }
+    const moment began = now();
     replication::result<replication::acknowledgements> result;
-    if (to.kind == object_kind::counter) {
+    if (to.is_counter()) {
         const std::int64_t amount = std::int64_t{1} << (2 * index);
         result = co_await space.update(from.increment, to.key, amount, level, timeout);
     } else {
@@ -93,7 +154,9 @@ net::task<bool> shards_ledger::add(client from, object& to, replication::consist
         result = co_await space.update(from.add, to.key, element, level, timeout, options);
     }
     added.is_rejected = result.outcome == replication::outcome::rejected;
-    added.is_durable = result.is_ok();
+    if (result) {
+        added.added = promise_of(began, level, result.value);
+    }
     from.machine->node->note(fmt::format("item {} of {} in shard {}: {}", index, to.key,
                                          space.shard_of(to.key),
                                          result ? to_string(result.value) : result.reason));
@@ -110,12 +173,14 @@ net::task<bool> shards_ledger::lease(client from, replication::consistency_level
     const std::chrono::milliseconds pause(random_.below(500));
     co_await net::sleep_for(pause);
     item& only = made.items.front();
-    only.must_be_gone = false;
+    only.must_expire = false;
     placement::keyspace& space = from.machine->placed->space;
     // A renewal may be lost if only a node that is then removed has seen it.
     level = replication::consistency_level::majority.durable();
     const replication::result<bool> renewed = co_await space.persist<element_set>(made.key, level, timeout);
-    only.may_be_gone = !renewed || !renewed.value || space.options().factor == 1;
+    // So it may if those nodes are excluded, or lose their disks.
+    only.may_be_gone = !renewed || !renewed.value || space.options().factor == 1 ||
+                       from.machine->options.gc.pinned_bytes_max != 0;
     from.machine->node->note(fmt::format("{} is renewed: {}", made.key, !only.may_be_gone));
     co_return renewed.is_ok();
 }
@@ -123,7 +188,8 @@ net::task<bool> shards_ledger::lease(client from, replication::consistency_level
 net::task<bool> shards_ledger::remove(client from, object& target, replication::consistency_level level,
                                       net::nanoseconds timeout) {
     const std::vector<std::byte> argument = crdt::encode(std::uint64_t{removals_.size()});
-    const bool takes_all = target.kind == object_kind::counter || random_.below(3) == 0;
+    const moment began = now();
+    const bool takes_all = target.is_counter() || random_.below(3) == 0;
     const removal& made = removals_.emplace_back(removal{&target, takes_all});
     placement::keyspace& space = from.machine->placed->space;
     const auto result = co_await space.call_raw(from.remove, placement::operation_kind::shrink, target.key,
@@ -131,7 +197,9 @@ net::task<bool> shards_ledger::remove(client from, object& target, replication::
     if (result) {
         from.machine->node->note(fmt::format("the removal of {} from {} is durable", made.found, target.key));
         for (const std::size_t index : made.found) {
-            target.items.at(index).must_be_gone = true;
+            if (target.kind != object_kind::archive) {
+                target.items.at(index).removed = promise_of(began, level, result.value.acknowledged);
+            }
         }
     }
     co_return result.is_ok();
@@ -159,31 +227,128 @@ void shards_ledger::apply(removal& wanted, replication::object_store& objects) {
     }
 }
 
-// --- The judge.
+// --- Reads, listings, backups and restores.
 
-const replication::stored_object* shards_ledger::find(const replication::object_store& objects,
-                                                      const object& wanted) {
-    const replication::type_registry& types = objects.types();
-    return objects.find_object(wanted.kind == object_kind::counter ? types.at<stored_counter>()
-                                                                   : types.at<stored_set>(),
-                               wanted.key);
+net::task<bool> shards_ledger::check_read(client from, const object& wanted, bool is_majority,
+                                          net::nanoseconds timeout) {
+    using replication::consistency_level;
+    placement::keyspace& space = from.machine->placed->space;
+    const consistency_level level = is_majority ? consistency_level::majority : consistency_level::local;
+    const expectation expected{fmt::format("a read of node {}", from.machine->options.id),
+                               is_majority ? now() : 0};
+    replication::result<content> found;
+    if (wanted.is_counter()) {
+        const auto counter = co_await space.read<replication::counter>(wanted.key, level, timeout);
+        found = {counter, content_of(counter.value)};
+    } else {
+        const auto set = co_await space.read<element_set>(wanted.key, level, timeout);
+        found = {set, content_of(set.value)};
+    }
+    from.machine->node->note(fmt::format("reads {} in shard {}: {}", wanted.key, space.shard_of(wanted.key),
+                                         found ? fmt::format("{}", found.value) : found.reason));
+    if (found) {
+        judge(wanted, found.value, expected);
+    }
+    co_return found.is_ok();
 }
 
-shards_ledger::content shards_ledger::read(const replication::object_store& objects, const object& wanted) {
-    content found;
-    if (wanted.kind != object_kind::counter) {
-        for (const std::string& element : objects.read<stored_set>(wanted.key).value()) {
-            found[std::stoul(element)] = 1;
-        }
-        return found;
+net::task<bool> shards_ledger::list(client from) {
+    const expectation expected{"a listing", now()};
+    const replication::consistency_level level = replication::consistency_level::majority;
+    const std::chrono::milliseconds timeout(500);
+    const std::string prefix = "set:";
+    const auto page =
+        co_await from.machine->placed->space.list<element_set>(prefix, 0, 100'000, level, timeout);
+    if (!page) {
+        co_return false;
     }
-    const std::int64_t value = objects.read<stored_counter>(wanted.key).value().value();
-    for (std::size_t index = 0; index < wanted.items.size(); ++index) {
-        if (const std::int64_t digit = (value >> (2 * index)) & 3) {
+    for (const object& each : objects_) {
+        for (std::size_t index = 0; each.kind == object_kind::set && index < each.items.size(); ++index) {
+            if (std::ranges::count(page.value.keys, each.key) == 0 && must_have(each, index, expected)) {
+                fail(fmt::format("a listing of node {} lacks {}", from.machine->options.id, each.key));
+            }
+        }
+    }
+    co_return true;
+}
+
+net::task<bool> shards_ledger::back_up(client from) {
+    const moment began = now();
+    std::string error = co_await replication::failure_of(save_shards(*from.machine->running));
+    if (error.empty()) {
+        error = co_await replication::failure_of(check_backup(from, began));
+    }
+    from.machine->node->note("backup: " + (error.empty() ? "done" : error));
+    co_return error.empty();
+}
+
+net::task<> shards_ledger::check_backup(client from, moment began) {
+    using replication::detail::backup_item;
+    const net::file file = co_await net::file::open(shards_backup_path);
+    const std::uint64_t bytes = co_await file.size();
+    replication::detail::backup_reader in(file, bytes);
+    std::map<std::string, content, std::less<>> saved;
+    for (backup_item kind = backup_item::head; kind != backup_item::end;) {
+        kind = co_await in.next();
+        for (crdt::byte_reader objects(in.payload());
+             kind == backup_item::objects && objects.remaining() > 0;) {
+            const auto each = replication::detail::saved_object::read(objects);
+            saved[std::string(each.key)] = each.key.starts_with("set") || each.key.starts_with("lease")
+                                               ? content_of(crdt::decode<stored_set>(each.state).value())
+                                               : content_of(crdt::decode<stored_counter>(each.state).value());
+        }
+    }
+    for (const object& each : objects_) {
+        judge(each, saved[each.key], {fmt::format("a backup of node {}", from.machine->options.id), began});
+    }
+}
+
+net::task<bool> shards_ledger::restore(client from) {
+    const std::string error = co_await replication::failure_of(restore_archives(*from.machine->running));
+    from.machine->node->note("restore: " + (error.empty() ? "done" : error));
+    co_return error.empty();
+}
+
+// --- The judge.
+
+std::list<shards_ledger::loss>::iterator shards_ledger::add_loss(node_id node, bool is_checked) {
+    return losses_.insert(losses_.end(), {node, now(), is_checked});
+}
+
+void shards_ledger::fail(std::string reason) {
+    if (failure_.empty()) {
+        failure_ = std::move(reason);
+    }
+}
+
+shards_ledger::content shards_ledger::content_of(const element_set& set) {
+    content found;
+    for (const std::string& element : set) {
+        found[std::stoul(element)] = 1;
+    }
+    return found;
+}
+
+shards_ledger::content shards_ledger::content_of(const replication::counter& counter) {
+    content found;
+    for (std::size_t index = 0; index < 2 * items_per_object; ++index) {
+        if (const std::int64_t digit = (counter.value() >> (2 * index)) & 3) {
             found[index] = digit;
         }
     }
     return found;
+}
+
+const replication::stored_object* shards_ledger::find(const replication::object_store& objects,
+                                                      const object& wanted) {
+    const replication::type_registry& types = objects.types();
+    return objects.find_object(wanted.is_counter() ? types.at<stored_counter>() : types.at<stored_set>(),
+                               wanted.key);
+}
+
+shards_ledger::content shards_ledger::read(const replication::object_store& objects, const object& wanted) {
+    return wanted.is_counter() ? content_of(objects.read<stored_counter>(wanted.key).value())
+                               : content_of(objects.read<stored_set>(wanted.key).value());
 }
 
 std::string shards_ledger::find_unfinished(const std::vector<placement::keyspace*>& members) const {
@@ -216,34 +381,82 @@ std::string shards_ledger::find_unfinished(const std::vector<placement::keyspace
     return {};
 }
 
-std::string shards_ledger::judge(placement::keyspace& space) const {
-    for (const object& each : objects_) {
-        const replication::object_store* const objects = served_objects(space, each.key);
-        if (objects == nullptr) {
-            continue;
+bool shards_ledger::may_be_lost(const promise& given) const {
+    std::set<node_id> lost;
+    return std::ranges::any_of(losses_, [&](const loss& each) {
+        if (each.time < given.began) {
+            return false;
         }
-        content found = read(*objects, each);
-        for (std::size_t index = 0; index < each.items.size(); ++index) {
-            const item& promised = each.items[index];
-            const auto describe = [&](const char* fault) {
-                return fmt::format("item {} of {} in shard {} {}", index, each.key, space.shard_of(each.key),
-                                   fault);
-            };
-            if (found[index] == 0 && promised.is_durable && !promised.may_be_gone) {
-                return describe("is lost, although it was durable");
-            }
-            if (found[index] > 0 && promised.is_rejected) {
-                return describe("was rejected, but is applied");
-            }
-            if (found[index] > 0 && promised.must_be_gone) {
-                return describe("was removed, and has returned");
-            }
-            if (found[index] > 1) {
-                return describe("counts twice");
-            }
+        lost.insert(each.node);
+        return !given.is_majority || (lost.size() >= majority_ && !each.is_checked);
+    });
+}
+
+bool shards_ledger::is_kept(const object& in, std::size_t index) const {
+    const promise& given = *in.items[index].added;
+    return std::ranges::any_of(given.disks, [&](node_id node) {
+        if (std::ranges::any_of(
+                losses_, [&](const loss& each) { return each.node == node && each.time > given.began; })) {
+            return false;
+        }
+        if (const placed_machine& machine = *machines_.at(node); machine.running != nullptr) {
+            const placement::keyspace& space = machine.placed->space;
+            const replication::object_store* const objects = space.find_store(space.shard_of(in.key));
+            return objects != nullptr && read(*objects, in).contains(index);
+        }
+        const auto& seen = last_seen_.at(node);
+        return seen.contains(in.key) && seen.at(in.key).contains(index);
+    });
+}
+
+bool shards_ledger::must_have(const object& in, std::size_t index, const expectation& expected) const {
+    const item& each = in.items[index];
+    // A lease can look expired to a replica that its renewal has not reached yet.
+    const bool is_due =
+        each.added && (expected.is_final || (each.added->is_majority && each.added->made < expected.since &&
+                                             in.kind != object_kind::lease));
+    return is_due && !each.may_be_gone &&
+           (!may_be_lost(*each.added) || (in.kind != object_kind::lease && is_kept(in, index)));
+}
+
+void shards_ledger::judge(const object& wanted, content found, const expectation& expected) {
+    for (std::size_t index = 0; index < wanted.items.size(); ++index) {
+        const item& promised = wanted.items[index];
+        const auto report = [&](const char* fault) {
+            const std::uint32_t shard = machines_.begin()->second->layout.shards;
+            fail(fmt::format("in {}, item {} of {} in shard {} {}", expected.source, index, wanted.key,
+                             placement::shard_of(wanted.key, shard), fault));
+        };
+        const std::optional<promise>& removed = promised.removed;
+        if (found[index] == 0 && must_have(wanted, index, expected)) {
+            report("is missing, although it was confirmed");
+        } else if (found[index] > 0 && promised.is_rejected) {
+            report("was rejected, but is applied");
+        } else if (found[index] > 0 && removed && !may_be_lost(*removed) &&
+                   (expected.is_final || (removed->is_majority && removed->made < expected.since))) {
+            report("was removed, and has returned");
+        } else if (found[index] > 0 && promised.must_expire && expected.is_final) {
+            report("has expired, and has returned");
+        } else if (found[index] > 1) {
+            report("counts twice");
         }
     }
-    return {};
+}
+
+void shards_ledger::judge_copies(placement::keyspace& space, moment since) {
+    for (const object& each : objects_) {
+        if (const replication::object_store* const objects = served_objects(space, each.key)) {
+            judge(each, read(*objects, each), {"a copy that has started empty", since});
+        }
+    }
+}
+
+void shards_ledger::judge_end(placement::keyspace& space) {
+    for (const object& each : objects_) {
+        if (const replication::object_store* const objects = served_objects(space, each.key)) {
+            judge(each, read(*objects, each), {.source = "the end", .is_final = true});
+        }
+    }
 }
 
 } // namespace phoenix::simulation

@@ -1,7 +1,10 @@
-// Shards move between nodes with disks, while clients add, remove, count and set deadlines (shards_ledger.hpp). Nodes
-// join, leave, are removed while they are cut off, and return. One may be lost with its disk. Networks, disks and clocks
-// fail, and all machines lose power at once, preferably while a shard moves. The member list is Raft-managed, gossiped
-// or configured.
+// Shards move between nodes with disks, while clients write, read, list, back up and restore (shards_ledger.hpp). Nodes
+// join and leave. Two can be away at once, be removed meanwhile, and return with their disk or with an empty one. A node
+// can be removed for good, and return all the same. Networks, disks and clocks fail, and all machines lose power at once,
+// preferably while a shard moves. The member list is Raft-managed, gossiped or configured.
+//
+// Each answer must be right for its level, or an error. After the random faults, nodes keep coming and going; while a
+// majority of a shard's copies is open and linked, its requests must then succeed.
 //
 // In the end, the replicas must be equal, former copies must be freed, and removed and expired objects must be
 // collected. No durable write may be lost, nothing removed may return, and no increment may count twice. All of this
@@ -19,6 +22,7 @@
 #include <chrono>
 #include <deque>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -31,6 +35,7 @@ using namespace std::chrono_literals;
 constexpr net::nanoseconds shards_faulty_time = 12s;
 constexpr net::nanoseconds shards_healing_max = 60s;
 constexpr std::size_t shards_founders = 3;
+constexpr std::size_t shards_away_max = 2;
 
 enum class list_kind : std::uint8_t { raft, gossiped, configured };
 
@@ -38,18 +43,32 @@ enum class machine_stage : std::uint8_t {
     member,
     leaving,
     left,
-    away, ///< cut off, and to be removed for now
-    lost, ///< off for ever, and to be removed for good
+    away,   ///< cut off or switched off, until `returns_at`
+    lost,   ///< switched off, and to be removed for good
+    banned, ///< removed for good, and running with its old disk until `returns_at`
 };
 
 struct shard_machine : placed_machine {
     using placed_machine::placed_machine;
 
     [[nodiscard]] bool is_wanted() const noexcept {
-        return stage != machine_stage::left && stage != machine_stage::lost;
+        return stage != machine_stage::left && stage != machine_stage::lost && stage != machine_stage::banned;
     }
 
     machine_stage stage = machine_stage::member;
+    net::nanoseconds returns_at{0};
+    /// These three apply while the machine is away.
+    bool is_switched_off = false;
+    bool is_to_be_removed = false;
+    bool loses_disk = false;
+    /// The number of checked removals of a lost machine that were refused.
+    std::size_t refusals = 0;
+    /// The number of disks that the machine has lost, and the time at which it got the present one.
+    std::size_t volume = 0;
+    shards_ledger::moment emptied_at = 0;
+    /// The shards at which the machine's client must succeed.
+    std::vector<std::uint32_t> demands;
+    bool must_restore = false;
     /// True if a request has succeeded since the faults ended.
     bool has_recovered = false;
 };
@@ -60,29 +79,35 @@ public:
         : random_(options.seed, "shards scenario"), list_(options.seed % 2 == 1   ? list_kind::raft
                                                           : options.seed % 8 == 0 ? list_kind::configured
                                                                                   : list_kind::gossiped),
-          size_(random_.between(4, 6)), layout_{.name = "placed",
-                                                .shards = static_cast<std::uint32_t>(random_.between(1, 4)),
+          size_(random_.between(4, 7)), layout_{.name = "placed",
+                                                .shards = draw_shards(),
                                                 .factor = static_cast<std::uint32_t>(random_.between(1, 3))},
-          may_lose_disk_(layout_.factor > 1 && random_.below(3) == 0), has_short_logs_(random_.below(3) == 0),
-          ledger_(options.seed), world_(options.make_world(draw_plan(options.seed))) {
+          losses_left_(random_.below(4)), has_short_logs_(random_.below(3) == 0),
+          has_zones_(random_.below(3) == 0), has_memory_limit_(random_.below(4) == 0),
+          ledger_(options.seed, layout_.factor), world_(options.make_world(draw_plan(options.seed))) {
         while (machines_.size() < shards_founders) {
             add_machine();
         }
     }
 
     [[nodiscard]] net::sim::outcome run() {
-        while (world_.elapsed() < shards_faulty_time) {
-            world_.run_for(std::chrono::milliseconds(random_.between(100, 1'200)));
+        while (world_.elapsed() < shards_faulty_time && ledger_.failure().empty()) {
+            pass(std::chrono::milliseconds(random_.between(100, 1'000)));
             disturb();
         }
         world_.calm();
-        std::string wrong = converge();
-        if (wrong.empty()) {
-            black_out();
-            wrong = converge();
+        for (int left = 2; left > 0 && ledger_.failure().empty(); --left) {
+            disturb();
+            pass(std::chrono::milliseconds(random_.below(300)));
+            disturb();
+            demand_progress();
         }
+        is_healing_ = true;
+        converge();
+        black_out();
+        converge();
         std::ranges::for_each(machines_, [this](const shard_machine& each) { count_events(each); });
-        net::sim::outcome found = net::sim::conclude(world_, wrong);
+        net::sim::outcome found = net::sim::conclude(world_, ledger_.failure());
         found.about = fmt::format("{} nodes in a {} list, {} shards with factor {}", machines_.size(),
                                   list_ == list_kind::raft       ? "Raft-managed"
                                   : list_ == list_kind::gossiped ? "gossiped"
@@ -94,6 +119,14 @@ public:
     }
 
 private:
+    [[nodiscard]] std::uint32_t draw_shards() {
+        // With few shards, the clients meet each of them in the middle of each event.
+        const std::uint64_t kind = random_.below(16);
+        return static_cast<std::uint32_t>(kind == 0  ? 64
+                                          : kind < 3 ? random_.between(5, 24)
+                                                     : random_.between(1, 4));
+    }
+
     [[nodiscard]] net::sim::plan draw_plan(std::uint64_t seed) {
         // Fewer random faults than usual strike in a run, so that moves and collections get done between them.
         net::sim::plan plan = net::sim::plan::drawn_from(seed, shards_faulty_time);
@@ -121,12 +154,16 @@ private:
         configure(made.options);
         configure_members();
         made.on_start = [this, &made](net::scope& children) {
-            children.spawn(use(made, ledger_.connect(made)));
+            const shards_ledger::client client = ledger_.connect(made);
+            children.spawn(use(made, client));
+            children.spawn(keep_backups(made, client));
             children.spawn(administer(made));
         };
         made.on_end = [this, &made] {
             count_events(made);
+            ledger_.disconnect(made);
         };
+        made.emptied_at = ledger_.now();
         net::loop_options loop;
         loop.log.sink = nullptr;
         made.start_in(world_, loop);
@@ -146,9 +183,14 @@ private:
         // Repairs would hide bugs.
         options.repair = {.interval = {}, .scrub_interval = {}};
         options.updates_kept = 0;
-        options.zone = layout_.shards % 2 == 0 ? "zone-" + std::to_string(options.id % 3) : "";
+        options.zone = has_zones_ ? "zone-" + std::to_string(options.id % 3) : "";
         options.placement.moves_max = random_.between(1, 4);
         options.placement.load_timeout = std::chrono::milliseconds(random_.below(2'000));
+        if (has_memory_limit_) {
+            options.memory_max = 32UL << 20;
+            options.gc.pinned_bytes_max = 1024;
+            options.gc.absence_min = 500ms;
+        }
         if (has_short_logs_) {
             options.delta.frames.frame_bytes_max = 4096;
             options.store.key_bytes_max = options.delta.frames.key_bytes_max = 64;
@@ -179,53 +221,106 @@ private:
         }
     }
 
+    // --- Clients and operators.
+
     [[nodiscard]] net::task<> use(shard_machine& own, shards_ledger::client client) {
         using replication::consistency_level;
         while (!own.has_recovered) {
-            const std::chrono::milliseconds pause(random_.below(200));
+            const std::chrono::milliseconds pause(random_.below(150));
             co_await net::sleep_for(pause);
-            const bool is_calm = world_.is_calm();
-            const bool needs_majority = may_lose_disk_ || is_calm || random_.below(2) == 0;
+            if (own.stage == machine_stage::banned) {
+                continue;
+            }
+            for (; !own.demands.empty(); own.demands.pop_back()) {
+                co_await ledger_.demand(client, own.demands.back());
+            }
+            const bool is_healing = is_healing_;
             const consistency_level level =
-                (needs_majority ? consistency_level::majority : consistency_level::local).durable();
+                (is_healing || random_.below(3) != 0 ? consistency_level::majority : consistency_level::local)
+                    .durable();
             const std::chrono::milliseconds timeout(random_.between(50, 500));
-            const bool is_durable = co_await ledger_.request(client, level, timeout);
-            durable_requests_ += is_durable ? 1 : 0;
-            own.has_recovered = is_calm && is_durable;
+            const bool is_done = co_await ledger_.request(client, level, timeout);
+            durable_requests_ += is_done ? 1 : 0;
+            own.has_recovered = is_healing && is_done;
+        }
+    }
+
+    [[nodiscard]] net::task<> keep_backups(shard_machine& own, shards_ledger::client client) {
+        while (!is_healing_ && own.stage != machine_stage::banned) {
+            co_await net::sleep_for(50ms);
+            const std::uint64_t action = random_.below(40 + 2 * layout_.shards);
+            if (std::exchange(own.must_restore, false)) {
+                const bool is_done = co_await ledger_.restore(client);
+                ++tallies_[is_done ? "restores" : "refused_restores"];
+            } else if (action == 0) {
+                const bool is_done = co_await ledger_.back_up(client);
+                ++tallies_[is_done ? "backups" : "refused_backups"];
+            } else if (action == 1) {
+                const bool is_done = co_await ledger_.list(client);
+                ++tallies_[is_done ? "listings" : "refused_listings"];
+            }
         }
     }
 
     /// Makes this node leave when it is told to, and removes the nodes that are away or lost.
     [[nodiscard]] net::task<> administer(shard_machine& own) {
-        replication::member_service* const members = own.running->members();
         for (;;) {
             co_await net::sleep_for(250ms);
             if (own.stage == machine_stage::leaving) {
-                const replication::result<std::uint64_t> left = co_await members->leave(2s);
-                own.node->note(left ? "has left" : "has not left: " + left.reason);
-                if (left) {
-                    ++tallies_["leaves"];
-                    own.stage = machine_stage::left;
-                    world_.lose_power(*own.node);
-                } else if (left.outcome == replication::outcome::rejected) {
-                    own.stage = machine_stage::member;
-                }
+                co_await leave(own);
             }
             for (std::size_t index = 0; own.stage == machine_stage::member && index < machines_.size();
                  ++index) {
-                const machine_stage stage = machines_[index].stage;
-                if (stage != machine_stage::away && stage != machine_stage::lost) {
-                    continue;
-                }
-                const node_id node = machines_[index].options.id;
-                const auto kind = stage == machine_stage::lost ? replication::departure::for_good
-                                                               : replication::departure::for_now;
-                if (members == nullptr) {
-                    own.running->remove_member(node, kind);
-                } else {
-                    [[maybe_unused]] const auto removed = co_await members->remove(node, kind, 1s);
+                shard_machine& other = machines_[index];
+                if (other.stage == machine_stage::away && other.is_to_be_removed) {
+                    [[maybe_unused]] const auto removed =
+                        co_await remove(own, other, replication::departure::for_now);
+                } else if (other.stage == machine_stage::lost) {
+                    co_await remove_for_good(own, other);
                 }
             }
+        }
+    }
+
+    [[nodiscard]] net::task<> leave(shard_machine& own) {
+        const replication::result<std::uint64_t> left = co_await own.running->members()->leave(2s);
+        own.node->note(left ? "has left" : "has not left: " + left.reason);
+        if (left) {
+            ++tallies_["leaves"];
+            own.stage = machine_stage::left;
+            world_.lose_power(*own.node);
+        } else if (left.outcome == replication::outcome::rejected) {
+            own.stage = machine_stage::member;
+        }
+    }
+
+    [[nodiscard]] static net::task<replication::result<>>
+    remove(shard_machine& own, const shard_machine& other, replication::departure kind) {
+        replication::result<> removed;
+        if (replication::member_service* const members = own.running->members()) {
+            removed = co_await members->remove(other.options.id, kind, 1s);
+        } else {
+            removed = co_await own.running->remove_member(other.options.id, kind, 1s);
+        }
+        own.node->note(fmt::format("removes node {} ({}): {} {}", other.options.id, static_cast<int>(kind),
+                                   removed ? "done" : "not done", removed.reason));
+        co_return removed;
+    }
+
+    /// An operator accepts a loss only after several refusals.
+    [[nodiscard]] net::task<> remove_for_good(shard_machine& own, shard_machine& other) {
+        using replication::departure;
+        const bool is_checked = other.refusals < 8;
+        const auto loss = ledger_.add_loss(other.options.id, is_checked);
+        const departure kind = is_checked ? departure::for_good : departure::with_loss;
+        const replication::result<> removed = co_await remove(own, other, kind);
+        if (removed.outcome == replication::outcome::rejected) {
+            ledger_.cancel_loss(loss);
+            ++other.refusals;
+        } else if (removed && other.stage == machine_stage::lost) {
+            ++tallies_[is_checked ? "checked_removals" : "accepted_losses"];
+            other.stage = machine_stage::banned;
+            other.returns_at = world_.elapsed() + std::chrono::milliseconds(random_.between(2'000, 5'000));
         }
     }
 
@@ -250,38 +345,56 @@ private:
         return static_cast<std::size_t>(std::ranges::count(machines_, stage, &shard_machine::stage));
     }
 
-    /// A Raft-managed list must exist first, since it can be founded only with all members.
-    [[nodiscard]] bool can_lose(const shard_machine& own) const {
-        return may_lose_disk_ && count(machine_stage::lost) == 0 && own.options.id > shards_founders &&
+    /// A Raft-managed list must exist first, since it can be founded only with all members. Without one, a founder must
+    /// keep its disk: the nodes name only the founders and their predecessors, and could all be new.
+    [[nodiscard]] bool can_lose_disk(const shard_machine& own) const {
+        return losses_left_ > 0 && own.options.id > (list_ == list_kind::raft ? shards_founders : 1) &&
                own.running != nullptr &&
                (list_ != list_kind::raft || own.running->members()->status().number != 0);
     }
 
+    void pass(net::nanoseconds time) {
+        world_.run_for(time);
+        for (const shard_machine& each : machines_) {
+            if (each.running != nullptr && each.is_wanted()) {
+                ledger_.judge_copies(each.placed->space, each.emptied_at);
+            }
+        }
+    }
+
     void disturb() {
         shard_machine& chosen = machines_[random_.below(machines_.size())];
-        const bool can_go = chosen.stage == machine_stage::member && count(machine_stage::member) > 2;
-        const std::uint64_t event = random_.below(12);
+        const bool is_member = chosen.stage == machine_stage::member;
+        const bool can_go = is_member && count(machine_stage::member) > 2;
+        const std::size_t gone = count(machine_stage::away) + count(machine_stage::lost);
+        const std::uint64_t event = random_.below(16);
         if (chosen.stage == machine_stage::left) {
             chosen.stage = machine_stage::member;
-        } else if (event < 3 && machines_.size() < size_) {
+        } else if (event < 5 && machines_.size() < size_) {
             add_machine();
         } else if (event < 6 && can_go && list_ == list_kind::raft && chosen.options.id != 1) {
             chosen.stage = machine_stage::leaving;
-        } else if (event < 9 && can_go && count(machine_stage::away) == 0) {
-            send_away(chosen);
-        } else if (event < 10 && can_go && can_lose(chosen)) {
-            ++tallies_["lost_disks"];
+        } else if (event < 11 && is_member && gone < shards_away_max) {
+            send_away(chosen, can_go);
+        } else if (event < 12 && can_go && gone < shards_away_max && can_lose_disk(chosen)) {
+            --losses_left_;
             chosen.stage = machine_stage::lost;
+            chosen.refusals = 0;
             world_.lose_power(*chosen.node);
             configure_members();
-        } else if (event >= 10) {
-            event == 10 ? world_.stop(*chosen.node) : world_.lose_power(*chosen.node);
+        } else if (event < 14 && is_member && can_lose_disk(chosen)) {
+            --losses_left_;
+            replace_disk(chosen);
+        } else if (event == 14) {
+            std::ranges::for_each(machines_, [](shard_machine& each) { each.must_restore = true; });
+        } else if (is_member) {
+            random_.below(2) == 0 ? world_.stop(*chosen.node) : world_.lose_power(*chosen.node);
             world_.run_for(100ms);
         }
         attend();
-        if (random_.below(6) == 0) {
+        if (random_.below(8) == 0) {
             static_cast<void>(world_.run_until([this] { return is_moving(); }, 500ms));
-            world_.run_for(std::chrono::milliseconds(random_.below(200)));
+            pass(std::chrono::milliseconds(random_.below(200)));
             tallies_["blackouts_during_moves"] += is_moving() ? 1 : 0;
             black_out();
         }
@@ -294,14 +407,40 @@ private:
         });
     }
 
-    /// Isolates a node, whose clients go on.
-    void send_away(shard_machine& own) {
+    /// The clients of an isolated node go on.
+    void send_away(shard_machine& own, bool may_be_removed) {
+        own.loses_disk = random_.below(3) == 0 && can_lose_disk(own);
+        losses_left_ -= own.loses_disk ? 1 : 0;
         own.stage = machine_stage::away;
-        world_.isolate(*own.node);
-        world_.after(std::chrono::milliseconds(random_.between(1'500, 6'000)), [this, &own] {
-            own.stage = machine_stage::member;
+        own.returns_at = world_.elapsed() + std::chrono::milliseconds(random_.between(1'500, 6'000));
+        own.is_switched_off = random_.below(2) == 0;
+        own.is_to_be_removed = may_be_removed && list_ != list_kind::configured && random_.below(2) == 0;
+        own.is_switched_off ? world_.lose_power(*own.node) : world_.isolate(*own.node);
+        tallies_["two_away"] += count(machine_stage::away) > 1 ? 1 : 0;
+    }
+
+    void replace_disk(shard_machine& own) {
+        ++tallies_["lost_disks"];
+        world_.lose_power(*own.node);
+        world_.run_for(10ms);
+        // The disk of a banned node was given up at its removal.
+        if (own.stage != machine_stage::banned) {
+            static_cast<void>(ledger_.add_loss(own.options.id, false));
+        }
+        own.options.directory = "/volume" + std::to_string(++own.volume);
+        own.emptied_at = ledger_.now();
+    }
+
+    void bring_back(shard_machine& own) {
+        if (own.stage == machine_stage::banned || own.loses_disk) {
+            replace_disk(own);
+        }
+        if (own.stage == machine_stage::away && !own.is_switched_off) {
             world_.rejoin(*own.node);
-        });
+        }
+        own.stage = machine_stage::member;
+        own.is_switched_off = own.loses_disk = false;
+        configure_members();
     }
 
     void black_out() {
@@ -314,11 +453,17 @@ private:
 
     /// Does an operator's work: starts the nodes that are down, and restarts some that need it.
     void attend() {
-        for (const shard_machine& each : machines_) {
+        for (shard_machine& each : machines_) {
+            if ((each.stage == machine_stage::away || each.stage == machine_stage::banned) &&
+                each.returns_at <= world_.elapsed()) {
+                bring_back(each);
+            }
             if (each.running != nullptr && needs_restart(each) && random_.below(2) == 0) {
                 world_.kill(*each.node);
             }
-            if (each.is_wanted()) {
+            // A configured list lacks a banned node, which therefore cannot run.
+            if (each.stage == machine_stage::banned ? list_ != list_kind::configured
+                                                    : each.is_wanted() && !each.is_switched_off) {
                 world_.start(*each.node);
             }
         }
@@ -332,30 +477,74 @@ private:
 
     // --- The judge.
 
-    /// Waits until all work is done. Returns an error, or an empty string.
-    [[nodiscard]] std::string converge() {
+    /// Lets the links come up, and then demands success at some shards of which most copies are open.
+    void demand_progress() {
+        pass(3s);
+        std::vector<shard_machine*> present;
+        for (shard_machine& each : machines_) {
+            if (each.stage == machine_stage::member && each.running != nullptr &&
+                !each.running->is_loading() && !needs_restart(each)) {
+                present.push_back(&each);
+            }
+        }
+        // Without a majority of the cluster, a node refuses writes once the absent members pin too much memory.
+        if (present.empty() || (has_memory_limit_ && 2 * present.size() <= machines_.size())) {
+            return;
+        }
+        for (int left = 4; left > 0; --left) {
+            const auto shard = static_cast<std::uint32_t>(random_.below(layout_.shards));
+            if (has_open_majority(present, shard)) {
+                present[random_.below(present.size())]->demands.push_back(shard);
+                ++tallies_[present.size() < machines_.size() ? "demands_during_outages" : "demands"];
+            }
+        }
+        const auto is_served = [](const shard_machine* each) {
+            return each->demands.empty();
+        };
+        if (!world_.run_until([&] { return std::ranges::all_of(present, is_served); }, 30s)) {
+            ledger_.fail("a request does not end");
+        }
+    }
+
+    [[nodiscard]] bool has_open_majority(const std::vector<shard_machine*>& present,
+                                         std::uint32_t shard) const {
+        std::set<node_id> copies;
+        std::size_t open = 0;
+        for (const shard_machine* const each : present) {
+            const placement::shard_status status = each->placed->space.status(shard);
+            if (status.role == placement::shard_role::holding) {
+                ++open;
+                copies.insert(status.replicas.begin(), status.replicas.end());
+                copies.insert(status.missing.begin(), status.missing.end());
+            }
+        }
+        return 2 * open > std::max<std::size_t>(copies.size(), layout_.factor);
+    }
+
+    /// Waits until all work is done, and judges the copies.
+    void converge() {
         const net::nanoseconds deadline = world_.elapsed() + shards_healing_max;
         std::string wrong = "not judged yet";
-        while (!wrong.empty() && world_.elapsed() < deadline) {
+        while (!wrong.empty() && world_.elapsed() < deadline && ledger_.failure().empty()) {
             attend();
-            world_.run_for(250ms);
+            pass(250ms);
             if (const std::string before = std::exchange(wrong, find_unfinished()); wrong != before) {
                 world_.note(wrong.empty() ? "all shards have settled" : wrong);
             }
         }
+        ledger_.fail(wrong);
         for (const shard_machine& each : machines_) {
-            if (wrong.empty() && each.is_wanted()) {
-                wrong = ledger_.judge(each.placed->space);
+            if (ledger_.failure().empty() && each.is_wanted()) {
+                ledger_.judge_end(each.placed->space);
             }
+            note_copies(each);
         }
-        std::ranges::for_each(machines_, [this](const shard_machine& each) { note_copies(each); });
-        return wrong;
     }
 
     [[nodiscard]] std::string find_unfinished() const {
         std::vector<placement::keyspace*> members;
         for (const shard_machine& each : machines_) {
-            if (!each.is_wanted()) {
+            if (each.stage == machine_stage::left) {
                 continue;
             }
             const std::string node = "node " + std::to_string(each.options.id);
@@ -376,11 +565,10 @@ private:
     void note_copies(const shard_machine& own) const {
         for (std::uint32_t shard = 0; own.running != nullptr && shard < layout_.shards; ++shard) {
             const placement::shard_status status = own.placed->space.status(shard);
-            own.node->note(
-                fmt::format("shard {}: role {}, replicas {}, {} objects, collection waits for node {}", shard,
-                            static_cast<int>(status.role),
-                            std::vector<std::uint64_t>(status.replicas.begin(), status.replicas.end()),
-                            status.objects, std::uint64_t{status.gc.blocked_by}));
+            own.node->note(fmt::format("shard {}: role {}, replicas {}, holders {}, missing {}, {} objects, "
+                                       "collection waits for node {}",
+                                       shard, static_cast<int>(status.role), status.replicas, status.holders,
+                                       status.missing, status.objects, std::uint64_t{status.gc.blocked_by}));
         }
     }
 
@@ -388,9 +576,12 @@ private:
     const list_kind list_;
     const std::size_t size_;
     const placement::space_options layout_;
-    /// If true, all requests wait for a majority.
-    const bool may_lose_disk_;
+    std::uint64_t losses_left_;
     const bool has_short_logs_;
+    const bool has_zones_;
+    const bool has_memory_limit_;
+    /// True once nodes no longer go away.
+    bool is_healing_ = false;
     shards_ledger ledger_;
     std::uint64_t durable_requests_ = 0;
     std::map<std::string, std::uint64_t> tallies_;

@@ -203,8 +203,9 @@ void add_placement_flags(CLI::App& app, peer_options& made) {
                 "The number of peers that store each placed key", whole_number{1, 64})
         ->needs(prefix)
         ->capture_default_str();
-    app.add_flag("--placed-cache", made.placed.layout.is_cache,
-                 "Placed keys are a cache: a shard whose copies cannot be reached starts empty, instead of failing")
+    app.add_flag(
+           "--placed-cache", made.placed.layout.is_cache,
+           "Placed keys are a cache: a shard whose copies cannot be reached starts empty, instead of failing")
         ->needs(prefix);
     app.add_option("--zone", made.zone,
                    "This peer's rack or data centre. The copies of a placed key go to different zones");
