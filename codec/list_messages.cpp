@@ -64,6 +64,9 @@ std::uint32_t checksum_of(const raft_member_list& list) noexcept {
         const flat_list_row row = flatten(each);
         sum = crc32c(std::as_bytes(std::span(&row, 1)), sum);
         sum = crc32c(std::as_bytes(std::span(each.address)), sum);
+        if (each.ban != 0) {
+            sum = crc32c(std::as_bytes(std::span(&each.ban, 1)), sum);
+        }
     }
     return sum;
 }
@@ -73,18 +76,25 @@ frame encode(const raft_member_list& message, const limits& bounds) {
     check_list_rows("raft_member_list.rows", message.rows, bounds);
     std::vector<flat_list_row> flat;
     lists_writer<std::byte> addresses;
+    std::vector<std::uint64_t> bans;
     for (const list_row& each : message.rows) {
         flat.push_back(flatten(each));
         addresses.add_text(each.address);
+        if (each.ban != 0) {
+            bans.resize(message.rows.size());
+            bans[flat.size() - 1] = each.ban;
+        }
     }
     message_builder out(raft_member_list::kind, bounds,
-                        (sizeof(flat_list_row) + 4) * flat.size() + addresses.values.size());
+                        (sizeof(flat_list_row) + 4) * flat.size() + addresses.values.size() +
+                            8 * bans.size());
     const auto flat_rows = out.rows<wire::ListRow>(flat);
     const auto flat_ends = out.column(addresses.ends);
     const auto flat_addresses = out.text(text(addresses.values));
+    const auto flat_bans = out.column(bans);
     return out.finish(wire::CreateRaftMemberList(out.flat(), message.cluster_id, message.group,
                                                  message.number, flat_rows, flat_ends, flat_addresses,
-                                                 message.checksum));
+                                                 message.checksum, flat_bans));
 }
 
 raft_member_list raft_member_list::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -93,9 +103,14 @@ raft_member_list raft_member_list::read(std::span<const std::byte> payload, cons
     require_at_most("raft_member_list.rows", bounds.peers_max, found.size());
     const auto addresses = read_lists("raft_member_list.address_ends", found.size(), flat.address_ends(),
                                       std::as_bytes(std::span<const char>(text(flat.addresses()))));
+    const auto bans = column("raft_member_list.bans", flat.bans());
+    if (!bans.empty()) {
+        require_rows("raft_member_list.bans", found.size(), bans.size());
+    }
     raft_member_list message{flat.cluster_id(), flat.group(), flat.number(), {}, flat.checksum()};
     for (std::size_t row = 0; row < found.size(); ++row) {
         message.rows.push_back(expand(found[row], text(addresses[row])));
+        message.rows.back().ban = bans.empty() ? 0 : bans[row];
     }
     check_list_rows("raft_member_list.rows", message.rows, bounds);
     return message;
@@ -117,9 +132,9 @@ frame encode(const list_request& message, const limits& bounds) {
     message_builder out(list_request::kind, bounds, message.row.address.size());
     const flat_list_row row = flatten(message.row);
     const auto address = out.text(message.row.address);
-    return out.finish(wire::CreateListRequest(out.flat(), message.cluster_id, row.node, row.revision,
-                                              row.listing, row.flags, address, message.is_relayed,
-                                              message.row.disks));
+    return out.finish(wire::CreateListRequest(
+        out.flat(), message.cluster_id, row.node, row.revision, row.listing, row.flags, address,
+        message.is_relayed, message.row.disks, message.row.ban, message.row.checked_members));
 }
 
 list_request list_request::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -127,6 +142,8 @@ list_request list_request::read(std::span<const std::byte> payload, const limits
     const flat_list_row row{flat.node(), flat.revision(), flat.listing(), flat.flags()};
     list_request message{flat.cluster_id(), expand(row, text(flat.address())), flat.is_relayed()};
     message.row.disks = flat.disks();
+    message.row.ban = flat.ban();
+    message.row.checked_members = flat.checked_members();
     check_list_rows("list_request.node", {&message.row, 1}, bounds);
     return message;
 }

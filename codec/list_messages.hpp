@@ -33,6 +33,10 @@ struct list_row {
     /// Only in the request of a leaving node with `keeps_data`: a hash of the other members with that flag, at the time
     /// of its handover.
     std::uint64_t disks = 0;
+    /// As in codec::member. It stays when the node joins again with other data.
+    std::uint64_t ban = 0;
+    /// Only in a request to remove another node: a hash of the members for which the removal was checked.
+    std::uint64_t checked_members = 0;
 
     [[nodiscard]] bool is_member() const noexcept { return listing % 2 == 0; }
 

@@ -28,6 +28,11 @@ struct flat_member {
     std::uint32_t flags;
 };
 
+struct flat_ban {
+    std::uint64_t first_incarnation;
+    std::uint64_t ban;
+};
+
 constexpr std::uint32_t dismissed_flag = 1;
 constexpr std::uint32_t named_flag = 2;
 
@@ -86,6 +91,7 @@ frame encode(const members& message, const limits& bounds) {
     std::vector<vector_entry> uncovered;
     std::vector<std::uint32_t> exclusions;
     std::vector<member_zone> zones;
+    std::vector<flat_ban> bans;
     for (const member& each : message.rows) {
         flat.push_back({each.node, each.incarnation, each.listing, each.object_bytes_max,
                         each.frame_bytes_max, each.entries_max, each.key_bytes_max,
@@ -98,6 +104,10 @@ frame encode(const members& message, const limits& bounds) {
         if (each.zone != member_zone()) {
             zones.resize(message.rows.size());
             zones[flat.size() - 1] = each.zone;
+        }
+        if (each.first_incarnation != 0 || each.ban != 0) {
+            bans.resize(message.rows.size());
+            bans[flat.size() - 1] = {each.first_incarnation, each.ban};
         }
         types.add(each.types);
         skipped.add(each.skipped);
@@ -115,8 +125,8 @@ frame encode(const members& message, const limits& bounds) {
                         (sizeof(flat_member) + 8) * flat.size() +
                             8 * (types.values.size() + skipped.values.size()) +
                             sizeof(vector_entry) * uncovered.size() + 4 * exclusions.size() +
-                            sizeof(member_zone) * zones.size() + 4 * marks.ends.size() +
-                            8 * marks.values.size() + formats.size_in_bytes());
+                            sizeof(member_zone) * zones.size() + sizeof(flat_ban) * bans.size() +
+                            4 * marks.ends.size() + 8 * marks.values.size() + formats.size_in_bytes());
     const auto flat_rows = out.rows<wire::Member>(flat);
     const auto flat_type_ends = out.column(types.ends);
     const auto flat_types = out.column(types.values);
@@ -131,9 +141,10 @@ frame encode(const members& message, const limits& bounds) {
     const auto versions = out.column(formats.versions);
     const auto stages = out.column(formats.stages);
     const auto flat_zones = out.rows<wire::MemberZone>(zones);
+    const auto flat_bans = out.rows<wire::MemberBan>(bans);
     return out.finish(wire::CreateMembers(
         out.flat(), flat_rows, flat_type_ends, flat_types, flat_skipped_ends, flat_skipped, flat_uncovered,
-        flat_exclusions, mark_ends, flat_marks, texts, text_ends, versions, stages, flat_zones));
+        flat_exclusions, mark_ends, flat_marks, texts, text_ends, versions, stages, flat_zones, flat_bans));
 }
 
 members members::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -157,6 +168,10 @@ members members::read(std::span<const std::byte> payload, const limits& bounds) 
     if (!zones.empty()) {
         require_rows("members.zones", found.size(), zones.size());
     }
+    const auto bans = detail::rows<flat_ban>("members.bans", flat.bans());
+    if (!bans.empty()) {
+        require_rows("members.bans", found.size(), bans.size());
+    }
     members message;
     message.formats = read_formats(flat);
     message.rows.reserve(found.size());
@@ -178,6 +193,10 @@ members members::read(std::span<const std::byte> payload, const limits& bounds) 
         made.is_dismissed = (each.flags & dismissed_flag) != 0;
         made.is_named = (each.flags & named_flag) != 0;
         made.zone = zones.empty() ? member_zone() : zones[row];
+        if (!bans.empty()) {
+            made.first_incarnation = bans[row].first_incarnation;
+            made.ban = bans[row].ban;
+        }
         made.exclusion = exclusions.empty() ? 0 : exclusions[row];
         require_at_most("members.exclusions", member::exclusion_max, made.exclusion);
     }

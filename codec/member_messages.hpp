@@ -59,6 +59,14 @@ struct member {
     std::vector<std::uint64_t> marks = {};
     /// Outlasts a restart, unlike types and limits, so that shards stay in place.
     member_zone zone = {};
+    /// The incarnation in which the node's data began: its first one after the directory was last empty. 0 if unknown.
+    std::uint64_t first_incarnation = 0;
+    /// The node was removed for good, and is refused with data that began in this incarnation or earlier. 0 for none.
+    std::uint64_t ban = 0;
+
+    [[nodiscard]] bool bans(std::uint64_t first) const noexcept { return ban != 0 && first <= ban; }
+
+    [[nodiscard]] bool is_banned() const noexcept { return bans(first_incarnation); }
 
     friend bool operator==(const member&, const member&) = default;
 };

@@ -152,7 +152,8 @@ frame encode(const welcome& message, const limits& bounds) {
         flat_ends, flat_fingerprints, message.entries_max, message.key_bytes_max, message.object_bytes_max,
         type_ids, message.compressions, message.compression_window_bytes, terms.flags, written, shared,
         terms.shared.object_bytes_max, terms.shared.frame_bytes_max, terms.shared.entries_max,
-        terms.shared.key_bytes_max, texts, text_ends, versions, stages));
+        terms.shared.key_bytes_max, texts, text_ends, versions, stages, terms.first_incarnation,
+        terms.receiver_ban));
 }
 
 welcome welcome::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -185,7 +186,9 @@ welcome welcome::read(std::span<const std::byte> payload, const limits& bounds) 
                                 .object_bytes_max = flat.shared_object_bytes_max(),
                                 .frame_bytes_max = flat.shared_frame_bytes_max(),
                                 .entries_max = flat.shared_entries_max(),
-                                .key_bytes_max = flat.shared_key_bytes_max()}};
+                                .key_bytes_max = flat.shared_key_bytes_max()},
+                     .first_incarnation = flat.first_incarnation(),
+                     .receiver_ban = flat.receiver_ban()};
     message.formats = read_formats(flat);
     message.types.reserve(types.fingerprints.size());
     for (std::size_t i = 0; i < types.fingerprints.size(); ++i) {

@@ -126,6 +126,9 @@ struct admission_terms {
     std::vector<std::uint64_t> written_types = {};
     /// The capabilities that the sender shares with all of its members.
     capabilities shared = {};
+    /// The member::first_incarnation of the sender, and the member::ban that it knows for the receiver.
+    std::uint64_t first_incarnation = 0;
+    std::uint64_t receiver_ban = 0;
 
     [[nodiscard]] bool has(std::uint32_t flag) const noexcept { return (flags & flag) != 0; }
 

@@ -21,6 +21,8 @@ namespace {
         return "not_member";
     case unready_reason::stopping:
         return "stopping";
+    case unready_reason::banned:
+        return "banned";
     }
     return "unknown";
 }
@@ -59,6 +61,9 @@ readiness readiness_probe::check() {
     }
     if (status.phase == codec::node_phase::stopping) {
         found.reasons.push_back(unready_reason::stopping);
+    }
+    if (node_.is_banned()) {
+        found.reasons.push_back(unready_reason::banned);
     }
     return found;
 }

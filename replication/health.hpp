@@ -34,6 +34,7 @@ enum class unready_reason : std::uint8_t {
     fenced,           ///< see node::is_fenced()
     not_member,       ///< the node is leaving the Raft-managed member list, or is not in it
     stopping,
+    banned, ///< see node::is_banned()
 };
 
 struct readiness {

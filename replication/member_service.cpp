@@ -89,6 +89,8 @@ public:
     list_exchange exchange;
     /// Null unless this node can vote.
     std::unique_ptr<detail::list_keeper> keeper;
+    /// Set while this node is leaving.
+    std::shared_ptr<const departure_plan> leaving;
 
 private:
     void changed();
@@ -124,6 +126,9 @@ void member_service::parts::changed() {
     // Without a disk, run() is not involved. A stopping node can then still join, and hand over its only copy.
     if (options.directory.empty() && exchange.latest().number > exchange.current().number) {
         exchange.use(exchange.latest());
+    }
+    if (!exchange.is_leaving()) {
+        leaving.reset();
     }
     saving_due_.set();
     keeping_due_.set();
@@ -323,6 +328,9 @@ net::task<result<std::uint64_t>> member_service::until_joined(net::nanoseconds t
     const auto has_joined = [&with = *parts_]() -> std::optional<result<std::uint64_t>> {
         const codec::raft_member_list& list = with.exchange.current();
         const node_id self = with.exchange.self();
+        if (result<> allowed = with.exchange.host().expect_no_ban(); !allowed) {
+            return allowed;
+        }
         if (with.exchange.is_leaving()) {
             return result<>::rejected(errc::stopping,
                                       "this node was told to leave: restart it to join again");
@@ -345,10 +353,18 @@ net::task<result<std::uint64_t>> member_service::until_joined(net::nanoseconds t
 net::task<result<std::uint64_t>> member_service::leave(net::nanoseconds timeout) {
     list_exchange& lists = parts_->exchange;
     const net::monotonic_time deadline = net::later(parts_->loop.now(), timeout);
+    if (result<> allowed = lists.host().expect_no_ban(); !allowed) {
+        co_return allowed;
+    }
     if (!lists.is_leaving() && has_other_voter(lists.current(), lists.self())) {
+        const auto plan = std::make_shared<const departure_plan>(departure_plan{lists.self()});
+        const result<std::uint64_t> checked = co_await lists.host().check_departure(plan, deadline);
+        if (!checked) {
+            co_return checked;
+        }
         std::string obstacle;
         if (parts_->options.before_leaving) {
-            obstacle = co_await parts_->options.before_leaving(timeout);
+            obstacle = co_await parts_->options.before_leaving(deadline - parts_->loop.now());
         }
         if (obstacle.empty()) {
             obstacle = co_await parts_->groups.give_up_votes(deadline - parts_->loop.now());
@@ -357,6 +373,7 @@ net::task<result<std::uint64_t>> member_service::leave(net::nanoseconds timeout)
             co_return result<>::rejected(errc::unavailable, std::move(obstacle));
         }
         lists.leave();
+        parts_->leaving = plan;
     }
     const parts::condition has_left = [&]() -> std::optional<result<std::uint64_t>> {
         if (!lists.is_leaving()) {
@@ -376,35 +393,57 @@ net::task<result<std::uint64_t>> member_service::leave(net::nanoseconds timeout)
 }
 
 net::task<result<std::uint64_t>> member_service::remove(node_id node, departure kind,
-                                                        net::nanoseconds timeout) {
+                                                        net::nanoseconds timeout, removal_mode mode) {
     const list_exchange& lists = parts_->exchange;
-    const std::string name = fmt::format("node {}", node);
     if (node == lists.self() || lists.list_at(node)) {
         co_return result<>::rejected(errc::invalid_request,
-                                     name + " is running, and would join again: let it leave, or stop it");
+                                     fmt::format("node {} is running: let it leave, or stop it", node));
     }
     const codec::list_row* const present = find_row(lists.current(), node);
     if (present == nullptr) {
-        co_return result<>::rejected(errc::invalid_request, lists.current().number == 0
-                                                                ? "this node has no member list"
-                                                                : "expected the id of a member, but " + name +
-                                                                      " has never been one");
+        co_return result<>::rejected(
+            errc::invalid_request,
+            lists.current().number == 0
+                ? "this node has no member list"
+                : fmt::format("expected the id of a member, but node {} has never been one", node));
+    }
+    if (!present->is_member() && kind == departure::for_now) {
+        co_return result<std::uint64_t>::ok(lists.current().number);
     }
     const codec::list_row removed = removing_row(*present, kind);
-    // A higher listing shows that the node was removed, and has joined again since.
-    const parts::condition is_removed = [&]() -> std::optional<result<std::uint64_t>> {
-        // A recovered list may lack the row. `wanted` is called only after this check.
-        const codec::list_row* const now = find_row(lists.current(), node);
-        if (now == nullptr ||
-            std::pair(now->listing, now->is_dismissed) >= std::pair(removed.listing, removed.is_dismissed)) {
-            return result<std::uint64_t>::ok(lists.current().number);
+    const net::monotonic_time deadline = net::later(parts_->loop.now(), timeout);
+    const auto plan = std::make_shared<const departure_plan>(departure_plan{node, kind, mode});
+    for (;;) {
+        const std::uint64_t checked_members = hash_members(lists.current());
+        const result<std::uint64_t> checked = co_await lists.host().check_departure(plan, deadline);
+        if (!checked) {
+            co_return checked;
         }
-        return std::nullopt;
-    };
-    const std::function<codec::list_row()> wanted = [&] {
-        return removing_row(*find_row(lists.current(), node), kind);
-    };
-    co_return co_await parts_->wait(is_removed, timeout, wanted);
+        const std::uint64_t ban = removed.is_dismissed ? checked.value : 0;
+        const parts::condition is_removed = [&]() -> std::optional<result<std::uint64_t>> {
+            // A recovered list may lack the row. `wanted` is called only after this check. A higher listing shows that
+            // the node was removed, and has joined again since.
+            const codec::list_row* const now = find_row(lists.current(), node);
+            if (now == nullptr || (now->ban >= ban && std::pair(now->listing, now->is_dismissed) >=
+                                                          std::pair(removed.listing, removed.is_dismissed))) {
+                return result<std::uint64_t>(checked, lists.current().number);
+            }
+            if (hash_members(lists.current()) != checked_members) {
+                return result<>::rejected(errc::conflict, "the members have changed since the check");
+            }
+            return std::nullopt;
+        };
+        const std::function<codec::list_row()> wanted = [&] {
+            codec::list_row row = removing_row(*find_row(lists.current(), node), kind);
+            row.ban = ban;
+            row.checked_members = checked_members;
+            return row;
+        };
+        result<std::uint64_t> made = co_await parts_->wait(is_removed, deadline - parts_->loop.now(), wanted);
+        if (made.error != errc::conflict) {
+            co_return made;
+        }
+    }
 }
 
 members_status member_service::status() const {

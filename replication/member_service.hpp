@@ -89,8 +89,8 @@ public:
     /// With `bootstrap_expect`, only waits for the list. node::bootstrap() includes this step.
     [[nodiscard]] net::task<result<std::uint64_t>> bootstrap(net::nanoseconds timeout = default_timeout);
 
-    /// Waits until the list contains this node with its present address. Rejected if the node has left, or if the list
-    /// is full. To wait for the data, too, use node::caught_up().
+    /// Waits until the list contains this node with its present address. Rejected if the node has left or is banned,
+    /// or if the list is full. To wait for the data, too, use node::caught_up().
     [[nodiscard]] net::task<result<std::uint64_t>> until_joined(net::nanoseconds timeout = default_timeout);
 
     /// Refuses further writes with errc::stopping, hands over this node's data, and takes the node off the list for
@@ -100,16 +100,27 @@ public:
     /// departure::for_now, and the reason has a warning. First of all, the node gives up its votes in the groups that
     /// follow the members (raft::group::follow_members); the call is rejected if that fails.
     ///
+    /// Before anything changes, a node with keyspaces asks the members whether its shards fit. It counts the other
+    /// departures that are under way. Rejected with errc::memory_full if a member would exceed its memory limit. Rejected
+    /// with errc::unavailable if a linked member does not answer in time, or, with a memory limit, if one is not linked.
+    ///
     /// Rejected if no other member can vote, even if the last one leaves during the call; the node then accepts writes
     /// again. If the outcome is unknown, the node still refuses writes and goes on leaving; call again to wait. A
     /// restarted node joins again.
     [[nodiscard]] net::task<result<std::uint64_t>> leave(net::nanoseconds timeout = default_timeout);
 
-    /// Takes an unreachable node off the list, so that the others no longer wait for it. If the node returns, it joins
-    /// again and hands over its changes. Rejected if `node` is the local node, is linked to the local node, or was
-    /// never a member.
+    /// Takes an unreachable node off the list, so that the others no longer wait for it. `kind` says whether it may
+    /// return; a node that was removed for now can be removed for good later. If data depends on the node, the outcome
+    /// `ok` has a reason that names it.
+    ///
+    /// The linked members are asked first, and a rejection changes nothing. The errors are:
+    /// - errc::invalid_request: `node` is the local node, is linked to a member that has answered, or was never a member;
+    ///   or departure::for_good may lose data. The reason names the shards.
+    /// - errc::memory_full: the node's shards would take a member over its memory limit.
+    /// - errc::unavailable: a linked member has not answered in time.
     [[nodiscard]] net::task<result<std::uint64_t>> remove(node_id node, departure kind = departure::for_now,
-                                                          net::nanoseconds timeout = default_timeout);
+                                                          net::nanoseconds timeout = default_timeout,
+                                                          removal_mode mode = removal_mode::checked);
 
     /// Makes this voter the only one, after a majority of the voters has been lost for good; see
     /// raft::group::recover(). The members stay the same, so remove() the lost ones afterwards.

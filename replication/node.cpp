@@ -333,8 +333,13 @@ bool node::repair_now(node_id peer) {
     return true;
 }
 
-bool node::remove_member(node_id node, departure kind) {
-    return impl_->remove_member(node, kind);
+net::task<result<>> node::remove_member(node_id node, departure kind, net::nanoseconds timeout,
+                                        removal_mode mode) {
+    return impl_->remove_member({node, kind, mode}, timeout);
+}
+
+bool node::is_banned() const noexcept {
+    return impl_->is_banned();
 }
 
 std::shared_ptr<presence_registry> node::rooms() noexcept {
@@ -370,7 +375,7 @@ void node::heal(node_id node) {
 }
 
 bool node::is_fenced() const noexcept {
-    return impl_->is_fenced();
+    return impl_->is_fenced() && !is_banned();
 }
 
 node_status node::status() const {

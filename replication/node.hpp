@@ -546,11 +546,19 @@ public:
     /// outlive the task.
     [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
 
-    /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the
-    /// node returns, it becomes a member again, and may have to reload its data. Returns false if the node is linked to
-    /// this node or to a peer, if it is unknown, if it was already removed with the same `options`, or if
-    /// node_options::members is set or the list is Raft-managed (member_service.hpp).
-    bool remove_member(node_id node, departure kind = departure::for_now);
+    /// Forgets a node that is down, so that the others no longer wait for it. This is member_service::remove() for
+    /// clusters without a Raft-managed list, and has the same checks and errors. In addition, a majority of the members
+    /// must answer (errc::unavailable), so that both sides of a partition cannot forget each other. The outcome is `ok`
+    /// or `rejected`. Also rejected if the node was already removed in this way. With node_options::members, only a node
+    /// that is no longer in that list can be forgotten, and only for good. This node must outlive the task.
+    [[nodiscard]] net::task<result<>>
+    remove_member(node_id node, departure kind = departure::for_now,
+                  net::nanoseconds timeout = member_service::default_timeout,
+                  removal_mode mode = removal_mode::checked);
+
+    /// True once this node has learned that it was removed for good. It then has no links to other nodes, and stays in
+    /// the phase `loading`. Changing an object throws errc::banned. To join again, restart it with an empty directory.
+    [[nodiscard]] bool is_banned() const noexcept;
 
     /// True if the heartbeats of a node are overdue (cluster/failure_detector.hpp). False if it was never linked.
     [[nodiscard]] bool is_suspected(node_id node) const noexcept;

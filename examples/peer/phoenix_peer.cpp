@@ -88,10 +88,6 @@ public:
 
     void heal(node_id node) override { node_.heal(node); }
 
-    bool remove_member(node_id node, replication::departure kind) override {
-        return node_.remove_member(node, kind);
-    }
-
     void repair_now() override { node_.repair_now(); }
 
     bool repair_now(node_id peer) override { return node_.repair_now(peer); }
@@ -109,6 +105,9 @@ public:
     [[nodiscard]] bool is_loading() const noexcept override { return !has_rejoined_ || node_.is_loading(); }
 
     [[nodiscard]] std::string describe_loading() const override {
+        if (node_.is_banned()) {
+            return "this peer was removed for good: restart it with an empty directory to join again";
+        }
         if (consensus_.is_outside_list()) {
             return "this peer is not in the member list: it has left, or has not joined yet";
         }

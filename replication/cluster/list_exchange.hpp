@@ -88,6 +88,8 @@ public:
 
     [[nodiscard]] node_id self() const noexcept { return self_; }
 
+    [[nodiscard]] member_host& host() const noexcept { return *node_; }
+
     [[nodiscard]] bool is_initial_member() const noexcept override { return self_ <= initial_members_; }
 
     /// True if this node is leaving, and waits for other members to take its data.

@@ -53,6 +53,14 @@ std::uint64_t hash_other_disks(const codec::raft_member_list& in, node_id node) 
     return crdt::bytes_hash(other_members_with_data(in, node));
 }
 
+std::uint64_t hash_members(const codec::raft_member_list& in) {
+    std::vector<std::uint64_t> words;
+    for (const codec::list_row& each : in.rows) {
+        words.insert(words.end(), {each.node, each.listing, each.is_dismissed ? 1U : 0U});
+    }
+    return crdt::bytes_hash(words) | 1U;
+}
+
 codec::list_row joining_row(const codec::raft_member_list& in, codec::list_row wanted) {
     const codec::list_row* const present = find_row(in, node_id(wanted.node));
     wanted.revision = present != nullptr ? present->revision + 1 : 1;
@@ -64,12 +72,15 @@ codec::list_row removing_row(const codec::list_row& present, departure kind) {
     return {.node = present.node,
             .revision = present.revision + 1,
             .listing = present.listing | 1,
-            .is_dismissed = kind == departure::for_good};
+            .is_dismissed = kind != departure::for_now};
 }
 
 bool is_applicable(const codec::raft_member_list& to, const codec::list_row& request) {
     if (!request.is_member() && request.keeps_data &&
         request.disks != hash_other_disks(to, node_id(request.node))) {
+        return false;
+    }
+    if (request.checked_members != 0 && request.checked_members != hash_members(to)) {
         return false;
     }
     const codec::list_row* const present = find_row(to, node_id(request.node));
@@ -80,9 +91,11 @@ bool is_applicable(const codec::raft_member_list& to, const codec::list_row& req
 
 void put_row(codec::raft_member_list& into, codec::list_row row) {
     row.keeps_data = row.keeps_data && row.is_member();
-    row.disks = 0;
+    row.disks = row.checked_members = 0;
+    row.ban = row.is_dismissed ? row.ban : 0;
     const auto index = std::ranges::lower_bound(into.rows, row.node, {}, &codec::list_row::node);
     if (index != into.rows.end() && index->node == row.node) {
+        row.ban = std::max(row.ban, index->ban);
         *index = std::move(row);
     } else {
         into.rows.insert(index, std::move(row));
@@ -94,8 +107,11 @@ codec::raft_member_list first_list(const membership& known) {
     codec::raft_member_list first;
     for (const auto& [node, row] : members.rows()) {
         if (row.listing % 2 != 0 || members.is_listed(node)) {
-            first.rows.push_back(
-                {.node = node, .revision = 1, .listing = row.listing, .is_dismissed = row.is_dismissed});
+            first.rows.push_back({.node = node,
+                                  .revision = 1,
+                                  .listing = row.listing,
+                                  .is_dismissed = row.is_dismissed,
+                                  .ban = row.ban});
         }
     }
     for (const node_id node : known.other_members()) {
@@ -124,10 +140,9 @@ bool is_member_address(const std::string& address) {
 
 void check_row(const codec::list_row& row) {
     const std::string action = fmt::format("reading the row of node {} in the member list: ", row.node);
-    if (std::max(row.revision, row.listing) > number_max) {
+    if (const std::uint64_t highest = std::max({row.revision, row.listing, row.ban}); highest > number_max) {
         throw_error(errc::protocol_violation,
-                    fmt::format("{}expected numbers of at most {}, found {}", action, number_max,
-                                std::max(row.revision, row.listing)));
+                    fmt::format("{}expected numbers of at most {}, found {}", action, number_max, highest));
     }
     if (!is_member_address(row.address) || (!row.is_member() && !row.address.empty())) {
         throw_error(errc::protocol_violation,

@@ -47,6 +47,9 @@ inline constexpr std::uint64_t list_lead_max = std::uint64_t{1} << 50;
 /// Returns the value of codec::list_row::disks for a node that leaves this list.
 [[nodiscard]] std::uint64_t hash_other_disks(const codec::raft_member_list& in, node_id node);
 
+/// Returns the value of codec::list_row::checked_members for this list. Never 0.
+[[nodiscard]] std::uint64_t hash_members(const codec::raft_member_list& in);
+
 /// Returns the request that adds a node, or updates its row: `wanted` with the next revision and a member's listing.
 [[nodiscard]] codec::list_row joining_row(const codec::raft_member_list& in, codec::list_row wanted);
 
@@ -54,10 +57,12 @@ inline constexpr std::uint64_t list_lead_max = std::uint64_t{1} << 50;
 [[nodiscard]] codec::list_row removing_row(const codec::list_row& present, departure kind);
 
 /// A removal with `keeps_data` is the request of a leaving node. It applies only if the other members with data on disk
-/// are the same as during its handover: the nodes that have taken the data may have left since.
+/// are the same as during its handover: the nodes that have taken the data may have left since. Likewise, the
+/// removal of another node applies only to the members for which it was checked. Otherwise, two removals could each
+/// rely on the copies of the node that the other one drops.
 [[nodiscard]] bool is_applicable(const codec::raft_member_list& to, const codec::list_row& request);
 
-/// Adds a row, or replaces the row of the same node.
+/// Adds a row, or replaces the row of the same node. A ban is never lowered.
 void put_row(codec::raft_member_list& into, codec::list_row row);
 
 /// Returns a list of the members and former members that a node knows. The list has no number and no addresses.

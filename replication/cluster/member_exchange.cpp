@@ -23,7 +23,7 @@ constexpr std::uint64_t listing_step_max = 1U << 16U;
 
 [[nodiscard]] std::size_t size_of(const codec::member& row) noexcept {
     return 8 + row.types.size() + row.skipped.size() + row.marks.size() + 3 * row.uncovered.size() +
-           (row.zone.incarnation != 0 ? 2 : 0);
+           (row.zone.incarnation != 0 ? 2 : 0) + (row.first_incarnation != 0 || row.ban != 0 ? 2 : 0);
 }
 
 /// Returns the limits that a row specifies. A limit of 0 is replaced by its default.
@@ -151,7 +151,9 @@ void member_exchange::receive(net::monotonic_time /*now*/, link_id link, const c
     link_state& from = links_.at(link);
     for (codec::member& each : message.rows) {
         if (check_incarnation_) {
-            check_incarnation_({from.node, from.incarnation}, {node_id(each.node), each.incarnation});
+            check_incarnation_(
+                {from.node, from.incarnation},
+                {node_id(each.node), std::max({each.incarnation, each.first_incarnation, each.ban})});
         }
         discount(from, each);
     }
@@ -309,8 +311,9 @@ void member_exchange::send_formats(link_id link, link_state& to, protocol_output
 void member_exchange::check() const noexcept {
     for (const auto& [id, link] : links_) {
         const auto row = members_.rows().find(link.node);
-        PHOENIX_ASSERT(members_.number() != 0 || row == members_.rows().end() || row->second.listing % 2 == 0,
-                       "a linked node is listed", link.node);
+        PHOENIX_ASSERT(members_.number() != 0 || row == members_.rows().end() ||
+                           row->second.listing % 2 == 0 || row->second.is_banned(),
+                       "a linked node is listed, unless its link is about to be closed", link.node);
     }
 }
 

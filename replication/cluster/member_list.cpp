@@ -42,6 +42,8 @@ void join(codec::member& known, const codec::member& row) {
     const codec::member_zone zone = std::max(known.zone, row.zone);
     const bool is_named = known.is_named || row.is_named;
     const std::uint32_t exclusion = std::max(known.exclusion, row.exclusion);
+    const std::uint64_t first_incarnation = std::max(known.first_incarnation, row.first_incarnation);
+    const std::uint64_t ban = std::max(known.ban, row.ban);
     if (row.incarnation > known.incarnation) {
         known = row;
     } else if (row.incarnation == known.incarnation) {
@@ -59,6 +61,8 @@ void join(codec::member& known, const codec::member& row) {
     known.is_named = is_named;
     known.zone = zone;
     known.exclusion = exclusion;
+    known.first_incarnation = first_incarnation;
+    known.ban = ban;
 }
 
 } // namespace
@@ -82,6 +86,10 @@ bool member_list::merge(const codec::member& row) {
     if (number_ != 0) {
         known.listing = is_new ? 0 : before.listing;
         known.is_dismissed = !is_new && before.is_dismissed;
+    } else if (row.node != self_ && known.is_banned()) {
+        // A node that had not heard of the ban may have listed this one again.
+        known.listing |= 1;
+        known.is_dismissed = true;
     }
     const bool has_changed = is_new || known != before;
     arrivals_ += is_new || known.incarnation != before.incarnation || known.listing != before.listing ||
@@ -129,6 +137,9 @@ void member_list::exclude(node_id node) {
 }
 
 void member_list::restore(node_id node) {
+    if (node != self_ && is_banned(node)) {
+        return;
+    }
     const auto found = rows_.find(node);
     if (found != rows_.end() && found->second.exclusion % 2 != 0) {
         ++found->second.exclusion;
@@ -157,6 +168,7 @@ void member_list::adopt(const codec::raft_member_list& list) {
         row.node = each.node;
         row.listing = each.listing;
         row.is_dismissed = each.is_dismissed;
+        row.ban = std::max(row.ban, each.ban);
         if (each.is_member()) {
             configured_.push_back(node_id(each.node));
         }
@@ -174,6 +186,11 @@ bool member_list::is_listed(node_id node) const noexcept {
     }
     const auto found = rows_.find(node);
     return found == rows_.end() || !is_removed_row(found->second);
+}
+
+bool member_list::is_banned(node_id node) const noexcept {
+    const auto found = rows_.find(node);
+    return found != rows_.end() && found->second.is_banned();
 }
 
 bool member_list::is_awaited(node_id node) const {

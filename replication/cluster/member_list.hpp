@@ -60,7 +60,7 @@ public:
     /// Lets expiry and garbage collection go on without a member (shard/gc/absence_monitor.hpp).
     void exclude(node_id node);
 
-    /// Undoes remove_member() and exclude().
+    /// Undoes remove_member() and exclude(), unless the node is another one, and is banned.
     void restore(node_id node);
 
     /// Replaces the members by those of a Raft-managed list, which need not contain the local node.
@@ -73,6 +73,9 @@ public:
     [[nodiscard]] node_id self() const noexcept { return self_; }
 
     [[nodiscard]] bool is_listed(node_id node) const noexcept;
+
+    /// True if the node was removed for good, and is not known to have started with new data since.
+    [[nodiscard]] bool is_banned(node_id node) const noexcept;
 
     /// The ids of the excluded members, ascending. Exclusions count only while the other members are a majority.
     [[nodiscard]] const std::vector<node_id>& excluded() const { return derived().excluded; }

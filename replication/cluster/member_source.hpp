@@ -10,10 +10,12 @@
 #pragma once
 
 #include <phoenix/codec/list_messages.hpp>
+#include <phoenix/replication/cluster/departure_rules.hpp>
 #include <phoenix/replication/core/batch_vector.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -60,7 +62,17 @@ public:
     /// Undoes refuse_writes(), unless the node is stopping or was fenced.
     virtual void accept_writes() noexcept = 0;
 
+    /// True if a later process has this node's id, or if the node is banned.
     [[nodiscard]] virtual bool is_fenced() const noexcept = 0;
+
+    /// Rejects with errc::banned if this node was removed for good.
+    [[nodiscard]] virtual result<> expect_no_ban() const = 0;
+
+    /// Checks a departure with the linked members, and changes nothing. The outcome is `ok` or `rejected`, as described
+    /// in member_service.hpp. For a removal, the value is the codec::member::ban that keeps the node out, and the reason
+    /// may have a warning. Other checks count the departure for as long as the caller keeps `plan`.
+    [[nodiscard]] virtual net::task<result<std::uint64_t>>
+    check_departure(std::shared_ptr<const departure_plan> plan, net::monotonic_time deadline) = 0;
 
     /// Like the functions of the same names in `protocol`, for all protocols of the node.
     virtual void set_leaving(leaving_step step) = 0;

@@ -53,6 +53,7 @@ constexpr replication_error_row replication_errors[] = {
     {errc::incomplete, "the data is incomplete"},
     {errc::interrupted, "the operation was interrupted"},
     {errc::memory_full, "the memory limit is reached", std::errc::not_enough_memory},
+    {errc::banned, "this node was removed for good"},
     {errc::members_absent, "absent members pin too much memory"},
     {errc::provisional_time, "the cluster time is provisional"},
     {errc::invalid_token, "invalid token", std::errc::invalid_argument},

@@ -48,6 +48,7 @@ enum class errc : int {
     overloaded,     ///< too many calls, writes or commands are waiting
     handler_failed, ///< the handler of a call has thrown an exception, or has returned an error of its own
     memory_full, ///< the objects exceed their share of the memory limit, so writes that may add data are refused
+    banned,      ///< this node was removed for good, and stays out until it starts with an empty directory
 };
 
 [[nodiscard]] const std::error_category& category() noexcept;

@@ -63,6 +63,8 @@ struct link_peer {
     [[nodiscard]] bool is_client() const noexcept { return replica.node == codec::client_node; }
 };
 
+struct inventory;
+struct inventory_query;
 struct node_status;
 struct transfer_status;
 
@@ -206,6 +208,9 @@ public:
     /// For a protocol that hosts shards: appends the tasks that fetch them in node::request_full_sync().
     virtual void add_full_syncs(node_id /*peer*/,
                                 std::vector<net::task<result<transfer_status>>>& /*syncs*/) const {}
+
+    /// For a protocol that hosts shards: describes its keyspaces before a node is taken off the member list.
+    virtual void add_inventory(const inventory_query& /*query*/, inventory& /*found*/) const {}
 
     /// Called by node::status() and node::brief_status().
     virtual void add_status(node_status& /*status*/) const {}

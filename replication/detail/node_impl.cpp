@@ -196,6 +196,10 @@ net::task<> node_impl::run() {
     if (shard_.has_disk()) {
         co_await net::shielded(recover(), stop_requested_);
     }
+    // The data of a separated directory belongs to a new cluster, in which an earlier ban means nothing.
+    if (list_.rows().at(self().node).first_incarnation == 0 || (stamp_.is_copy() && stamp_.separated())) {
+        members_.merge({.node = self().node, .first_incarnation = self().incarnation});
+    }
     if (!is_non_member_) {
         shard_.life().begin(loop_.now());
     }
@@ -281,7 +285,7 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
         net::later(self->loop_.now(), self->domains_.shard.life.handover_max);
     self->presence_->stop();
     const bool has_left = self->is_non_member_ && self->source_->has_handed_over();
-    if (!has_left) {
+    if (!has_left && !self->is_banned_) {
         co_await self->shard_.until_handed_over();
     }
     const net::monotonic_time deadline = net::later(self->loop_.now(), std::chrono::seconds(1));
@@ -324,6 +328,7 @@ void node_impl::tick() {
     };
     if (std::exchange(have_targets_changed_, false)) {
         mark_named_members();
+        enforce_bans();
     }
     if (log_) {
         log_->tick();
@@ -348,6 +353,9 @@ named_peers node_impl::expected_peers() const {
 }
 
 std::string node_impl::loading_obstacle() const {
+    if (is_banned_) {
+        return expect_no_ban().reason;
+    }
     for (const auto& [node, why] : mesh_.mismatches()) {
         if (has_weight(node)) {
             return fmt::format("its release is incompatible with that of node {}: {}", node, why);
@@ -499,6 +507,7 @@ void node_impl::session_up(session& added) {
         protocols_.link_up(loop_.now(), added);
         return;
     }
+    exchange_bans(added.peer());
     const bool waits = source_ != nullptr && (added.peer().features & codec::feature::raft_member_list) != 0;
     protocols_.link_up(loop_.now(), added, waits);
     try {
@@ -560,7 +569,7 @@ void node_impl::fenced(std::uint64_t highest) {
 }
 
 net::monotonic_time node_impl::renewal_due() const noexcept {
-    return !shard_.is_stopping() ? identity_.renewal_due() : net::no_deadline;
+    return !shard_.is_stopping() && !is_banned_ ? identity_.renewal_due() : net::no_deadline;
 }
 
 void node_impl::renew_if_due() {
@@ -654,6 +663,8 @@ codec::admission_terms node_impl::terms_for(node_id node, handshake::side side) 
     std::erase_if(terms.shared.types, [&](std::uint64_t id) { return members.find_without(id) != 0; });
 
     const auto row = members.rows().find(node);
+    terms.first_incarnation = members.rows().at(self().node).first_incarnation;
+    terms.receiver_ban = row != members.rows().end() ? row->second.ban : 0;
     const bool is_known = row != members.rows().end() && row->second.frame_bytes_max != 0;
     const bool is_member = members.is_listed(node) && (is_known || !members.configured().empty());
     const bool is_dialer = side == handshake::side::dialer;
@@ -691,16 +702,113 @@ namespace {
     return std::cmp_greater(2 * linked, voters.size() + 1);
 }
 
+[[nodiscard]] std::string describe_ban(node_id node) {
+    return fmt::format(
+        "node {} was removed for good, and stays out with its present data: restart it with an empty "
+        "directory to join again",
+        node);
+}
+
 } // namespace
 
-bool node_impl::remove_member(node_id node, departure kind) {
-    const ack_exchange& acks = shard_.progress();
-    const bool is_linked_elsewhere = std::ranges::any_of(acks.links(), [&](const auto& each) {
-        const known_peer* const peer = acks.peers().find(each.second.peer);
-        return peer != nullptr && peer->is_neighbour(node);
-    });
-    return !is_linked_elsewhere &&
-           members_.remove_member(node, acks.peers().find(node) != nullptr, kind == departure::for_good);
+result<> node_impl::expect_removable(const departure_plan& plan) const {
+    const auto refuse = [&](std::string_view why) {
+        return result<>::rejected(errc::invalid_request, fmt::format("node {} {}", plan.node, why));
+    };
+    const auto row = list_.rows().find(plan.node);
+    const bool is_for_now = plan.kind == departure::for_now;
+    if (list_.number() != 0) {
+        return refuse(
+            "cannot be forgotten, since the member list is Raft-managed: use PHOENIX.MEMBERS REMOVE "
+            "(member_service::remove)");
+    }
+    if (plan.node == self().node || mesh_.find(plan.node) != nullptr) {
+        return refuse("is running: stop it first");
+    }
+    if (!list_.configured().empty() && (list_.is_listed(plan.node) || is_for_now)) {
+        return refuse(
+            "cannot be forgotten in this way, since the members are configured: restart them without its "
+            "id, and then forget it for good");
+    }
+    // A node may appear in a peer's report before its row has arrived.
+    if (row == list_.rows().end() && shard_.progress().peers().find(plan.node) == nullptr) {
+        return refuse("has never been a member");
+    }
+    if (is_for_now ? !list_.is_listed(plan.node) : list_.is_banned(plan.node)) {
+        return refuse("is forgotten already");
+    }
+    return expect_no_ban();
+}
+
+net::task<result<>> node_impl::remove_member(departure_plan wanted, net::nanoseconds timeout) {
+    if (result<> allowed = expect_removable(wanted); !allowed) {
+        co_return allowed;
+    }
+    const auto plan = std::make_shared<const departure_plan>(wanted);
+    const net::monotonic_time deadline = net::later(loop_.now(), timeout);
+    const result<std::uint64_t> checked = co_await departures_.check(plan, deadline);
+    // The node may have returned meanwhile.
+    if (result<> allowed = checked ? expect_removable(wanted) : result<>(checked); !allowed) {
+        co_return allowed;
+    }
+    if (wanted.kind == departure::for_now) {
+        members_.remove_member(wanted.node, true);
+    } else {
+        members_.merge({.node = wanted.node, .ban = checked.value});
+    }
+    co_return result<>(checked);
+}
+
+result<> node_impl::expect_no_ban() const {
+    return is_banned_ ? result<>::rejected(errc::banned, describe_ban(self().node)) : result<>();
+}
+
+void node_impl::exchange_bans(const session_peer& peer) {
+    const node_id node = peer.replica.node;
+    const auto row = list_.rows().find(node);
+    const bool has_ban = row != list_.rows().end() && row->second.ban != 0;
+    // A banned peer's word does not count. If two sides have banned each other by force, both go on, apart.
+    if (has_ban && row->second.bans(peer.first_incarnation)) {
+        throw handshake_refused(close_reason::banned, describe_ban(node));
+    }
+    if (peer.receiver_ban != 0 && shard_.guard().is_valid_incarnation(peer.receiver_ban)) {
+        members_.merge({.node = self().node, .ban = peer.receiver_ban});
+    }
+    if (is_banned_ || list_.is_banned(self().node)) {
+        throw handshake_refused(close_reason::banned, describe_ban(self().node));
+    }
+    if (has_ban) {
+        members_.merge(
+            {.node = node, .first_incarnation = std::min(peer.first_incarnation, peer.replica.incarnation)});
+    }
+}
+
+void node_impl::enforce_bans() {
+    if (!is_banned_ && list_.is_banned(self().node) && !shard_.is_stopping()) {
+        const std::uint64_t ban = list_.rows().at(self().node).ban;
+        if (!has_past_ && is_alone() && shard_.guard().is_valid_incarnation(ban)) {
+            // This process began empty, and has met no node. Its data only seems older than the ban, as its clock is behind.
+            overtake(ban);
+            members_.merge({.node = self().node, .first_incarnation = self().incarnation});
+        } else {
+            is_banned_ = true;
+            shard_.suspend();
+            shard_.set_fenced(true);
+            shard_.objects().freeze(errc::banned);
+            presence_->set_fenced(true);
+            loop_.log(net::log_level::error, node_component, "banned", describe_ban(self().node),
+                      {{"node", self().node}});
+        }
+    }
+    for (session* const each : mesh_.all()) {
+        const session_peer& peer = each->peer();
+        const auto row = list_.rows().find(peer.replica.node);
+        if (row != list_.rows().end() && row->second.bans(peer.first_incarnation)) {
+            mesh_.close(*each, close_reason::banned, describe_ban(peer.replica.node));
+        } else if (is_banned_ && !peer.is_admin_client()) {
+            mesh_.close(*each, close_reason::banned, describe_ban(self().node));
+        }
+    }
 }
 
 void node_impl::mark_named_members() {
@@ -722,6 +830,7 @@ void node_impl::adopt(const codec::raft_member_list& list) {
     if (list.number != 0) {
         list_.adopt(list);
         members_changed();
+        enforce_bans(); // at once, since a banned node must not ask to join again
     }
     const bool was_non_member = std::exchange(is_non_member_, !list_.is_listed(self().node));
     if (was_non_member == is_non_member_ || shard_.is_stopping()) {
@@ -820,6 +929,7 @@ node_status node_impl::status(status_scope scope) const {
         now.memory.journal.used = log_->backlog_bytes();
         now.durability = log_->status();
     }
+    now.is_fenced = now.is_fenced && !is_banned_;
     now.cluster = cluster_;
     now.driver = loop_.driver_name();
     now.listens = mesh_.local_endpoints();

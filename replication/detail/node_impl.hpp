@@ -13,6 +13,7 @@
 #include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/core/pacing.hpp>
+#include <phoenix/replication/detail/departure_check.hpp>
 #include <phoenix/replication/detail/directory_stamp.hpp>
 #include <phoenix/replication/detail/rights_exchange.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
@@ -67,7 +68,9 @@ public:
 
     void add(service& added);
 
-    bool remove_member(node_id node, departure kind);
+    [[nodiscard]] net::task<result<>> remove_member(departure_plan wanted, net::nanoseconds timeout);
+
+    [[nodiscard]] bool is_banned() const noexcept { return is_banned_; }
 
     [[nodiscard]] net::task<result<>> until_durable();
 
@@ -194,7 +197,21 @@ private:
     /// Reacts to the claims of peers that contradict this node's identity.
     void check_fenced();
 
+    /// Rejects a removal that the present members forbid.
+    [[nodiscard]] result<> expect_removable(const departure_plan& plan) const;
+    /// Throws handshake_refused if the peer or this node is banned.
+    void exchange_bans(const session_peer& peer);
+    /// Closes the links of banned nodes. If this node is banned, it stops working.
+    void enforce_bans();
+
     // --- member_host
+    [[nodiscard]] result<> expect_no_ban() const override;
+
+    [[nodiscard]] net::task<result<std::uint64_t>> check_departure(std::shared_ptr<const departure_plan> plan,
+                                                                   net::monotonic_time deadline) override {
+        return departures_.check(std::move(plan), deadline);
+    }
+
     void adopt(const codec::raft_member_list& list) override;
     void open_link(link_id link) override;
     void close_link(link_id link, const std::string& why) override;
@@ -308,6 +325,8 @@ private:
     upgrade_coordinator upgrades_;
     /// True if the disk had members or changes of an earlier process.
     bool has_past_ = false;
+    departure_check departures_{
+        {loop_, shard_, placed_, protocols_, *rpc_.service(), memory_.limit, has_past_}};
     /// Null unless the member list is Raft-managed.
     member_source* source_ = nullptr;
     /// The links that `source_` has not opened yet.
@@ -318,6 +337,8 @@ private:
     bool is_non_member_ = false;
     bool have_targets_changed_ = false;
     bool is_running_ = false;
+    /// Never reset. A banned node is also fenced.
+    bool is_banned_ = false;
 };
 
 } // namespace phoenix::replication::detail

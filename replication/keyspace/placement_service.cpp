@@ -356,6 +356,12 @@ void placement_service::add_full_syncs(node_id peer,
     }
 }
 
+void placement_service::add_inventory(const inventory_query& query, inventory& found) const {
+    for (const auto& [id, space] : parts_->spaces) {
+        found.spaces.push_back(space.machine.take_inventory(query));
+    }
+}
+
 void placement_service::add_status(node_status& status) const {
     for (const auto& [id, space] : parts_->spaces) {
         status.keyspaces.push_back(space.machine.status());

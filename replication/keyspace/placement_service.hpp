@@ -49,6 +49,7 @@ private:
     [[nodiscard]] std::string leaving_obstacle() const override;
     void for_each_copy(const std::function<void(replication::detail::shard&)>& visit) const override;
     void add_full_syncs(node_id peer, std::vector<net::task<result<transfer_status>>>& syncs) const override;
+    void add_inventory(const inventory_query& query, inventory& found) const override;
     void add_status(node_status& status) const override;
     void write_metrics(telemetry::metric_writer& out) const override;
 

@@ -128,6 +128,11 @@ std::string placed_shards::find_unclaimed() const {
 
 // --- Copies with a host.
 
+shard* placed_shards::find(const shard_id& id) const noexcept {
+    const auto found = hosted_.find(id);
+    return found != hosted_.end() ? &found->second->data : nullptr;
+}
+
 bool placed_shards::is_handing_over() const noexcept {
     return std::ranges::any_of(hosted_, [](const auto& each) {
         return each.second->data.is_stopping() && !each.second->data.life().is_over();

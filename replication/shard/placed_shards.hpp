@@ -102,6 +102,9 @@ public:
 
     // --- Copies with a host.
 
+    /// Returns null if there is no such copy.
+    [[nodiscard]] shard* find(const shard_id& id) const noexcept;
+
     /// True while a copy of a stopping node waits for another copy to take its data.
     [[nodiscard]] bool is_handing_over() const noexcept;
 

@@ -44,6 +44,8 @@ std::string to_string(close_reason reason) {
         return "missing types or lower limits";
     case close_reason::incompatible:
         return "incompatible releases";
+    case close_reason::banned:
+        return "removed for good";
     }
     return "unknown reason";
 }

@@ -39,6 +39,7 @@ enum class close_reason : std::uint16_t {
     too_many_admin_clients, ///< the node has reached its limit on sessions with admin clients
     restrictive,  ///< one side lacks a type of the other's cluster, or would lower one of its limits
     incompatible, ///< the two sides have incompatible shapes or versions of some data
+    banned,       ///< one of the two nodes was removed for good, and still has its old data
 };
 
 /// Returns a short text; "unknown reason" for values that later releases have added.

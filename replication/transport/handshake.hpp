@@ -86,6 +86,9 @@ struct session_peer {
     std::uint32_t compression_window_bytes = 0;
     /// See link_peer::formats.
     std::vector<codec::data_format> formats = {};
+    /// As in the peer's codec::admission_terms.
+    std::uint64_t first_incarnation = 0;
+    std::uint64_t receiver_ban = 0;
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 };

@@ -95,6 +95,8 @@ public:
     /// sessions, returns the session with the latest process.
     [[nodiscard]] session* find(node_id node) const noexcept { return state_.sessions.find(node); }
 
+    [[nodiscard]] std::vector<session*> all() const { return state_.sessions.all(); }
+
     void close(session& which, close_reason reason, const std::string& text) {
         host_.close(which, reason, text);
     }

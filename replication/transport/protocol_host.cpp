@@ -297,6 +297,12 @@ void protocol_host::add_status(node_status& status) const {
     }
 }
 
+void protocol_host::add_inventory(const inventory_query& query, inventory& found) const {
+    for (const hosted& each : protocols_) {
+        each.self->add_inventory(query, found);
+    }
+}
+
 void protocol_host::set_leaving(leaving_step step) {
     for (const hosted& each : protocols_) {
         each.self->set_leaving(step);

@@ -90,6 +90,7 @@ public:
     void for_each_copy(const std::function<void(shard&)>& visit) const;
     void add_full_syncs(node_id peer, std::vector<net::task<result<transfer_status>>>& syncs) const;
     void add_status(node_status& status) const;
+    void add_inventory(const inventory_query& query, inventory& found) const;
 
     /// Returns the first protocol::leaving_obstacle() that is not empty, if any.
     [[nodiscard]] std::string leaving_obstacle() const;

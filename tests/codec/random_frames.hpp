@@ -565,6 +565,7 @@ inline members some(random_frames& from) {
             rows[node].exclusion = member::exclusion_max >> from.below(31);
             rows[node].marks = from.some_types();
             rows[node].zone = {rows[node].incarnation, node};
+            rows[node].first_incarnation = rows[node].incarnation;
         }
         for (std::uint64_t life = from.below(member::uncovered_max + 1); life > 0; --life) {
             rows[node].uncovered.push_back({{node, 100 - life}, from.number()});

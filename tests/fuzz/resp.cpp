@@ -61,8 +61,6 @@ struct no_cluster final : cluster {
 
     void heal(phoenix::node_id /*node*/) override {}
 
-    bool remove_member(phoenix::node_id /*node*/, replication::departure /*kind*/) override { return false; }
-
     [[nodiscard]] bool is_loading() const noexcept override { return false; }
 
     [[nodiscard]] std::size_t used_memory() override { return 0; }

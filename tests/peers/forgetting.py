@@ -157,6 +157,20 @@ def judge_return(given):
         expect(found == [None, "2"], f"expected only the increment that the deletion had not seen, found {found}")
         say("a peer that was forgotten hands over its writes, and brings no deleted key back")
 
+        def answer(client, *command):
+            return str(refusal(client, [command]) or "OK")
+
+        expect("is running" in answer(one, "PHOENIX.FORGET", 3), "expected a linked peer not to be forgotten")
+        expect("FOREVER, ACCEPT-LOSS or FORCE" in answer(one, "PHOENIX.FORGET", 3, "now"), "expected a syntax error")
+        for other in (1, 2):
+            away("PHOENIX.LINK", "DOWN", other)
+        expect("add FORCE" in answer(away, "PHOENIX.FORGET", 1), "expected a minority not to forget a peer")
+        within(10, lambda: answer(one, "PHOENIX.FORGET", 3, "FOREVER", "FORCE") == "OK", "the peer can be forgotten for good")
+        for other in (1, 2):
+            away("PHOENIX.LINK", "UP", other)
+        within(20, lambda: "removed for good" in answer(away, "GET", "hits"), "the peer learns that it stays out")
+        say("a peer that was forgotten for good stays out")
+
 
 def judge_limit(given):
     limit = 32 << 20

@@ -56,11 +56,6 @@ struct fake_cluster final : cluster {
 
     void heal(node_id node) override { cut_nodes.erase(node); }
 
-    bool remove_member(node_id node, replication::departure kind) override {
-        last_departure = kind;
-        return node != 2 && forgotten.insert(node).second;
-    }
-
     void repair_now() override { ++repairs; }
 
     bool repair_now(node_id peer) override { return peer == 2; }
@@ -87,9 +82,7 @@ struct fake_cluster final : cluster {
     replication::update_log no_updates{0};
     bool loads = false;
     std::size_t memory = 0;
-    replication::departure last_departure{};
     std::set<std::uint64_t> cut_nodes;
-    std::set<std::uint64_t> forgotten;
     std::set<std::string> dialled;
     std::uint64_t marks = 0;
     std::uint64_t repairs = 0;

@@ -390,17 +390,6 @@ BOOST_AUTO_TEST_CASE(phoenix_link_accepts_only_ids_of_known_peers) {
     BOOST_TEST(status.find("$12\r\nhidden_slots\r\n:0\r\n") != std::string::npos);
 }
 
-BOOST_AUTO_TEST_CASE(phoenix_forget_removes_a_node_from_the_members) {
-    bench run;
-    BOOST_TEST(run({"PHOENIX.FORGET", "3"}) == ok);
-    BOOST_TEST(run({"PHOENIX.FORGET", "3"}).starts_with("-ERR expected the id of a member that has left"));
-    BOOST_TEST((run.around.last_departure == replication::departure::for_now));
-    BOOST_TEST(run({"PHOENIX.FORGET", "4", "forever"}) == ok);
-    BOOST_TEST((run.around.last_departure == replication::departure::for_good));
-    BOOST_TEST(run({"PHOENIX.FORGET", "5", "now"}) == "-ERR syntax error\r\n");
-    BOOST_TEST(run({"PHOENIX.FORGET", "0"}) == "-ERR the id of a peer is at least 1\r\n");
-}
-
 BOOST_AUTO_TEST_CASE(phoenix_turns_reports_no_turns_without_a_measurement) {
     bench run;
     BOOST_TEST(run({"PHOENIX.TURNS", "stop"}).starts_with("*10\r\n$5\r\nturns\r\n:0\r\n"));

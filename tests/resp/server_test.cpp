@@ -45,10 +45,6 @@ public:
 
     void heal(node_id node) override { self_.heal(node); }
 
-    bool remove_member(node_id node, replication::departure kind) override {
-        return self_.remove_member(node, kind);
-    }
-
     void repair_now() override { self_.repair_now(); }
 
     bool repair_now(node_id peer) override { return self_.repair_now(peer); }

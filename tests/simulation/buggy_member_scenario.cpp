@@ -197,7 +197,10 @@ private:
                     co_await node->members()->remove(id, replication::departure::for_good, 1s);
                 world_.note("removing node " + std::to_string(id) + ": " + outcome.reason);
             } else if (!ledger_.sound.contains(id)) {
-                node->remove_member(id, replication::departure::for_good);
+                // The nodes that were made up may be a majority.
+                const auto outcome = co_await node->remove_member(id, replication::departure::for_good, 1s,
+                                                                  replication::removal_mode::forced);
+                world_.note("forgetting node " + std::to_string(id) + ": " + outcome.reason);
             }
         }
     }

@@ -2,12 +2,14 @@
 // networks, processes and clocks fail, a node joins late, and a node leaves for good.
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sim/world.hpp>
+#include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/causal/causal_service.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "causal_judge.hpp"
+#include "forgetter.hpp"
 #include "scenarios.hpp"
 
 #include <chrono>
@@ -40,6 +42,7 @@ struct causal_machine {
     replication::node_options options;
     net::sim::node* node = nullptr;
     causal_process* running = nullptr;
+    forgetter forgets = {};
 };
 
 [[nodiscard]] causal::causal_options draw_delivery(net::sim::random_source& random) {
@@ -117,7 +120,7 @@ private:
         causal_process own(history_, on->here(), self->options);
         self->running = &own;
         const replication::scope_exit guard([self] { self->running = nullptr; });
-        co_await own.peer.run();
+        co_await net::when_any(own.peer.run(), self->forgets.run(on, &own.peer));
     }
 
     [[nodiscard]] causal_machine& any_machine() { return machines_[random_.below(machines_.size())]; }
@@ -196,7 +199,7 @@ private:
         const net::nanoseconds deadline = world_.elapsed() + causal_healing_max;
         std::string wrong;
         do {
-            for (const causal_machine& each : machines_) {
+            for (causal_machine& each : machines_) {
                 maintain(each);
             }
             world_.run_for(100ms);
@@ -206,14 +209,14 @@ private:
     }
 
     /// Does an operator's work.
-    void maintain(const causal_machine& each) {
+    void maintain(causal_machine& each) {
         if (&each == leaver_) {
             return;
         }
         if (each.running != nullptr && each.running->peer.is_fenced()) {
             world_.kill(*each.node); // it started with a clock that was behind
         } else if (each.running != nullptr && leaver_ != nullptr) {
-            each.running->peer.remove_member(leaver_->options.id);
+            each.forgets.request(leaver_->options.id);
         }
         world_.start(*each.node);
     }

@@ -13,6 +13,7 @@
 #include <phoenix/replication/result.hpp>
 
 #include "cluster_run.hpp"
+#include "forgetter.hpp"
 #include "ledger.hpp"
 #include "scenarios.hpp"
 
@@ -42,6 +43,7 @@ struct machine {
     net::event* stop_wanted = nullptr;
     bool is_away = false;
     bool has_left = false;
+    forgetter forgets = {};
 };
 
 /// The entries that each summary stands for. The checks need them, since a summary also covers batches that were lost.
@@ -191,6 +193,7 @@ private:
                                                          machine* own) {
         children.spawn(own->peer->run());
         children.spawn(all->write(*own));
+        children.spawn(own->forgets.run(own->runs_on, own->peer));
         if (all->requests_full_syncs_) {
             children.spawn(all->request_full_syncs(*own));
         }
@@ -337,11 +340,7 @@ private:
         const auto asked =
             std::ranges::find_if(machines_, [](const machine& each) { return !each.is_away && each.peer; });
         if (asked != machines_.end()) {
-            run_inside(*asked, [&at = *asked, id = gone.index + 1, kind] {
-                if (at.peer->remove_member(node_id(id), kind)) {
-                    at.runs_on->note("forgets node " + std::to_string(id));
-                }
-            });
+            asked->forgets.request(node_id(gone.index + 1), kind);
         }
     }
 

@@ -6,6 +6,7 @@
 // the processes that ended with it since it was last on a majority of replicas, are always at least a majority.
 #include <phoenix/net/sim/random.hpp>
 
+#include "forgetter.hpp"
 #include "placed_machine.hpp"
 #include "scenarios.hpp"
 
@@ -114,6 +115,9 @@ private:
             made.options.placement.load_timeout = 1h;
             made.options.life.loading.links_max = made.options.life.loading.links_max_beside_open = 1h;
         }
+        made.on_start = [this, &made](net::scope& children) {
+            children.spawn(forgetters_[made.options.id].run(made.node, made.running));
+        };
         made.on_end = [this, &made] {
             count_crash(made);
         };
@@ -150,7 +154,7 @@ private:
         }
         // This succeeds only for a node that is down or cut off. The member lists then differ.
         if (const placed_machine& by = any_machine(); by.running != nullptr && random_.below(4) == 0) {
-            by.running->remove_member(any_machine().options.id);
+            forgetters_[by.options.id].request(any_machine().options.id);
         }
         if (placed_machine& chosen = any_machine(); has_orderly_stops && &chosen != leaver_) {
             random_.below(50) == 0 ? world_.stop(*chosen.node) : world_.start(*chosen.node);
@@ -271,7 +275,7 @@ private:
         if (each.running != nullptr && each.running->is_fenced()) {
             world_.kill(*each.node); // it started with a clock that was behind
         } else if (each.running != nullptr && leaver_ != nullptr) {
-            each.running->remove_member(leaver_->options.id);
+            forgetters_[each.options.id].request(leaver_->options.id);
         }
         world_.start(*each.node);
     }
@@ -321,6 +325,7 @@ private:
     std::string violation_;
     bool is_calm_ = false;
     std::deque<placed_machine> machines_;
+    std::map<node_id, forgetter> forgetters_;
     const placed_machine* leaver_ = nullptr;
     net::sim::world world_;
 };

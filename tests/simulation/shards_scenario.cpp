@@ -218,10 +218,10 @@ private:
                     continue;
                 }
                 const node_id node = machines_[index].options.id;
-                const auto kind = stage == machine_stage::lost ? replication::departure::for_good
+                const auto kind = stage == machine_stage::lost ? replication::departure::with_loss
                                                                : replication::departure::for_now;
                 if (members == nullptr) {
-                    own.running->remove_member(node, kind);
+                    [[maybe_unused]] const auto removed = co_await own.running->remove_member(node, kind, 1s);
                 } else {
                     [[maybe_unused]] const auto removed = co_await members->remove(node, kind, 1s);
                 }

@@ -398,19 +398,10 @@ node_id peer_argument(std::string_view text) {
 }
 
 void run_phoenix_forget(call& c) {
-    const node_id node = peer_argument(c[1]);
-    if (c.count() > 3 || (c.count() == 3 && !c.is(2, "FOREVER"))) {
-        refuse_syntax();
+    if (c.client.runs_block) {
+        refuse("ERR PHOENIX.FORGET is not allowed inside MULTI");
     }
-    using enum replication::departure;
-    if (!c.owner.peers().remove_member(node, c.count() == 3 ? for_good : for_now)) {
-        refuse(fmt::format(
-            "ERR expected the id of a member that has left the cluster, found {}. It must be known, linked "
-            "to no peer, and not forgotten yet. If the members are listed with --member, restart the peers "
-            "without this id instead. With an agreed list, use PHOENIX.MEMBERS REMOVE",
-            node));
-    }
-    c.reply.ok();
+    c.then.what = outcome::kind::agree;
 }
 
 void run_phoenix_members(call& c) {

@@ -71,7 +71,6 @@ public:
 
     virtual void cut(node_id node) = 0;
     virtual void heal(node_id node) = 0;
-    virtual bool remove_member(node_id node, replication::departure kind) = 0;
     virtual void repair_now() = 0;
     virtual bool repair_now(node_id peer) = 0;
     virtual bool dial(const std::string& address) = 0;

@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 
@@ -36,6 +37,43 @@ void reply_members(const replication::members_status& now, const replication::gc
     number("pinned_bytes", gc.pinned_bytes);
 }
 
+struct removal_arguments {
+    node_id node = 0;
+    replication::departure kind = replication::departure::for_now;
+    replication::removal_mode mode = replication::removal_mode::checked;
+};
+
+/// Parses `id [FOREVER|ACCEPT-LOSS] [FORCE]`, with the options in any order.
+[[nodiscard]] removal_arguments parse_removal(std::span<const std::string_view> words) {
+    removal_arguments parsed{peer_argument(words.front())};
+    for (const std::string_view word : words.subspan(1)) {
+        if (equals_nocase(word, "forever")) {
+            parsed.kind = std::max(parsed.kind, replication::departure::for_good);
+        } else if (equals_nocase(word, "accept-loss")) {
+            parsed.kind = replication::departure::with_loss;
+        } else if (equals_nocase(word, "force")) {
+            parsed.mode = replication::removal_mode::forced;
+        } else {
+            refuse("ERR expected FOREVER, ACCEPT-LOSS or FORCE after the id");
+        }
+    }
+    return parsed;
+}
+
+/// Answers OK, followed by the warning if the change has one.
+void reply_change(const replication::result<>& found, reply_writer& reply) {
+    if (found.outcome == replication::outcome::unknown) {
+        refuse("UNKNOWN the change may still be made: " + found.reason);
+    }
+    if (!found.is_ok()) {
+        refuse("ERR " + found.reason);
+    }
+    if (found.reason.empty()) {
+        return reply.ok();
+    }
+    reply.bulk("OK, but " + found.reason);
+}
+
 [[nodiscard]] net::task<replication::result<std::uint64_t>>
 change_members(replication::member_service& members, std::span<const std::string_view> request) {
     const auto is = [&](std::string_view name, std::size_t words) {
@@ -50,13 +88,13 @@ change_members(replication::member_service& members, std::span<const std::string
     if (is("recover", 2)) {
         return members.recover();
     }
-    if (is("remove", 3)) {
-        return members.remove(peer_argument(request[2]));
+    if (request.size() > 2 && equals_nocase(request[1], "remove")) {
+        const removal_arguments parsed = parse_removal(request.subspan(2));
+        return members.remove(parsed.node, parsed.kind, replication::member_service::default_timeout,
+                              parsed.mode);
     }
-    if (is("remove", 4) && equals_nocase(request[3], "forever")) {
-        return members.remove(peer_argument(request[2]), replication::departure::for_good);
-    }
-    refuse("ERR expected PHOENIX.MEMBERS LIST, FOUND, LEAVE, REMOVE id [FOREVER] or RECOVER");
+    refuse("ERR expected PHOENIX.MEMBERS LIST, FOUND, LEAVE, RECOVER, or REMOVE id [FOREVER|ACCEPT-LOSS] "
+           "[FORCE]");
 }
 
 /// A peer is stopped after it has left, so the group of the consensus keys must not need its vote.
@@ -90,13 +128,15 @@ net::task<> answer_members(replication::member_service* members, const replicati
         co_await refuse_if_voter(keys);
     }
     const replication::result<std::uint64_t> found = co_await change_members(*members, request);
-    if (found.outcome == replication::outcome::unknown) {
-        refuse("UNKNOWN the change may still be made: " + found.reason);
-    }
-    if (!found.is_ok()) {
-        refuse("ERR " + found.reason);
-    }
-    reply.ok();
+    reply_change(found, reply);
+}
+
+net::task<> answer_forget(replication::node* local, std::span<const std::string_view> request,
+                          reply_writer& reply) {
+    const removal_arguments parsed = parse_removal(request.subspan(1));
+    const replication::result<> found = co_await local->remove_member(
+        parsed.node, parsed.kind, replication::member_service::default_timeout, parsed.mode);
+    reply_change(found, reply);
 }
 
 } // namespace resp

@@ -1,4 +1,4 @@
-// The command PHOENIX.MEMBERS, which shows and changes a member list that the peers agree on.
+// The commands PHOENIX.MEMBERS, which shows and changes a member list that the peers agree on, and PHOENIX.FORGET.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -18,5 +18,9 @@ namespace resp {
 [[nodiscard]] net::task<> answer_members(replication::member_service* members, const replication::node& local,
                                          replication::raft::group keys,
                                          std::span<const std::string_view> request, reply_writer& reply);
+
+/// Like answer_members(), for PHOENIX.FORGET.
+[[nodiscard]] net::task<> answer_forget(replication::node* local, std::span<const std::string_view> request,
+                                        reply_writer& reply);
 
 } // namespace resp

@@ -594,6 +594,18 @@ const shard_peer* shard_replica::find_peer(node_id node) const {
     return nullptr;
 }
 
+std::vector<node_id> shard_replica::counted() const {
+    std::vector<node_id> found;
+    if (copy_ != nullptr) {
+        for (const auto& [node, row] : copy_->members().rows()) {
+            if (copy_->members().is_listed(node)) {
+                found.push_back(node);
+            }
+        }
+    }
+    return found;
+}
+
 acknowledgements shard_replica::towards_levels(const acknowledgements& members) const {
     const auto counts = [this](node_id node) {
         if (node == space_.shared.self.node) {

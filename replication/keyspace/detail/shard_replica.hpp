@@ -108,6 +108,9 @@ public:
         return is_standing_in_ && stage() == codec::copy_stage::loaded;
     }
 
+    /// Returns the nodes that may have confirmed writes, ascending; none if this node has no copy.
+    [[nodiscard]] std::vector<node_id> counted() const;
+
     /// Restricts the acknowledgements of the copy's members to the replicas that have loaded, and to the stand-ins.
     [[nodiscard]] acknowledgements towards_levels(const acknowledgements& members) const;
 

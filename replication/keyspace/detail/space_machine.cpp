@@ -372,6 +372,39 @@ std::string space_machine::leaving_obstacle() const {
     return {};
 }
 
+std::vector<node_id> space_machine::holders(std::uint32_t number) const {
+    std::set<node_id> found(shard(number).replicas().begin(), shard(number).replicas().end());
+    const member_list& cluster = *shared().node.members;
+    for (const auto& [node, row] : cluster.rows()) {
+        if (!cluster.is_listed(node) && !row.is_dismissed) {
+            found.insert(node);
+        }
+    }
+    return {found.begin(), found.end()};
+}
+
+space_inventory space_machine::take_inventory(const inventory_query& query) const {
+    std::vector<node_id> staying;
+    std::vector<std::uint64_t> zones;
+    for (const node_id node : space_.candidates) {
+        if (!std::ranges::binary_search(query.departing, node)) {
+            staying.push_back(node);
+            zones.push_back(zone_of(node));
+        }
+    }
+    space_inventory found{options().name, id(), options().factor};
+    for (std::uint32_t number = 0; number < slots_.size(); ++number) {
+        const shard_replica& own = shard(number);
+        const std::vector<node_id> replicas = replicas_of(id(), number, staying, options().factor, zones);
+        found.shards.push_back(
+            {.is_held = std::ranges::binary_search(holders(number), query.node),
+             .vouches = own.counts_here() || own.is_standing_in(),
+             .counted = own.counted(),
+             .would_be_replica = std::ranges::binary_search(replicas, shared().self.node)});
+    }
+    return found;
+}
+
 void space_machine::expect_node() const {
     if (shared().node.loop == nullptr) {
         throw_error(errc::invalid_options, "using keyspace '" + options().name +

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/cluster/departure_rules.hpp>
 #include <phoenix/replication/keyspace/detail/request_server.hpp>
 #include <phoenix/replication/keyspace/detail/service_state.hpp>
 #include <phoenix/replication/keyspace/detail/shard_replica.hpp>
@@ -54,6 +55,12 @@ public:
     /// Names a shard that this node holds, or whose replicas still need its copy. Returns an empty string if there is
     /// none.
     [[nodiscard]] std::string leaving_obstacle() const;
+
+    /// Returns the nodes that may store data of a shard, ascending.
+    [[nodiscard]] std::vector<node_id> holders(std::uint32_t number) const;
+
+    /// Describes the shards, except for their sizes.
+    [[nodiscard]] space_inventory take_inventory(const inventory_query& query) const;
 
     /// Throws errc::invalid_options unless the service was added to a node.
     void expect_node() const;

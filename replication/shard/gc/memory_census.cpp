@@ -19,13 +19,6 @@ constexpr std::size_t census_objects_per_turn = 4096;
 constexpr std::size_t timed_bytes_min = 1024;
 constexpr std::size_t size_unit_bytes = 16;
 
-[[nodiscard]] std::size_t memory_of(const stored_object& object) {
-    // The entries in the indexes by name, by number and for repairs; and by deadline, which such a type may have.
-    const std::size_t index_bytes = object.type().is_expirable() ? 64 : 56;
-    const std::size_t own_bytes = object.block_bytes() + (object.is_packed() ? 0 : object.key().size());
-    return index_bytes + crdt::heap_meter::block(own_bytes) + object.heap_bytes({});
-}
-
 [[nodiscard]] std::size_t encoded_bytes_of(const stored_object& object) {
     crdt::byte_writer state(crdt::large_strings::shared);
     object.write_state(state);
@@ -33,6 +26,13 @@ constexpr std::size_t size_unit_bytes = 16;
 }
 
 } // namespace
+
+std::size_t memory_of(const stored_object& object) {
+    // The entries in the indexes by name, by number and for repairs; and by deadline, which such a type may have.
+    const std::size_t index_bytes = object.type().is_expirable() ? 64 : 56;
+    const std::size_t own_bytes = object.block_bytes() + (object.is_packed() ? 0 : object.key().size());
+    return index_bytes + crdt::heap_meter::block(own_bytes) + object.heap_bytes({});
+}
 
 memory_census::memory_census(gc_context& context) : context_(context) {}
 

@@ -26,6 +26,9 @@
 
 namespace phoenix::replication {
 
+/// Returns the bytes with which an object counts towards the memory limit.
+[[nodiscard]] std::size_t memory_of(const stored_object& object);
+
 class memory_census {
 public:
     /// Includes a store in the figures and in the limit. The store must outlive the account; the census need not.

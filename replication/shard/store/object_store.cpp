@@ -379,6 +379,10 @@ void object_store::check_change(const object_type& type, std::string_view key) c
         throw_error(errc::stopping,
                     "changing an object: " + node + " is stopping, send your changes to another node");
     }
+    if (frozen_by_ == errc::banned) {
+        throw_error(errc::banned, "changing an object: " + node +
+                                      " was removed for good: restart it with an empty directory");
+    }
     if (is_frozen()) {
         throw_error(errc::fenced, "changing an object: another process with the id of " + node +
                                       " has started later, so this process accepts no more changes");

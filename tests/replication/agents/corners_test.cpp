@@ -295,7 +295,8 @@ BOOST_AUTO_TEST_CASE(a_former_member_leaves_the_group) {
     lab.bootstrap();
     lab.world.kill(lab.machine(3));
     lab.settle();
-    BOOST_TEST_REQUIRE(lab.node(1).remove_member(3));
+    BOOST_TEST_REQUIRE(
+        testing::await_removal(lab.world, lab.machine(1), lab.node(1).remove_member(3)).is_ok());
     lab.settle();
     BOOST_TEST(lab.node(1).agents().group().status().members.all().size() == 2U);
 }

@@ -302,10 +302,15 @@ BOOST_AUTO_TEST_CASE(a_dispute_ends_when_the_last_node_that_disagrees_is_no_long
     here.all.kill(*two.machine);
     here.all.kill(*three.machine);
     here.all.run_for(60s);
-    BOOST_TEST_REQUIRE(one->self.remove_member(2));
+    const auto forget = [&](node_id gone) {
+        return testing::await_removal(
+            here.all, *one.machine,
+            one->self.remove_member(gone, departure::for_now, 1s, removal_mode::forced));
+    };
+    BOOST_TEST_REQUIRE(forget(2).is_ok());
     here.all.run_for(1ms);
     BOOST_TEST((one->schema.is_disputed(0) && has_text(one->schema.why_disputed(0), "node 3 does not")));
-    BOOST_TEST_REQUIRE(one->self.remove_member(3));
+    BOOST_TEST_REQUIRE(forget(3).is_ok());
     here.all.run_for(1ms);
     BOOST_TEST((!one->schema.is_disputed(0) && one->schema.members() == ids{1}));
     BOOST_TEST(count_lines(one.infos, "about field worker.settings has ended") == 2U);

@@ -801,7 +801,7 @@ BOOST_AUTO_TEST_CASE(a_removed_member_does_not_hold_up_an_upgrade) {
     lab.deploy({1, 2}, with_conversion);
     lab.world.kill(lab.machine(3));
     lab.settle();
-    BOOST_TEST(lab.node(1).remove_member(3));
+    BOOST_TEST(testing::await_removal(lab.world, lab.machine(1), lab.node(1).remove_member(3)).is_ok());
     lab.settle();
     BOOST_TEST(lab.finalize(2) == "ok");
 }

@@ -76,7 +76,7 @@ struct trio : sim_lab {
         all.run_for(1s);
         all.isolate((*this)[3].machine());
         all.run_for(7s);
-        BOOST_TEST((*this)[1]->remove_member(3, kind));
+        BOOST_TEST((*this)[1].forget(3, kind).is_ok());
     }
 
     void let_return() {
@@ -115,7 +115,7 @@ void leave_additions_with_absent_remover(trio& here) {
     here.all.unclog(here[1].machine(), here[2].machine());
     here.restart(1);
     BOOST_TEST_REQUIRE(here[2]->status().has.size() == 1U);
-    BOOST_TEST(here[2]->remove_member(3));
+    BOOST_TEST(here[2].forget(3).is_ok());
     here.all.run_for(10s);
     BOOST_TEST_REQUIRE(here[2]->status().objects == 0U);
 }
@@ -155,7 +155,7 @@ void remove_objects_of_absent_batches(trio& here) {
     here.all.run_for(60s);
     // The node that took the transfer is not the only one that must know of the missing batches.
     here.restart(3);
-    BOOST_TEST_REQUIRE(here[2]->remove_member(1));
+    BOOST_TEST_REQUIRE(here[2].forget(1).is_ok());
     BOOST_TEST_REQUIRE(here[2]->open<names>("0").remove());
     BOOST_TEST_REQUIRE(here[2]->open<tally>("hits").remove());
     here.all.run_for(20s);
@@ -311,7 +311,7 @@ BOOST_AUTO_TEST_CASE(a_returning_node_does_not_publish_removed_objects_of_an_int
         BOOST_TEST_CONTEXT("is_stopping: " << is_stopping) {
             trio here(with_slow_transfers);
             interrupt_transfer(here);
-            BOOST_TEST(here[1]->remove_member(3));
+            BOOST_TEST(here[1].forget(3).is_ok());
             for (int i = 0; i < 20; ++i) {
                 here[1]->open<names>(std::to_string(i)).remove();
             }
@@ -389,7 +389,7 @@ BOOST_AUTO_TEST_CASE(missing_batches_pin_only_their_objects_and_only_until_the_a
     BOOST_TEST(here[3]->status().gc.removed_objects == 2U);
     BOOST_TEST(here[3]->status().gc.blocked_by == 1U);
     BOOST_TEST((here[3]->status().gc.waiting > 20s));
-    BOOST_TEST(here[2]->remove_member(1, departure::for_good));
+    BOOST_TEST(here[2].forget(1, departure::for_good).is_ok());
     here.all.run_for(5s);
     BOOST_TEST(here[3]->status().gc.removed_objects == 0U);
     BOOST_TEST(here[3]->status().gc.blocked_by == 0U);
@@ -422,8 +422,12 @@ BOOST_AUTO_TEST_CASE(nodes_that_are_stale_for_each_other_warn_that_removed_data_
     add(here[1], "basket");
     add(here[1], "shelf");
     here.all.kill(here[2].machine());
-    here.send_away();
-    BOOST_TEST((here[1]->remove_member(2) && here[3]->remove_member(1) && here[3]->remove_member(2)));
+    here.all.run_for(1s);
+    here.all.isolate(here[3].machine());
+    here.all.run_for(7s);
+    for (const auto& [at, gone] : {std::pair(1, 3), std::pair(1, 2), std::pair(3, 1), std::pair(3, 2)}) {
+        BOOST_TEST(here[node_id(at)].forget(node_id(gone), departure::for_now, removal_mode::forced).is_ok());
+    }
     here[1]->open<names>("basket").remove();
     here[3]->open<names>("shelf").remove();
     here.let_return();

@@ -153,7 +153,7 @@ BOOST_FIXTURE_TEST_CASE(retirement_waits_for_an_absent_node_that_has_a_further_b
     all.run_for(10s);
     live(5);
     BOOST_TEST(entries(2) == 5U);
-    BOOST_TEST(at(2)->remove_member(3));
+    BOOST_TEST(at(2).forget(3).is_ok());
     live(1);
     BOOST_TEST(entries(2) == 6U);
 

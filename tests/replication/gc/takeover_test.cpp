@@ -350,7 +350,7 @@ BOOST_AUTO_TEST_CASE(a_takeover_waits_for_a_node_that_may_have_the_only_copy_of_
     lab.world.isolate(lab.machine(3));
     lab.world.heal(lab.machine(1), lab.machine(2));
     lab.restart(1, 15s);
-    BOOST_TEST(lab[1].remove_member(3));
+    BOOST_TEST(await_removal(lab.world, lab.machine(1), lab[1].remove_member(3)).is_ok());
     lab.world.run_for(3s);
     BOOST_TEST(lab.tea(1)->value() == 100);
     BOOST_TEST(lab[1].status().gc.fold_blocked_by == 3U);
@@ -387,10 +387,11 @@ BOOST_AUTO_TEST_CASE(the_first_member_takes_over_from_a_node_that_was_removed_fo
     lab.fill(1, 100);
     lab.world.kill(lab.machine(1));
     lab.world.run_for(7s);
-    BOOST_TEST(lab[3].remove_member(1));
+    BOOST_TEST(await_removal(lab.world, lab.machine(3), lab[3].remove_member(1)).is_ok());
     lab.world.run_for(3s);
     BOOST_TEST(lab.rights(2) == 0);
-    BOOST_TEST(lab[3].remove_member(1, departure::for_good));
+    BOOST_TEST(
+        await_removal(lab.world, lab.machine(3), lab[3].remove_member(1, departure::for_good)).is_ok());
     lab.world.run_for(3s);
     BOOST_TEST(lab.rights(2) == 100);
     BOOST_TEST(lab.rights(3) == 0);

@@ -560,7 +560,8 @@ BOOST_AUTO_TEST_CASE(a_replacement_node_restores_the_replication_factor) {
     here.settle();
     here.fill();
     here.world().kill(here.machine(3));
-    here.run_until([&] { return here.peer(1)->remove_member(3); });
+    here.world().run_for(1s);
+    BOOST_TEST_REQUIRE(here.peer(1).forget(3).is_ok());
     here.add();
     here.settle();
     here.expect_placed({1, 2, 4});
@@ -672,7 +673,8 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse_when_a_shard_returns_to_a_node) {
     BOOST_TEST(here.nodes_with("hits", 1) == remaining);
 
     here.world().kill(here.machine(4));
-    here.run_until([&] { return here.peer(1)->remove_member(4); });
+    here.world().run_for(1s);
+    BOOST_TEST_REQUIRE(here.peer(1).forget(4).is_ok());
     here.settle();
     BOOST_TEST(static_cast<bool>(here.increment(former, "hits", consistency_level::all)));
     BOOST_TEST(here.nodes_with("hits", 2) == (ids{1, 2, 3}));

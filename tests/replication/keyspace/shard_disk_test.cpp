@@ -344,7 +344,7 @@ BOOST_AUTO_TEST_CASE(a_dropped_copy_frees_its_file_and_its_records_never_reach_a
 
     // The shards return without their data.
     lab.world().kill(lab.peer(2).machine());
-    lab.wait_until([&] { return static_cast<bool>(lab.peer(1)->remove_member(2, departure::for_good)); });
+    lab.wait_until([&] { return lab.peer(1).forget(2, departure::with_loss, removal_mode::forced).is_ok(); });
     lab.settle();
     lab.world().run_for(2s);
     lab.lose_power();
@@ -480,7 +480,7 @@ BOOST_AUTO_TEST_CASE(a_removed_replica_of_two_returns_with_its_changes_but_witho
     lab.assign(2, "kept", "rum");
     lab.churn(2);
     lab.world().kill(lab.peer(2).machine());
-    lab.wait_until([&] { return static_cast<bool>(lab.peer(1)->remove_member(2)); });
+    lab.wait_until([&] { return lab.peer(1).forget(2, departure::for_now, removal_mode::forced).is_ok(); });
     BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
     lab.wait_until([&] { return lab.space(1).status().counters.collected_objects > 0; });
     lab.world().rejoin(lab.peer(2).machine());
@@ -503,7 +503,8 @@ BOOST_AUTO_TEST_CASE(two_removed_replicas_of_three_return_with_their_changes_but
     }
     for (const node_id id : {2, 3}) {
         lab.world().kill(lab.peer(id).machine());
-        lab.wait_until([&] { return static_cast<bool>(lab.peer(1)->remove_member(id)); });
+        lab.wait_until(
+            [&] { return lab.peer(1).forget(id, departure::for_now, removal_mode::forced).is_ok(); });
     }
     BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
     lab.wait_until([&] { return lab.space(1).status().counters.collected_objects > 0; });
@@ -531,7 +532,7 @@ BOOST_AUTO_TEST_CASE(a_change_is_kept_until_it_is_on_the_disk_of_the_other_repli
     lab.lose_power();
     lab.world().change_disk(lab.peer(1).machine(), {});
     lab.start(1);
-    lab.wait_until([&] { return static_cast<bool>(lab.peer(1)->remove_member(2)); });
+    lab.wait_until([&] { return lab.peer(1).forget(2, departure::for_now, removal_mode::forced).is_ok(); });
     lab.settle();
     BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
     lab.wait_until([&] { return lab.space(1).status().counters.collected_objects > 0; });

@@ -114,7 +114,7 @@ BOOST_FIXTURE_TEST_CASE(wire_other_types_stop_writes, admission_lab) {
         BOOST_CHECK_NO_THROW(add_text(one, "a"));
         BOOST_CHECK_NO_THROW(add_text(two, "b"));
     }
-    BOOST_TEST(!one->remove_member(9));
+    BOOST_TEST(!one.forget(9).is_ok());
 }
 
 BOOST_FIXTURE_TEST_CASE(a_cluster_of_one_refuses_a_newcomer_that_lacks_one_type, admission_lab) {

@@ -220,11 +220,11 @@ BOOST_FIXTURE_TEST_CASE(a_node_with_the_highest_listing_can_be_forgotten, buggy_
     }
     const sim_peer& newcomer = lab.add(options(4));
     lab.all.run_for(1s);
-    BOOST_TEST(newcomer->remove_member(9));
+    BOOST_TEST(newcomer.forget(9).is_ok());
     restart();
     expect_service();
     BOOST_TEST(one->status().peer_counts.linked == 2U);
-    BOOST_TEST(!one->remove_member(9));
+    BOOST_TEST(!one.forget(9).is_ok());
 }
 
 BOOST_FIXTURE_TEST_CASE(an_invalid_entry_is_named_and_leaves_the_nodes_equal, buggy_trio) {
@@ -255,7 +255,7 @@ BOOST_FIXTURE_TEST_CASE(a_falsely_announced_type_does_not_outlast_its_member, bu
     BOOST_TEST_REQUIRE(!one->objects().skipped_types().empty());
     lab.all.kill(buggy.machine());
     lab.all.run_for(10s);
-    BOOST_TEST(one->remove_member(3));
+    BOOST_TEST(one.forget(3).is_ok());
     expect_service();
     restart();
     expect_service();

@@ -187,7 +187,7 @@ BOOST_AUTO_TEST_CASE(a_peer_that_has_missed_a_forgotten_removal_is_not_asked) {
     sync_lab nodes;
     nodes.all.isolate(nodes.at(3).machine());
     nodes.all.run_for(7s);
-    BOOST_TEST_REQUIRE(nodes.at(1)->remove_member(3));
+    BOOST_TEST_REQUIRE(nodes.at(1).forget(3).is_ok());
     BOOST_TEST(nodes.at(1)->open<basket>("0").remove());
     nodes.all.run_for(5s);
     BOOST_TEST_REQUIRE(nodes.at(1)->status().objects == 9U);
@@ -234,7 +234,9 @@ BOOST_AUTO_TEST_CASE(only_linked_members_that_were_found_equal_count_as_converge
     BOOST_TEST(ratio() == 0.5);
     nodes.all.kill(nodes.at(2).machine());
     BOOST_TEST(ratio() == 0);
-    BOOST_TEST((nodes.at(1)->remove_member(2) && nodes.at(1)->remove_member(3)));
+    for (const node_id gone : {2, 3}) {
+        BOOST_TEST(nodes.at(1).forget(gone, departure::for_now, removal_mode::forced).is_ok());
+    }
     BOOST_TEST(ratio() == 1);
 }
 

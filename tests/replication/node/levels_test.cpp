@@ -180,7 +180,7 @@ BOOST_AUTO_TEST_CASE(a_waiting_write_notices_that_a_member_was_forgotten) {
     const auto& result = lab.begin_write(1, consistency_level::all, 1h);
     lab.all.run_for(100ms);
     BOOST_TEST(!result.has_value());
-    BOOST_TEST(lab[1]->remove_member(3));
+    BOOST_TEST(lab[1].forget(3).is_ok());
     lab.all.run_for(1ms);
     BOOST_TEST(result.value_or("") == "level met: acknowledged by 1, 2; missing none");
 }
@@ -410,7 +410,7 @@ BOOST_AUTO_TEST_CASE(a_token_names_the_state_that_a_reloading_node_has_dropped) 
     BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
     lab.all.isolate(lab.machine(3));
     lab.all.run_for(10s);
-    BOOST_TEST(lab[1]->remove_member(3));
+    BOOST_TEST(lab[1].forget(3).is_ok());
     BOOST_TEST(guests.remove());
     lab.all.run_for(20s);
     lab.all.rejoin(lab.machine(3));

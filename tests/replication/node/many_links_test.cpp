@@ -86,9 +86,9 @@ BOOST_FIXTURE_TEST_CASE(a_withheld_change_of_the_members_precedes_the_next_batch
     const auto former = [this] {
         return std::ranges::count(leaf(3)->status().peers, false, &peer_status::is_member);
     };
-    BOOST_TEST(hub()->remove_member(1));
+    BOOST_TEST(hub().forget(1).is_ok());
     all.run_for(1ms);
-    BOOST_TEST(hub()->remove_member(2));
+    BOOST_TEST(hub().forget(2).is_ok());
     hub()->objects().edit<crdt::grow_counter>("hits", [](auto counter) { counter.increment(); });
     BOOST_TEST(all.run_until([this] { return leaf(3)->objects().size() == 1; }, 100ms));
     BOOST_TEST(former() == 2);

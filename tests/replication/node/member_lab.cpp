@@ -21,6 +21,13 @@ net::task<> run_host(net::loop& here, host* own) {
     if (has_directory && own->forgets_list) {
         co_await net::remove_file(own->directory + "/members");
     }
+    if (!own->data_directory.empty()) {
+        const bool has_data_directory = co_await exists(own->data_directory);
+        if (!has_data_directory) {
+            co_await net::create_directory(own->data_directory);
+            co_await net::sync_directory("/");
+        }
+    }
     type_registry types;
     types.add<names>("names");
     if (own->can_count) {
@@ -33,6 +40,9 @@ net::task<> run_host(net::loop& here, host* own) {
                          .listen = net::endpoint::any_v4(own->port),
                          .peers = own->peers,
                          .delta = own->delta};
+    options.memory_max = own->memory_max;
+    options.members = own->configured;
+    options.incarnation = own->incarnation;
     options.admits_restrictive_nodes = own->admits_restrictive_nodes;
     options.directory =
         own->has == equipment::disk_with_data ? own->directory + "-data" : own->data_directory;

@@ -33,6 +33,8 @@ struct placed_counters {
     placement::operation<crdt::folding_counter, std::uint32_t> increment =
         space.define<crdt::folding_counter, std::uint32_t>(
             "increment", [](auto counter, std::uint32_t amount) { counter.increment(amount); });
+    placement::operation<names, std::string> add =
+        space.define<names, std::string>("add", [](auto set, const std::string& name) { set.add(name); });
 };
 
 /// A simulated machine. Its settings apply from the next start on.
@@ -50,6 +52,10 @@ struct host {
     delta_options delta = {};
     /// The factor of the keyspace; 0 for a node without one.
     std::uint32_t factor = 0;
+    std::size_t memory_max = 0;
+    /// See node_options::members and node_options::incarnation.
+    ids configured = {};
+    std::uint64_t incarnation = 0;
     /// If false, the node does not know the type of hits().
     bool can_count = true;
     bool admits_restrictive_nodes = false;
@@ -108,6 +114,7 @@ struct lab {
         host& added = hosts.emplace_back(host{node_id(hosts.size() + 1), has});
         added.delta = delta;
         added.factor = factor;
+        added.memory_max = memory_max;
         added.can_count = can_count;
         added.admits_restrictive_nodes = admits_restrictive_nodes;
         if (through != nullptr) {
@@ -151,6 +158,7 @@ struct lab {
     /// These apply to the nodes that are added from now on.
     delta_options delta;
     std::uint32_t factor = 0;
+    std::size_t memory_max = 0;
     bool can_count = true;
     bool admits_restrictive_nodes = false;
     std::deque<host> hosts;

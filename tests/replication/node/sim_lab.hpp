@@ -20,12 +20,26 @@
 #include <chrono>
 #include <cstdint>
 #include <list>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication::testing {
+
+inline net::task<> keep_result(net::task<result<>> work, std::optional<result<>>* into) {
+    result<> returned = co_await std::move(work);
+    *into = std::move(returned);
+}
+
+/// Lets time pass until a call of node::remove_member() on `machine` has ended.
+inline result<> await_removal(net::sim::world& world, net::sim::node& machine, net::task<result<>> removal) {
+    std::optional<result<>> found;
+    machine.here().spawn(keep_result(std::move(removal), &found));
+    static_cast<void>(world.run_until([&] { return found.has_value(); }, std::chrono::minutes(1)));
+    return found.value();
+}
 
 class sim_peer {
 public:
@@ -62,6 +76,12 @@ public:
         return running_ != nullptr && std::ranges::any_of(running_->status().links, [id](const auto& each) {
                    return each.peer.node == id;
                });
+    }
+
+    result<> forget(node_id gone, departure kind = departure::for_now,
+                    removal_mode mode = removal_mode::checked) const {
+        return await_removal(*world_, *machine_,
+                             running_->remove_member(gone, kind, member_service::default_timeout, mode));
     }
 
     [[nodiscard]] bool has_said(std::string_view text) const {
@@ -108,6 +128,7 @@ private:
 
     node* running_ = nullptr;
     net::sim::node* machine_ = nullptr;
+    net::sim::world* world_ = nullptr;
 };
 
 class sim_lab {
@@ -133,6 +154,7 @@ public:
             added.events.push_back(to_json_line(each));
             added.warnings += each.level >= net::log_level::warning ? 1 : 0;
         };
+        added.world_ = &all;
         added.machine_ = &all.add_node(
             [&added](net::sim::node& machine) { return sim_peer::run(machine, added); }, logged);
         return added;

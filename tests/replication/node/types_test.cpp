@@ -64,15 +64,26 @@ net::task<> add_a_type(node_lab& here, node_log& /*log*/) {
     co_await here.expected();
 }
 
+/// Repeats the call until the links to the node have closed.
+net::task<> forget_by_force(node* at, node_id gone) {
+    result<> forgotten = result<>::rejected(errc::not_ready, "not tried yet");
+    for (int left = 30'000; left > 0 && !forgotten; --left) {
+        co_await net::sleep_for(std::chrono::milliseconds(1));
+        forgotten = co_await at->remove_member(gone, departure::for_now, member_service::default_timeout,
+                                               removal_mode::forced);
+    }
+    BOOST_TEST_REQUIRE(forgotten.is_ok(), forgotten.reason);
+}
+
 net::task<> forget_a_node(node_lab& here, node_log& /*log*/) {
     test_node& old = here.start(options_of_node(1), only_counters());
     test_node& upgraded = here.start(dialing(2, old));
     here.expect("refused", [&] { return refuses_names(upgraded, "node 1"); });
     co_await here.expected();
-    BOOST_TEST(!upgraded->remove_member(1));
+    const result<> early = co_await upgraded->remove_member(1);
+    BOOST_TEST(!early.is_ok());
     co_await here.stop(old);
-    here.expect("forgotten", [&] { return upgraded->remove_member(1); });
-    co_await here.expected();
+    co_await forget_by_force(&*upgraded, 1);
     BOOST_TEST(!refuses_names(upgraded, ""));
 }
 
@@ -137,8 +148,7 @@ net::task<> upgrade_twice_without_a_member(node_lab& here, node_log& /*log*/) {
     co_await replace_both(here, one, two, second);
     const result<> early = co_await (*two)->finalize_upgrade();
     BOOST_TEST(early.reason.starts_with("node 3 does not know version 2"));
-    here.expect("node 3 is removed", [&] { return (*two)->remove_member(3); });
-    co_await here.expected();
+    co_await forget_by_force(&**two, 3);
     co_await finalize(here, *two);
     co_await replace_both(here, one, two, third_version);
     BOOST_TEST((*one)->open<late_tally>("hits")->value() == 3U);

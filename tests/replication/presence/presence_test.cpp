@@ -181,7 +181,7 @@ BOOST_FIXTURE_TEST_CASE(the_entries_of_a_removed_member_are_deleted, line_of_thr
     all.kill(one.machine());
     all.run_for(1s);
     BOOST_TEST(lobby(three).size() == 1U);
-    BOOST_TEST_REQUIRE(two->remove_member(1));
+    BOOST_TEST_REQUIRE(two.forget(1).is_ok());
     all.run_for(50ms);
     BOOST_TEST(lobby(three).size() == 0U);
     BOOST_TEST(hidden_entries(three) == 0);

@@ -2,6 +2,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/node_status.hpp>
 
+#include "../node/sim_lab.hpp"
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -134,7 +135,9 @@ BOOST_AUTO_TEST_CASE(the_founders_found_every_group_and_the_voters_follow_the_me
         here.kill(1);
         here.all.run_for(2s);
         BOOST_TEST(nodes_of(here.status(4).members.voters) == (node_ids{1, 2, 3}));
-        BOOST_TEST(here.at(2).running->self.remove_member(1));
+        BOOST_TEST(replication::testing::await_removal(here.all, here.machine(2),
+                                                       here.at(2).running->self.remove_member(1))
+                       .is_ok());
         here.all.run_for(2s);
         BOOST_TEST(nodes_of(here.status(4).members.voters) == (node_ids{2, 3, 4}));
     }

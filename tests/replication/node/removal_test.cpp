@@ -1,0 +1,306 @@
+// No leave, removal or forgetting drops a last copy or overfills the other members, and a banned node stays out.
+#include <phoenix/replication/cluster/departure_rules.hpp>
+#include <phoenix/replication/cluster/list_rules.hpp>
+#include <phoenix/replication/health.hpp>
+
+#include "member_lab.hpp"
+#include "sim_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <optional>
+#include <string>
+#include <system_error>
+
+namespace phoenix::replication::listed {
+
+BOOST_AUTO_TEST_SUITE(removal_test)
+
+namespace {
+
+constexpr std::size_t small_memory = 16UL * 1024 * 1024;
+
+net::task<> store_placed_names(placed_counters* through, int keys, int* stored) {
+    for (int next = 0; next < keys; ++next) {
+        const std::string key = std::to_string(next);
+        const std::string name(50'000, 'x');
+        const auto written =
+            co_await through->space.update(through->add, key, name, consistency_level::local, 1s);
+        *stored += written ? 1 : 0;
+    }
+}
+
+/// A cluster with or without a Raft-managed list. All nodes keep their objects on disk.
+struct removal_lab : lab {
+    void start(std::size_t nodes, bool uses_raft) {
+        has_raft = uses_raft;
+        while (hosts.size() < nodes) {
+            host& added = add(has_raft ? disk : no_service);
+            added.data_directory = "/objects";
+            for (std::size_t other = 1; other < hosts.size(); ++other) {
+                added.peers.push_back((*this)[other].address());
+            }
+            restart(added);
+        }
+        all.run_for(6s);
+        if (has_raft) {
+            BOOST_TEST_REQUIRE(finish(hosts[0], hosts[0].members->bootstrap()).is_ok());
+        }
+        all.run_for(4s);
+    }
+
+    /// Stores 50 kB for each key.
+    void fill(int keys) {
+        int stored = 0;
+        hosts[0].machine->here().spawn(store_placed_names(hosts[0].placed, keys, &stored));
+        BOOST_TEST_REQUIRE(all.run_until([&] { return stored == keys; }, 30s));
+    }
+
+    void switch_off(std::initializer_list<std::size_t> gone) {
+        for (const std::size_t id : gone) {
+            all.kill(*(*this)[id].machine);
+        }
+        all.run_for(1s);
+    }
+
+    void start_empty(host& emptied) {
+        emptied.directory += "-new";
+        emptied.data_directory += "-new";
+        restart(emptied);
+        all.run_for(15s);
+    }
+
+    result<std::uint64_t> remove(std::size_t at, node_id gone, departure kind,
+                                 removal_mode mode = removal_mode::checked, net::nanoseconds timeout = 10s) {
+        const host& asked = (*this)[at];
+        if (has_raft) {
+            return finish(asked, asked.members->remove(gone, kind, timeout, mode));
+        }
+        return testing::await_removal(all, *asked.machine,
+                                      asked.self->remove_member(gone, kind, timeout, mode));
+    }
+
+    [[nodiscard]] bool is_member(node_id node) const {
+        return std::ranges::any_of(hosts[0].self->status().peers, [node](const peer_status& each) {
+            return each.replica.node == node && each.is_member;
+        });
+    }
+
+    void expect_banned(const host& which) {
+        BOOST_TEST(which.self->is_banned());
+        BOOST_TEST(which.self->is_loading());
+        BOOST_TEST(which.has_logged("banned"));
+        BOOST_TEST(
+            to_string(readiness_probe(which.machine->here(), *which.self).check()).ends_with("banned"));
+        BOOST_CHECK_EXCEPTION(which.write("late"), std::system_error,
+                              [](const std::system_error& e) { return e.code() == errc::banned; });
+        BOOST_TEST(which.links() == 0U);
+        BOOST_TEST(!is_member(which.id));
+    }
+
+    bool has_raft = false;
+};
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_last_copy_is_dropped_only_if_the_loss_is_accepted) {
+    for (const bool uses_raft : {true, false}) {
+        BOOST_TEST_INFO_SCOPE("uses_raft " << uses_raft);
+        removal_lab here;
+        here.factor = 1;
+        here.start(3, uses_raft);
+        here.switch_off({3});
+        for (const removal_mode mode : {removal_mode::checked, removal_mode::forced}) {
+            const result<std::uint64_t> refused = here.remove(1, 3, departure::for_good, mode);
+            BOOST_TEST(is_outcome(refused, rejected, "may lose all data of shards "));
+            BOOST_TEST(is_outcome(refused, rejected, "of 'placed'"));
+            BOOST_TEST(is_outcome(refused, rejected, "ACCEPT-LOSS"));
+        }
+        BOOST_TEST(here.is_member(3));
+
+        BOOST_TEST(is_outcome(here.remove(1, 3, departure::for_now), ok, "until node 3 returns"));
+        BOOST_TEST(here[1].has_logged("data_awaits_node"));
+        BOOST_TEST(is_outcome(here.remove(1, 3, departure::for_good), rejected, "may lose all data"));
+        BOOST_TEST(is_outcome(here.remove(1, 3, departure::with_loss), ok, "loses all data of shards "));
+        BOOST_TEST(here[1].has_logged("loss_accepted"));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(one_replica_of_three_can_be_removed_for_good_but_not_while_a_second_one_is_down) {
+    removal_lab here;
+    here.factor = 3;
+    here.start(5, true);
+    here.switch_off({4, 5});
+    BOOST_TEST(is_outcome(here.remove(1, 5, departure::for_good), rejected, "recent writes to shard"));
+    here.all.start(*here[4].machine);
+    here.all.run_for(15s);
+    BOOST_TEST(to_string(here.remove(1, 5, departure::for_good)) == "ok");
+}
+
+BOOST_AUTO_TEST_CASE(missing_facts_count_as_a_loss) {
+    const departure_plan plan{3, departure::for_good};
+    BOOST_TEST(judge_copies(plan, {{1, {.has_objects = true}}}).is_ok());
+    BOOST_TEST(is_outcome(judge_copies(plan, {{1, {}}}), rejected, "the ordinary objects"));
+    BOOST_TEST(is_outcome(judge_copies(plan, {{1, {.has_objects = true, .unopened = "shard 2 of 'tea'"}}}),
+                          rejected, "node 1 has not opened"));
+}
+
+BOOST_AUTO_TEST_CASE(a_removal_applies_only_to_the_members_for_which_it_was_checked) {
+    codec::raft_member_list list{.rows = {{.node = 1}, {.node = 2}, {.node = 3}}};
+    codec::list_row first = removing_row(list.rows[0], departure::for_good);
+    codec::list_row second = removing_row(list.rows[1], departure::for_good);
+    first.checked_members = second.checked_members = hash_members(list);
+    put_row(list, joining_row(list, {.node = 3, .address = "tea:1"}));
+    BOOST_TEST((is_applicable(list, first) && is_applicable(list, second)));
+    put_row(list, first);
+    BOOST_TEST(!is_applicable(list, second));
+}
+
+BOOST_AUTO_TEST_CASE(a_linked_member_that_does_not_answer_blocks_a_removal_unless_it_is_forced) {
+    removal_lab here;
+    here.start(5, true);
+    here.switch_off({5});
+    here.all.clog(*here[4].machine, *here[1].machine);
+    BOOST_TEST(is_outcome(here.remove(1, 5, departure::for_good, removal_mode::checked, 1s), rejected,
+                          "node 4 has not reported"));
+    BOOST_TEST(here.remove(1, 5, departure::for_good, removal_mode::forced, 2s).is_ok());
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_another_member_reaches_is_not_removed) {
+    removal_lab here;
+    here.start(3, true);
+    here[1].self->cut(3);
+    BOOST_TEST(is_outcome(here.remove(1, 3, departure::with_loss, removal_mode::forced), rejected,
+                          "linked to node 2"));
+}
+
+BOOST_AUTO_TEST_CASE(leaves_and_removals_do_not_overfill_the_other_members) {
+    removal_lab here;
+    here.factor = 2;
+    here.memory_max = small_memory;
+    here.start(4, true);
+    // Three nodes have room for both copies of the data, but two have not.
+    here.fill(230);
+    std::optional<result<std::uint64_t>> other;
+    here[3].machine->here().spawn(store_outcome(here[3].members->leave(), &other));
+    BOOST_TEST(
+        is_outcome(here.finish(here[4], here[4].members->leave()), rejected, "without node 3 and node 4"));
+    here.all.run_for(1s);
+    BOOST_TEST_REQUIRE(is_outcome(other.value(), rejected, "out of memory"));
+
+    BOOST_TEST(is_outcome(here.finish(here[4], here[4].members->leave()), ok, ""));
+    here.all.run_for(5s);
+    const result<std::uint64_t> refused = here.finish(here[3], here[3].members->leave());
+    BOOST_TEST((refused.error == errc::memory_full));
+    BOOST_TEST(is_outcome(refused, rejected, "of 16.0 MiB"));
+    BOOST_CHECK_NO_THROW(here[3].write("still a member"));
+    BOOST_CHECK_NO_THROW(here[1].write("still room"));
+
+    here.switch_off({3});
+    BOOST_TEST(is_outcome(here.finish(here[2], here[2].members->leave()), rejected, "no link to node 3"));
+    for (const departure kind : {departure::for_now, departure::for_good, departure::with_loss}) {
+        BOOST_TEST(is_outcome(here.remove(1, 3, kind), rejected, "out of memory"));
+    }
+    BOOST_TEST(here.remove(1, 3, departure::for_good, removal_mode::forced).is_ok());
+}
+
+BOOST_AUTO_TEST_CASE(only_a_majority_forgets_a_node_without_force) {
+    removal_lab here;
+    here.start(3, false);
+    here.all.isolate(*here[3].machine);
+    here.all.run_for(7s);
+    BOOST_TEST(is_outcome(here.remove(3, 1, departure::for_now), rejected, "no link to node 1, 2"));
+    BOOST_TEST(here.remove(1, 3, departure::for_good).is_ok());
+
+    // Sides that have banned each other stay apart, and neither gives up.
+    for (const node_id gone : {1, 2}) {
+        BOOST_TEST(here.remove(3, gone, departure::for_good, removal_mode::forced).is_ok());
+    }
+    here.all.rejoin(*here[3].machine);
+    here.all.run_for(15s);
+    BOOST_TEST((here[1].links() == 1 && here[3].links() == 0));
+    BOOST_TEST((!here[1].self->is_banned() && !here[3].self->is_banned()));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_good_stays_out_until_its_directory_is_emptied) {
+    for (const bool uses_raft : {true, false}) {
+        BOOST_TEST_INFO_SCOPE("uses_raft " << uses_raft);
+        removal_lab here;
+        here.factor = 3;
+        here.start(3, uses_raft);
+        host& gone = here[3];
+        here.all.isolate(*gone.machine);
+        gone.write("stale");
+        here.all.run_for(7s);
+        BOOST_TEST_REQUIRE(here.remove(1, 3, departure::for_good).is_ok());
+        here[1].write("fresh");
+        here.all.rejoin(*gone.machine);
+        here.all.run_for(15s);
+        here.expect_banned(gone);
+
+        for (const host& each : here.hosts) {
+            here.restart(each);
+        }
+        here.all.run_for(15s);
+        here.expect_banned(gone);
+        BOOST_TEST((!here[1].holds("stale") && !gone.holds("fresh")));
+
+        const host before = gone;
+        // Not even a clock that is far behind keeps the new data out.
+        gone.incarnation = 1;
+        here.start_empty(gone);
+        BOOST_TEST((!gone.self->is_loading() && gone.holds("fresh") && here.is_member(3)));
+        here.restart(gone);
+        here.all.run_for(5s);
+        BOOST_TEST(gone.links() == 2U);
+
+        gone.directory = before.directory;
+        gone.data_directory = before.data_directory;
+        here.restart(gone);
+        here.all.run_for(15s);
+        BOOST_TEST((gone.self->is_banned() && !here[1].holds("stale")));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_member_that_hears_of_a_ban_late_closes_its_link_to_the_banned_node) {
+    for (const bool uses_raft : {true, false}) {
+        BOOST_TEST_INFO_SCOPE("uses_raft " << uses_raft);
+        removal_lab here;
+        here.start(5, uses_raft);
+        for (const std::size_t id : {1, 2, 3}) {
+            here[id].self->cut(4);
+            here[id].self->cut(5);
+        }
+        here.all.run_for(1s);
+        BOOST_TEST_REQUIRE(here.remove(1, 5, departure::for_good).is_ok());
+        here[1].self->heal(4);
+        here.all.run_for(15s);
+        here.expect_banned(here[5]);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_is_no_longer_configured_can_be_forgotten_for_good) {
+    removal_lab here;
+    here.factor = 1;
+    here.start(3, false);
+    const auto configure = [&](const ids& members) {
+        for (const node_id id : members) {
+            here[id].configured = members;
+            here.restart(here[id]);
+        }
+        here.all.run_for(15s);
+    };
+    configure({1, 2, 3});
+    here.switch_off({3});
+    BOOST_TEST(is_outcome(here.remove(1, 3, departure::with_loss), rejected, "the members are configured"));
+    configure({1, 2});
+    BOOST_TEST(is_outcome(here.remove(1, 3, departure::for_good), rejected, "may lose all data"));
+    BOOST_TEST(here.remove(1, 3, departure::with_loss).is_ok());
+    here.all.start(*here[3].machine);
+    here.all.run_for(15s);
+    here.expect_banned(here[3]);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::listed

@@ -1,0 +1,43 @@
+// Calls node::remove_member() for a scenario, in a task that ends before the node does.
+//
+// The calls are forced. So they also succeed in a minority, and the nodes' member lists can differ.
+#pragma once
+
+#include <phoenix/net/sim/node.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/node.hpp>
+
+#include <chrono>
+#include <map>
+#include <string>
+
+namespace phoenix::simulation {
+
+class forgetter {
+public:
+    /// Makes the present process try once to forget a node.
+    void request(node_id node, replication::departure kind = replication::departure::for_now) {
+        wanted_[node] = kind;
+    }
+
+    [[nodiscard]] net::task<> run(net::sim::node* machine, replication::node* self) {
+        wanted_.clear();
+        for (;;) {
+            co_await net::sleep_for(std::chrono::milliseconds(20));
+            while (!wanted_.empty()) {
+                const node_id node = wanted_.begin()->first;
+                const replication::departure kind = wanted_.extract(node).mapped();
+                const replication::result<> forgotten = co_await self->remove_member(
+                    node, kind, std::chrono::milliseconds(400), replication::removal_mode::forced);
+                if (forgotten) {
+                    machine->note("forgets node " + std::to_string(node));
+                }
+            }
+        }
+    }
+
+private:
+    std::map<node_id, replication::departure> wanted_;
+};
+
+} // namespace phoenix::simulation
