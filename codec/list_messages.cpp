@@ -112,6 +112,9 @@ std::uint32_t checksum_of(const raft_member_list& list) noexcept {
         const flat_list_row row = flatten(each);
         sum = crc32c(std::as_bytes(std::span(&row, 1)), sum);
         sum = crc32c(std::as_bytes(std::span(each.address)), sum);
+        if (each.ban != 0) {
+            sum = crc32c(std::as_bytes(std::span(&each.ban, 1)), sum);
+        }
         if (each.claim != 0) {
             sum = crc32c(std::as_bytes(std::span(&each.claim, 1)), sum);
         }
@@ -128,6 +131,7 @@ frame encode(const raft_member_list& message, const limits& bounds) {
     check_list_rows("raft_member_list.rows", message.rows, bounds);
     std::vector<flat_list_row> flat;
     lists_writer<std::byte> addresses;
+    std::vector<std::uint64_t> bans;
     std::vector<std::uint64_t> claims;
     for (const list_row& each : message.rows) {
         flat.push_back(flatten(each));
@@ -136,21 +140,26 @@ frame encode(const raft_member_list& message, const limits& bounds) {
             claims.resize(message.rows.size());
             claims[flat.size() - 1] = each.claim;
         }
+        if (each.ban != 0) {
+            bans.resize(message.rows.size());
+            bans[flat.size() - 1] = each.ban;
+        }
     }
     const holding_columns holdings(message.rows);
     message_builder out(raft_member_list::kind, bounds,
                         (sizeof(flat_list_row) + 4) * flat.size() + addresses.values.size() +
-                            8 * claims.size() + holdings.size_in_bytes());
+                            8 * (bans.size() + claims.size()) + holdings.size_in_bytes());
     const auto flat_rows = out.rows<wire::ListRow>(flat);
     const auto flat_ends = out.column(addresses.ends);
     const auto flat_addresses = out.text(text(addresses.values));
+    const auto flat_bans = out.column(bans);
     const auto flat_claims = out.column(claims);
     const auto keys = out.rows<wire::Holding>(holdings.keys);
     const auto shard_ends = out.column(holdings.shards.ends);
     const auto shards = out.column(holdings.shards.values);
-    return out.finish(wire::CreateRaftMemberList(out.flat(), message.cluster_id, message.group,
-                                                 message.number, flat_rows, flat_ends, flat_addresses,
-                                                 message.checksum, flat_claims, keys, shard_ends, shards));
+    return out.finish(wire::CreateRaftMemberList(
+        out.flat(), message.cluster_id, message.group, message.number, flat_rows, flat_ends, flat_addresses,
+        message.checksum, flat_bans, flat_claims, keys, shard_ends, shards));
 }
 
 raft_member_list raft_member_list::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -159,6 +168,10 @@ raft_member_list raft_member_list::read(std::span<const std::byte> payload, cons
     require_at_most("raft_member_list.rows", bounds.peers_max, found.size());
     const auto addresses = read_lists("raft_member_list.address_ends", found.size(), flat.address_ends(),
                                       std::as_bytes(std::span<const char>(text(flat.addresses()))));
+    const auto bans = column("raft_member_list.bans", flat.bans());
+    if (!bans.empty()) {
+        require_rows("raft_member_list.bans", found.size(), bans.size());
+    }
     raft_member_list message{flat.cluster_id(), flat.group(), flat.number(), {}, flat.checksum()};
     const auto claims = column("raft_member_list.claims", flat.claims());
     if (!claims.empty()) {
@@ -166,6 +179,7 @@ raft_member_list raft_member_list::read(std::span<const std::byte> payload, cons
     }
     for (std::size_t row = 0; row < found.size(); ++row) {
         message.rows.push_back(expand(found[row], text(addresses[row])));
+        message.rows.back().ban = bans.empty() ? 0 : bans[row];
         message.rows.back().claim = claims.empty() ? 0 : claims[row];
     }
     check_list_rows("raft_member_list.rows", message.rows, bounds);
@@ -193,9 +207,10 @@ frame encode(const list_request& message, const limits& bounds) {
     const auto keys = out.rows<wire::Holding>(holdings.keys);
     const auto shard_ends = out.column(holdings.shards.ends);
     const auto shards = out.column(holdings.shards.values);
-    return out.finish(wire::CreateListRequest(
-        out.flat(), message.cluster_id, row.node, row.revision, row.listing, row.flags, address,
-        message.is_relayed, message.row.disks, message.row.claim, keys, shard_ends, shards));
+    return out.finish(wire::CreateListRequest(out.flat(), message.cluster_id, row.node, row.revision,
+                                              row.listing, row.flags, address, message.is_relayed,
+                                              message.row.disks, message.row.ban, message.row.checked_members,
+                                              message.row.claim, keys, shard_ends, shards));
 }
 
 list_request list_request::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -203,6 +218,8 @@ list_request list_request::read(std::span<const std::byte> payload, const limits
     const flat_list_row row{flat.node(), flat.revision(), flat.listing(), flat.flags()};
     list_request message{flat.cluster_id(), expand(row, text(flat.address())), flat.is_relayed()};
     message.row.disks = flat.disks();
+    message.row.ban = flat.ban();
+    message.row.checked_members = flat.checked_members();
     message.row.claim = flat.claim();
     read_holdings(flat, {&message.row, 1});
     check_list_rows("list_request.node", {&message.row, 1}, bounds);

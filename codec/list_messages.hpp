@@ -37,6 +37,10 @@ struct list_row {
     /// Only in the request of a leaving node with `keeps_data`: a hash of the other members with that flag, at the time
     /// of its handover.
     std::uint64_t disks = 0;
+    /// As in codec::member. It stays when the node joins again with other data.
+    std::uint64_t ban = 0;
+    /// Only in a request to remove another node: a hash of the members for which the removal was checked.
+    std::uint64_t checked_members = 0;
     /// The node's number for this version of `holdings`. If it is 0, the node has not reported yet, and may hold any
     /// shard.
     std::uint64_t claim = 0;

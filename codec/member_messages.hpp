@@ -71,6 +71,14 @@ struct member {
     member_zone zone = {};
     /// Used only in the list of a placed shard. Outlasts the node's copy.
     member_standing standing = {};
+    /// The incarnation in which the node's data began: its first one after the directory was last empty. 0 if unknown.
+    std::uint64_t first_incarnation = 0;
+    /// The node was removed for good, and is refused with data that began in this incarnation or earlier. 0 for none.
+    std::uint64_t ban = 0;
+
+    [[nodiscard]] bool bans(std::uint64_t first) const noexcept { return ban != 0 && first <= ban; }
+
+    [[nodiscard]] bool is_banned() const noexcept { return bans(first_incarnation); }
 
     friend bool operator==(const member&, const member&) = default;
 };

@@ -62,6 +62,11 @@ bool shard_quorum::is_open(node_id node) const {
     return peer != nullptr && peer->theirs.stage == codec::copy_stage::loaded;
 }
 
+bool shard_quorum::vouches() const {
+    return is_open(self()) && standing_of(self()) >= standing::confirming &&
+           entry_of(self()).listing == listing_of(self());
+}
+
 // --- Evidence.
 
 bool shard_quorum::is_recorded() {

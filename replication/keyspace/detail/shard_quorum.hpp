@@ -91,6 +91,10 @@ public:
     /// True if `node` has an open copy that is this one, or to which this one has a channel.
     [[nodiscard]] bool is_open(node_id node) const;
 
+    /// True if this copy has all writes that it has confirmed, and no copy can have been counted without its knowledge
+    /// unless a majority of its record is silent.
+    [[nodiscard]] bool vouches() const;
+
     // --- Levels. `copies` is as in codec::placement_request, and `acknowledged` is ascending.
 
     /// True if a request needs no acknowledgement of another node.
