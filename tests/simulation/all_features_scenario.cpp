@@ -1,15 +1,17 @@
-// Three or five nodes use disks, expiry, Raft and TLS at once, with default options; half of the clusters also agree on
-// their members. Nodes start alone, are away for long, lose power together, or get an empty volume. All steady clocks
-// drift, and one machine's wall clock is wrong by up to an hour. A quarter of the clusters have a memory limit, so that
-// a few megabytes of expired data lead to an exclusion.
+// Three or five nodes use disks, expiry, Raft, a keyspace, agents and TLS at once, with default options; half of the
+// clusters also agree on their members. Nodes start alone, are away for long, lose power together, or get an empty
+// volume. All steady clocks drift, and one machine's wall clock is wrong by up to an hour. A quarter of the clusters have
+// a memory limit, so that a few megabytes of expired data lead to an exclusion.
 //
 // The oracle knows each acknowledged write, and each deadline in the world's true time. No session may be removed
-// before its last acknowledged deadline, unless that renewal was made on a node that the remover had excluded.
+// before its last acknowledged deadline, unless that renewal was made on a node that the remover had excluded. A
+// majority read of a placed set or of an agent's field must have all elements that a majority had confirmed before it.
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/member_service.hpp>
@@ -21,9 +23,11 @@
 #include "seeded_tls.hpp"
 
 #include <algorithm>
+#include <array>
 #include <deque>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -35,6 +39,23 @@ namespace {
 
 using namespace std::chrono_literals;
 using session_set = crdt::expiring<crdt::or_set<std::string>>;
+
+using number_set = replication::set<std::uint64_t>;
+
+struct courier {
+    replication::agents::field<number_set> parcels{replication::agents::policy::persistent};
+};
+
+/// Each number names a set in the keyspace, and an agent.
+constexpr std::uint64_t depots = 4;
+
+/// One process's access to the keyspace.
+struct depot_space {
+    replication::placement::keyspace& space;
+    replication::placement::operation<number_set, std::uint64_t> add =
+        space.define<number_set, std::uint64_t>("add",
+                                                [](auto set, std::uint64_t number) { set.add(number); });
+};
 
 constexpr std::string_view session_prefix = "session:";
 /// Clocks count as equal within 2 s, and they drift.
@@ -83,9 +104,12 @@ struct host {
     int volume = 0;
     /// The number of large, short-lived objects that its client still has to write.
     int pages_due = 0;
+    /// The sets and agents that its client still has to read.
+    std::vector<std::uint64_t> unread = {};
     net::sim::node* machine = nullptr;
     replication::node* peer = nullptr;
     replication::raft::group* group = nullptr;
+    depot_space* placed = nullptr;
 };
 
 class deployment {
@@ -123,6 +147,9 @@ public:
             }
         }
         world_.calm();
+        for (std::uint64_t index = 0; index < confirmed_.size(); ++index) {
+            any_host().unread.push_back(index);
+        }
         settle(true);
         if (failure_.empty()) {
             std::ranges::for_each(hosts_, [this](const host& each) { judge(*each.peer); });
@@ -156,6 +183,7 @@ private:
         options.directory = "/data" + std::to_string(own.volume);
         options.memory_max = has_memory_limit_ ? 16UL << 20 : 0;
         options.bootstrap_expect = 3;
+        options.placement.field_shards = 4; // the default would only take longer
         if (agrees_on_members_) {
             options.raft_members = {.address = address_of(own)};
         }
@@ -172,7 +200,10 @@ private:
                 fail("two nodes have applied different commands up to index " + std::to_string(index.value));
             }
         });
-        replication::node peer(here, ledger::types(), options);
+        replication::node peer(here, options,
+                               replication::agents::schema(ledger::types()).add<courier>("courier"));
+        depot_space placed{peer.open_keyspace({.name = "depots", .shards = 4})};
+        own.placed = &placed;
         replication::raft::group group = peer.open_group("registers", registers);
         removal_watch watch(peer, sessions_, world_);
         peer.objects().add_observer(watch);
@@ -188,6 +219,7 @@ private:
     [[nodiscard]] static net::task<> run_services(net::scope& children, deployment* all, host* own) {
         children.spawn(own->peer->run());
         children.spawn(all->propose(*own));
+        children.spawn(all->deliver(*own));
         co_await all->write(*own);
     }
 
@@ -200,6 +232,64 @@ private:
                 co_await own.group->propose(std::move(command));
             committed_ = std::max(committed_, result.is_ok() ? result.value.index.value : 0);
         }
+    }
+
+    /// Adds a number to a placed set or to a field, and reads that back.
+    [[nodiscard]] net::task<> deliver(host& own) {
+        for (;;) {
+            const std::chrono::milliseconds pause(is_writing_ ? random_.below(6'000) : 1'000);
+            co_await net::sleep_for(pause);
+            if (is_writing_) {
+                const std::uint64_t index = random_.below(confirmed_.size());
+                co_await add_parcel(own, index);
+                [[maybe_unused]] const bool is_read = co_await check_parcels(own, index);
+            }
+            for (; !own.unread.empty(); own.unread.pop_back()) {
+                const bool is_read = co_await check_parcels(own, own.unread.back());
+                if (!is_read) {
+                    break;
+                }
+            }
+        }
+    }
+
+    [[nodiscard]] net::task<> add_parcel(host& own, std::uint64_t index) {
+        const replication::consistency_level level = replication::consistency_level::majority.durable();
+        const std::string name = std::to_string(index % depots);
+        const std::uint64_t number = ++parcels_;
+        const auto add = [number](auto set) {
+            set.add(number);
+        };
+        replication::result<> added;
+        if (index < depots) {
+            added = co_await own.placed->space.update(own.placed->add, name, number, level, 2s);
+        } else {
+            const auto agent = own.peer->open_agent<courier>(name);
+            added = co_await agent->parcels.update(add, level, 2s);
+        }
+        if (added) {
+            confirmed_[index].insert(number);
+        }
+    }
+
+    /// Returns false if the read fails.
+    [[nodiscard]] net::task<bool> check_parcels(host& own, std::uint64_t index) {
+        const replication::consistency_level level = replication::consistency_level::majority;
+        const std::string name = std::to_string(index % depots);
+        const std::set<std::uint64_t> due = confirmed_[index];
+        replication::result<number_set> found;
+        if (index < depots) {
+            found = co_await own.placed->space.read<number_set>(name, level, 2s);
+        } else {
+            const auto agent = own.peer->open_agent<courier>(name);
+            found = co_await agent->parcels.read(level, 2s);
+        }
+        if (found &&
+            !std::ranges::all_of(due, [&](std::uint64_t each) { return found.value.contains(each); })) {
+            fail("a majority read of " + std::string(index < depots ? "set " : "agent ") + name +
+                 " lacks a confirmed element");
+        }
+        co_return found.is_ok();
     }
 
     [[nodiscard]] net::task<> write(host& own) {
@@ -331,6 +421,10 @@ private:
         if (status.links.size() + 1 != size_ || status.is_time_provisional) {
             return "lacks a link, or the cluster time";
         }
+        if (!std::ranges::all_of(status.keyspaces, &replication::placement::space_status::is_settled) ||
+            !own.unread.empty()) {
+            return "lacks a shard, or cannot read one";
+        }
         if (!durable_.leq(status.has) || status.has != hosts_.front().peer->status().has) {
             return "lacks acknowledged writes, or has other batches than node 1";
         }
@@ -392,6 +486,9 @@ private:
     crdt::version_vector durable_;
     /// For each index of the Raft log, a hash of all commands up to it.
     std::map<std::uint64_t, std::uint64_t> histories_;
+    /// The elements that a majority has confirmed: first of the placed sets, and then of the agents.
+    std::array<std::set<std::uint64_t>, 2 * depots> confirmed_;
+    std::uint64_t parcels_ = 0;
     std::uint64_t committed_ = 0;
     bool is_writing_ = false;
     net::nanoseconds writes_ended_{0};

@@ -79,13 +79,10 @@ shards_ledger::client shards_ledger::connect(placed_machine& machine) {
 }
 
 void shards_ledger::disconnect(const placed_machine& machine) {
-    const placement::keyspace& space = machine.placed->space;
     auto& seen = last_seen_[machine.options.id];
     seen.clear();
     for (const object& each : objects_) {
-        if (const replication::object_store* const objects = space.find_store(space.shard_of(each.key))) {
-            seen[each.key] = read(*objects, each);
-        }
+        seen[each.key] = read_here(machine.placed->space, each);
     }
 }
 
@@ -351,6 +348,15 @@ shards_ledger::content shards_ledger::read(const replication::object_store& obje
                                : content_of(objects.read<stored_set>(wanted.key).value());
 }
 
+shards_ledger::content shards_ledger::read_here(const placement::keyspace& space, const object& wanted) {
+    if (wanted.is_counter()) {
+        const auto* const counter = space.find_here<replication::counter>(wanted.key);
+        return counter != nullptr ? content_of(*counter) : content();
+    }
+    const auto* const set = space.find_here<element_set>(wanted.key);
+    return set != nullptr ? content_of(*set) : content();
+}
+
 std::string shards_ledger::find_unfinished(const std::vector<placement::keyspace*>& members) const {
     for (const object& each : objects_) {
         const auto describe = [&](const char* fault) {
@@ -400,9 +406,7 @@ bool shards_ledger::is_kept(const object& in, std::size_t index) const {
             return false;
         }
         if (const placed_machine& machine = *machines_.at(node); machine.running != nullptr) {
-            const placement::keyspace& space = machine.placed->space;
-            const replication::object_store* const objects = space.find_store(space.shard_of(in.key));
-            return objects != nullptr && read(*objects, in).contains(index);
+            return read_here(machine.placed->space, in).contains(index);
         }
         const auto& seen = last_seen_.at(node);
         return seen.contains(in.key) && seen.at(in.key).contains(index);

@@ -142,6 +142,8 @@ private:
     [[nodiscard]] static content content_of(const element_set& set);
     [[nodiscard]] static content content_of(const replication::counter& counter);
     [[nodiscard]] static content read(const replication::object_store& objects, const object& wanted);
+    /// Reads a node's copy, even if that is closed.
+    [[nodiscard]] static content read_here(const placement::keyspace& space, const object& wanted);
     [[nodiscard]] static const replication::stored_object* find(const replication::object_store& objects,
                                                                 const object& wanted);
 
