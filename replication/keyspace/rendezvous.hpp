@@ -1,13 +1,15 @@
 // Assigns keys to shards, and shards to nodes.
 //
 //   const std::uint32_t shard = shard_of("cart:17", 64);
-//   const std::vector<node_id> nodes = replicas_of(space_id("carts"), shard, members, 3);
+//   const shard_map replicas = assign_shards(space_id("carts"), 64, members, 3);    // then replicas[shard]
 //
-// Each node has a pseudo-random score for each shard, and the nodes with the highest scores hold the shard. So a new
-// member only takes shards over, and a departing member only gives shards away: no shard moves between two other nodes.
-// With zones, the best node of each zone comes first, then the second best of each, and so on. This moves no more.
-// All releases and machines calculate the same results (docs/reference/wire.md). Source: D. Thaler, C. Ravishankar,
-// Using Name-Based Mappings to Increase Hit Rates (1998).
+// The members take turns. Each goes through the shards in a pseudo-random order of its own, and takes those that still
+// have room for it, up to a limit. A member's order does not depend on the others, so few shards move when the members
+// change. This is rendezvous hashing (D. Thaler, C. Ravishankar, Using Name-Based Mappings to Increase Hit Rates, 1998)
+// with a shard's position in the order as its score. All members then have the same scores to give, which halves the
+// variance of their loads. So the limit is rarely reached, and rarely moves a shard between two members that stay.
+//
+// All releases and machines calculate the same results (docs/reference/wire.md).
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -29,10 +31,15 @@ namespace phoenix::replication::placement {
 
 [[nodiscard]] std::uint64_t score_of(std::uint64_t space, std::uint32_t shard, node_id node) noexcept;
 
-/// Returns the `factor` members with the highest scores, or all members if there are fewer. The ids ascend.
-/// `zones` is empty, or has the zone of each member. A member with the zone 0 shares it with no other.
-[[nodiscard]] std::vector<node_id> replicas_of(std::uint64_t space, std::uint32_t shard,
-                                               std::span<const node_id> members, std::size_t factor,
-                                               std::span<const std::uint64_t> zones = {});
+/// The replicas of each shard, by its number. The ids ascend.
+using shard_map = std::vector<std::vector<node_id>>;
+
+/// Gives each shard `factor` of the members, or all if there are fewer. `zones` is empty, or has the zone of each
+/// member. A member with the zone 0 shares it with no other. A shard's replicas are in as many zones as possible, and
+/// are spread evenly over them. A member gets at most 1.15 times the mean, rounded up, unless a shard has no
+/// other choice. With zones of unequal sizes, the mean is the lowest that they allow.
+[[nodiscard]] shard_map assign_shards(std::uint64_t space, std::uint32_t shards,
+                                      std::span<const node_id> members, std::size_t factor,
+                                      std::span<const std::uint64_t> zones = {});
 
 } // namespace phoenix::replication::placement

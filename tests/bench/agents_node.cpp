@@ -48,10 +48,9 @@ public:
         while (members_.size() < nodes) {
             members_.emplace_back(members_.size() + 1);
         }
-        for (std::uint32_t shard = 0; shard < shards; ++shard) {
-            const auto replicas =
-                placement::replicas_of(placement::space_id("phoenix.fields/3"), shard, members_, 3);
-            chosen_.push_back(replicas[shard % replicas.size()]);
+        for (const std::vector<node_id>& replicas :
+             placement::assign_shards(placement::space_id("phoenix.fields/3"), shards, members_, 3)) {
+            chosen_.push_back(replicas[chosen_.size() % replicas.size()]);
         }
     }
 

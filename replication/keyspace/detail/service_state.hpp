@@ -86,6 +86,8 @@ struct space_state {
     std::vector<node_id> candidates = {};
     /// The zone of each candidate; empty if none of them has one.
     std::vector<std::uint64_t> zones = {};
+    /// The result of assign_shards() for `candidates` and `zones`; empty before the first tick.
+    std::vector<std::vector<node_id>> assigned = {};
     /// A hash of `candidates` and `zones`; 0 before the first tick.
     std::uint64_t view = 0;
     /// The other members that have not announced the same view as this node, ascending; and those of them that

@@ -1,7 +1,6 @@
 #include <phoenix/replication/keyspace/detail/shard_replica.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/keyspace/rendezvous.hpp>
 
 #include <fmt/format.h>
 
@@ -30,8 +29,7 @@ void add_counters(const shard_status& copy, space_counters& sum) noexcept {
 
 void shard_replica::reassign(net::monotonic_time now, bool was_alone) {
     const service_state& shared = space_.shared;
-    const std::vector<node_id> before = std::exchange(
-        replicas_, replicas_of(space_.id, number_, space_.candidates, space_.options.factor, space_.zones));
+    const std::vector<node_id> before = std::exchange(replicas_, space_.assigned[number_]);
     const bool was_counted = counts_here() || is_standing_in();
     const bool was_replica =
         std::exchange(is_replica_, shared.has_started && !shared.is_retiring &&

@@ -58,8 +58,12 @@ void space_machine::reassign(net::monotonic_time now, bool was_alone) {
         }
     }
     members_ = shared().members;
-    space_.candidates = find_candidates();
-    space_.zones = find_zones();
+    const std::vector<node_id> former_candidates = std::exchange(space_.candidates, find_candidates());
+    const std::vector<std::uint64_t> former_zones = std::exchange(space_.zones, find_zones());
+    if (space_.assigned.empty() || space_.candidates != former_candidates || space_.zones != former_zones) {
+        space_.assigned =
+            assign_shards(id(), options().shards, space_.candidates, options().factor, space_.zones);
+    }
     const std::uint64_t zones = space_.zones.empty() ? 0 : crdt::bytes_hash(space_.zones);
     space_.view = (crdt::bytes_hash(space_.candidates) ^ zones) | 1U;
     for (std::unique_ptr<placed_shard>& each : shared().node.placed->claim(id(), options().shards)) {

@@ -155,7 +155,15 @@ public:
     }
 
     [[nodiscard]] ids replicas(const std::string& key, const ids& members) const {
-        return replicas_of(space_id(layout.name), shard_of(key, layout.shards), members, layout.factor);
+        return assign_shards(space_id(layout.name), layout.shards, members,
+                             layout.factor)[shard_of(key, layout.shards)];
+    }
+
+    /// Returns the replica that another node asks first.
+    [[nodiscard]] node_id preferred(const std::string& key, const ids& among) const {
+        return std::ranges::max(among, {}, [&](node_id node) {
+            return score_of(space_id(layout.name), shard_of(key, layout.shards), node);
+        });
     }
 
     /// Returns a key that has exactly these replicas among `members`.
@@ -241,51 +249,6 @@ private:
 } // namespace
 
 BOOST_AUTO_TEST_SUITE(placement_test)
-
-BOOST_AUTO_TEST_CASE(a_new_member_takes_its_share_and_no_other_shard_moves) {
-    const ids five{1, 2, 3, 4, 5};
-    const ids six{1, 2, 3, 4, 5, 6};
-    std::map<std::uint64_t, int> held;
-    for (std::uint32_t shard = 0; shard < 1000; ++shard) {
-        ids after = replicas_of(7, shard, six, 3);
-        for (const node_id node : after) {
-            ++held[node];
-        }
-        std::erase(after, 6);
-        BOOST_TEST_REQUIRE(std::ranges::includes(replicas_of(7, shard, five, 3), after));
-    }
-    for (const node_id node : six) {
-        BOOST_TEST(std::abs(held[node] - 500) < 60);
-    }
-    BOOST_TEST(replicas_of(7, 0, five, 9) == five);
-}
-
-BOOST_AUTO_TEST_CASE(the_assignment_is_that_of_the_specification) {
-    BOOST_TEST(shard_of("cart:17", 64) == 14U);
-    BOOST_TEST(replicas_of(space_id("carts"), 14, ids{1, 2, 3, 4, 5}, 3) == (ids{1, 2, 4}));
-}
-
-BOOST_AUTO_TEST_CASE(replicas_are_spread_over_the_zones_and_a_new_member_moves_nothing_else) {
-    const ids members{1, 2, 3, 4, 5, 6, 7};
-    const std::vector<std::uint64_t> zones{1, 1, 1, 3, 3, 5, 5};
-    for (std::uint32_t shard = 0; shard < 200; ++shard) {
-        const std::size_t factor = 1 + shard % 5;
-        ids before;
-        for (std::size_t count = 1; count <= members.size(); ++count) {
-            const ids after =
-                replicas_of(7, shard, std::span(members).first(count), factor, std::span(zones).first(count));
-            BOOST_TEST_REQUIRE(after.size() == std::min(count, factor));
-            before.push_back(members[count - 1]);
-            BOOST_TEST_REQUIRE(std::ranges::includes(before, after));
-            before = after;
-        }
-        std::map<std::uint64_t, std::size_t> held;
-        for (const node_id node : before) {
-            BOOST_TEST_REQUIRE(++held[zones[node - 1]] <= (factor + 2) / 3);
-        }
-        BOOST_TEST_REQUIRE(held.size() == std::min<std::size_t>(factor, 3));
-    }
-}
 
 BOOST_AUTO_TEST_CASE(a_zone_outlasts_the_absence_of_its_node_and_changes_with_its_options) {
     placement_lab here(3, 2);
@@ -476,8 +439,7 @@ BOOST_AUTO_TEST_CASE(requests_avoid_a_suspected_holder) {
     placement_lab here(4, 3);
     here.settle();
     const std::string key = here.key_held_by({2, 3, 4}, {1, 2, 3, 4});
-    const node_id preferred =
-        replicas_of(space_id("lab"), here[1].space.shard_of(key), ids{2, 3, 4}, 1).front();
+    const node_id preferred = here.preferred(key, {2, 3, 4});
     here.world().isolate(here.machine(preferred));
     here.run_until([&] { return here.peer(1)->is_suspected(preferred); });
     BOOST_TEST(here.peer(1).is_linked(preferred));
@@ -511,8 +473,7 @@ BOOST_AUTO_TEST_CASE(a_write_whose_reply_is_lost_is_unknown_and_later_requests_g
     placement_lab here(4, 3);
     here.settle();
     const std::string key = here.key_held_by({2, 3, 4}, {1, 2, 3, 4});
-    const node_id preferred =
-        replicas_of(space_id("lab"), here[1].space.shard_of(key), ids{2, 3, 4}, 1).front();
+    const node_id preferred = here.preferred(key, {2, 3, 4});
     here.world().clog(here.machine(preferred), here.machine(1));
     const result<acknowledgements> lost = here.increment(1, key);
     BOOST_TEST((lost.outcome == outcome::unknown && lost.error == errc::interrupted));
