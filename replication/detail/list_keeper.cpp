@@ -49,7 +49,7 @@ codec::raft_member_list read_list(std::span<const std::byte> payload) {
 }
 
 list_keeper::list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange)
-    : loop_(owner), exchange_(exchange), options_(service.options()),
+    : loop_(owner), exchange_(exchange), service_(service), options_(service.options()),
       group_(service.open(group_name, *this)) {
     group_.follow_members(0); // serve() does that, in step with the changes of the list
 }
@@ -208,7 +208,7 @@ bool list_keeper::can_vote(node_id node) const noexcept {
     return row != nullptr && row->is_member() && row->can_vote;
 }
 
-std::uint64_t list_keeper::find_misplaced() const {
+std::optional<raft::member_change> list_keeper::next_change() {
     raft::wanted_members wanted{.voters_max = options_.voters_max, .adds_learners = false};
     wanted.is_former = [this](node_id node) {
         return !can_vote(node);
@@ -219,13 +219,13 @@ std::uint64_t list_keeper::find_misplaced() const {
             wanted.linked.push_back({node_id(each.node)});
         }
     }
-    const std::vector<raft::member_change> changes = plan_member_changes(status(), wanted);
+    const std::vector<raft::member_change> changes = service_.plan_changes(group_name, std::move(wanted));
     // A node that is off the list may stop at any time, so its removal comes first.
     const auto removal = std::ranges::find_if(changes, [](const auto& each) { return !each.kind; });
     if (removal != changes.end()) {
-        return removal->node;
+        return *removal;
     }
-    return changes.empty() ? node_id() : changes.front().node;
+    return changes.empty() ? std::nullopt : std::optional(changes.front());
 }
 
 net::task<> list_keeper::serve() {
@@ -235,7 +235,7 @@ net::task<> list_keeper::serve() {
     // This node may be left with another group: from a bootstrapping that failed, or from before a recovery.
     group_.prefer_cluster_id(is_recovering() ? 0 : exchange_.latest().group);
     list_exchange::requests wanted = exchange_.take_requests();
-    if (!leads() || (wanted.empty() && find_misplaced() == 0)) {
+    if (!leads() || (wanted.empty() && !next_change())) {
         co_return;
     }
     const bool is_up_to_date = co_await attempt(or_throw(group_.catch_up(keeper_timeout(group_))));
@@ -244,14 +244,14 @@ net::task<> list_keeper::serve() {
     }
     const bool is_leaving = take_own_removal(wanted);
     co_await change_list(std::move(wanted));
-    const node_id node = node_id(leads() ? find_misplaced() : 0);
-    if (node != 0 && !can_vote(node)) {
-        co_await dismiss_voter(node);
-    } else if (node != 0 && !has_pending_entries()) {
+    const std::optional<raft::member_change> change = leads() ? next_change() : std::nullopt;
+    if (change && !change->kind) {
+        co_await dismiss_voter(change->node);
+    } else if (change && !has_pending_entries()) {
         // A pending list may remove this node. The node would then stop, although the group needs its vote.
         // A timeout is normal here, since the node must first receive the group's state.
-        co_await attempt(group_.add_member(node, raft::member_kind::voter, 0, keeper_timeout(group_)),
-                         net::log_level::info);
+        net::task<> request = service_.make_change(group_name, *change, keeper_timeout(group_));
+        co_await attempt(std::move(request), net::log_level::info);
     }
     // The leader steps down only when its request is repeated. By then, it has served the requests of the others.
     // Otherwise, two leaving voters could pass the leadership back and forth forever.

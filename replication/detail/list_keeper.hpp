@@ -15,6 +15,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -32,8 +33,8 @@ public:
     /// Opens the group. The arguments must outlive the keeper.
     list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange);
 
-    /// If this node leads the group, commits the requests that have arrived, and then adds or removes at most one
-    /// voter. Failures are logged; the next call tries again.
+    /// If this node leads the group, commits the requests that have arrived, and then makes at most one change of
+    /// its members. Failures are logged; the next call tries again.
     [[nodiscard]] net::task<> serve();
 
     /// As in member_service, except that they do not wait until this node has adopted the list. Both throw the errors
@@ -60,8 +61,8 @@ private:
     [[nodiscard]] bool leads() const;
     /// True if the log has entries that are not applied yet, such as a list whose proposal has timed out.
     [[nodiscard]] bool has_pending_entries() const;
-    /// Returns a node that must enter or leave the group; 0 if there is none.
-    [[nodiscard]] std::uint64_t find_misplaced() const;
+    /// Returns the next change of the group's members, if one is due.
+    [[nodiscard]] std::optional<raft::member_change> next_change();
     [[nodiscard]] bool can_vote(node_id node) const noexcept;
     /// Erases a valid request to remove this node. Returns true if there was one.
     [[nodiscard]] bool take_own_removal(list_exchange::requests& from) const;
@@ -77,6 +78,7 @@ private:
 
     net::loop& loop_;
     list_exchange& exchange_;
+    raft::raft_service& service_;
     const raft::service_settings& options_;
     /// The number, the field `group` and the encoding of the list in the group's state.
     std::uint64_t number_ = 0;

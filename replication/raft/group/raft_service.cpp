@@ -133,6 +133,13 @@ group raft_service::open(const std::string& name, state_machine& machine) {
     return group(*opened->second);
 }
 
+hosted_group& raft_service::group_named(const std::string& name) const {
+    const auto found =
+        std::ranges::find_if(groups_, [&](const auto& each) { return each.second->name() == name; });
+    PHOENIX_ASSERT(found != groups_.end(), "the group is open");
+    return *found->second;
+}
+
 void raft_service::set_scheduler(std::function<void(std::function<void()>)> defer) {
     context_->defer = std::move(defer);
 }
@@ -289,10 +296,7 @@ std::vector<std::string> raft_service::group_names() const {
 }
 
 net::task<group_snapshot> raft_service::snapshot_of(std::string name, net::nanoseconds timeout) {
-    const auto found =
-        std::ranges::find_if(groups_, [&](const auto& each) { return each.second->name() == name; });
-    PHOENIX_ASSERT(found != groups_.end(), "the group is open");
-    hosted_group& group = *found->second;
+    hosted_group& group = group_named(name);
     group_snapshot taken;
     if (group.is_running() && !group.has_data()) {
         survey peers(group);
@@ -339,6 +343,15 @@ net::task<> raft_service::bootstrap_groups(std::string_view skipped, net::nanose
             co_await bootstrap_group(group, true, timeout);
         }
     }
+}
+
+std::vector<member_change> raft_service::plan_changes(const std::string& name, wanted_members wanted) {
+    return raft::plan_changes(group_named(name), std::move(wanted));
+}
+
+net::task<> raft_service::make_change(const std::string& name, member_change change,
+                                      net::nanoseconds timeout) {
+    return raft::make_change(&group_named(name), change, timeout);
 }
 
 net::task<> raft_service::until_rejoined(net::nanoseconds timeout) {

@@ -17,6 +17,7 @@
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/raft/group/detail/service_settings.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/raft/group/member_plan.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
@@ -91,6 +92,14 @@ public:
     /// Creates each open group that no node has, except the one named `skipped`. Throws like group::bootstrap().
     [[nodiscard]] net::task<> bootstrap_groups(std::string_view skipped, net::nanoseconds timeout);
 
+    /// Returns the changes that are due in an open group; none unless this node leads it. Supplies `wanted.zone_of`.
+    /// Call this several times per second, since it also finds out which members are lost.
+    [[nodiscard]] std::vector<member_change> plan_changes(const std::string& name, wanted_members wanted);
+
+    /// Makes one of these changes. Throws like group::add_member().
+    [[nodiscard]] net::task<> make_change(const std::string& name, member_change change,
+                                          net::nanoseconds timeout);
+
     /// See node::until_rejoined().
     [[nodiscard]] net::task<> until_rejoined(net::nanoseconds timeout);
 
@@ -115,6 +124,9 @@ private:
     void set_leaving(leaving_step step) override;
     void attach(const node_context& node) override;
     void write_metrics(telemetry::metric_writer& out) const override;
+
+    /// Precondition: the group is open.
+    [[nodiscard]] hosted_group& group_named(const std::string& name) const;
 
     /// Handles a frame that came over a link or a route.
     void dispatch(node_id node, const codec::received_frame& frame);

@@ -211,7 +211,7 @@ BOOST_AUTO_TEST_CASE(one_disk_never_stands_for_two_members) {
     here.all.run_for(1s);
     BOOST_TEST((here.status(1).members == before));
     const wanted_members all{{{1}, {2}, {3}, {4}}, [](node_id /*node*/) { return false; }, 5};
-    BOOST_TEST(plan_member_changes(here.status(1), all).empty());
+    BOOST_TEST(plan_member_changes(here.status(1), all, {}).empty());
 }
 
 BOOST_AUTO_TEST_CASE(no_term_stops_elections_or_locks_out_a_later_member) {

@@ -32,6 +32,13 @@ bool cluster_view::is_former(node_id node) const noexcept {
     return !others_->members().is_listed(node) && (is_closed() || node != others_->members().self());
 }
 
+std::optional<std::uint64_t> cluster_view::zone_of(node_id node) const {
+    const auto& rows = others_->members().rows();
+    const auto row = rows.find(node);
+    return row != rows.end() && row->second.incarnation != 0 ? std::optional(row->second.zone.id)
+                                                             : std::nullopt;
+}
+
 std::string cluster_view::absent_peers() const {
     const std::string missing = host_->missing_peers();
     if (missing.empty()) {

@@ -7,8 +7,10 @@
 #include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 
+#include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -50,6 +52,9 @@ public:
 
     /// True if a node is known to be no member. Not having heard of the node is not enough.
     [[nodiscard]] bool is_former(node_id node) const noexcept;
+
+    /// Returns codec::member_zone::id, or nothing until the node's own row has arrived.
+    [[nodiscard]] std::optional<std::uint64_t> zone_of(node_id node) const;
 
     /// Each returns an error text if some node of that kind may be unlinked, otherwise an empty string.
     [[nodiscard]] std::string absent_peers() const;

@@ -19,6 +19,7 @@
 #include <phoenix/replication/raft/group/detail/service_context.hpp>
 #include <phoenix/replication/raft/group/detail/state_comparison.hpp>
 #include <phoenix/replication/raft/group/group_status.hpp>
+#include <phoenix/replication/raft/group/member_watch.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -119,6 +120,8 @@ public:
     std::string bootstrap_obstacle;
     /// See group::follow_members().
     std::size_t voters_wanted = 0;
+    /// Kept by plan_changes() while this member leads.
+    member_watch followers;
 
     // --- Messages.
 

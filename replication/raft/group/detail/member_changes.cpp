@@ -7,7 +7,6 @@
 #include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/raft/group/detail/bootstrap.hpp>
 #include <phoenix/replication/raft/group/detail/survey.hpp>
-#include <phoenix/replication/raft/group/member_plan.hpp>
 
 #include <fmt/format.h>
 
@@ -108,6 +107,20 @@ private:
     }
     remove_node(to.voters, node);
     return {};
+}
+
+/// The `member_edit` by which a learner and a voter trade places. Does nothing if either has another role by now.
+[[nodiscard]] std::string trade_places(configuration& in, const service_context& context,
+                                       const member_change& change) {
+    const member* const learner = find_node(in.learners, change.node);
+    const member* const voter = find_node(in.voters, change.replaced);
+    if (learner == nullptr || voter == nullptr || find_node(in.voters, change.node) != nullptr) {
+        return {};
+    }
+    const member demoted = *voter;
+    place_member(in.voters, {learner->id, change.priority});
+    remove_node(in.learners, change.node);
+    return add_node(in, context, demoted, false);
 }
 
 /// True if this member leads, and knows that neither a majority nor any linked voter can apply entries.
@@ -214,10 +227,7 @@ private:
 [[nodiscard]] net::task<> attempt_change(hosted_group* group, member_change change) {
     const net::nanoseconds timeout =
         std::max<net::nanoseconds>(std::chrono::seconds(2), 4 * group->election_timeout());
-    const bool votes = change.kind == member_kind::voter;
-    net::task<> request = change.kind ? add_to_group(group, change.node, votes, change.priority, timeout)
-                                      : remove_from_group(group, change.node, timeout);
-    const std::string failure = co_await failure_of(std::move(request));
+    const std::string failure = co_await failure_of(make_change(group, change, timeout));
     if (!failure.empty()) {
         group->context().loop.log(net::log_level::warning, raft_component, "raft_change_delayed",
                                   "a change of a group's members is delayed: " + failure,
@@ -291,6 +301,49 @@ net::task<> wait_for_membership(hosted_group* group, net::monotonic_time deadlin
         {{"group", group->name()}});
 }
 
+std::vector<member_change> plan_changes(hosted_group& group, wanted_members wanted) {
+    const service_context& context = group.context();
+    const group_status status = group.status();
+    if (!status.is_leader()) {
+        return {};
+    }
+    // A node whose Raft service has stopped would be chosen again and again, in vain.
+    std::erase_if(wanted.linked, [&context](const wanted_members::candidate& each) {
+        return each.node != context.self.node && context.links.greeting_of(each.node) == nullptr;
+    });
+    wanted.zone_of = [&context](node_id node) {
+        return context.cluster.zone_of(node);
+    };
+    const std::vector<node_id> lost = group.followers.observe(context.loop.now(), status);
+    std::vector<member_change> changes = plan_member_changes(status, wanted, group.followers);
+    for (const node_id node : lost) {
+        if (changes.empty() && find_node(status.members.voters, node) != nullptr) {
+            context.loop.log(
+                net::log_level::warning, raft_component, "raft_voter_lost",
+                fmt::format("group {}: node {} has not followed the log for {} s, and no member is "
+                            "ready to take over its vote. It still counts as one of {} voters. Bring "
+                            "it back, add a member, or remove it from the cluster",
+                            group.name(), node, member_watch::patience.count(), status.members.voters.size()),
+                {{"group", group.name()}, {"peer", node}});
+        }
+    }
+    return changes;
+}
+
+net::task<> make_change(hosted_group* group, member_change change, net::nanoseconds timeout) {
+    if (change.replaced != 0) {
+        const auto edit = [group, change](configuration& members) {
+            return trade_places(members, group->context(), change);
+        };
+        return change_members(group,
+                              fmt::format("replacing node {} by node {} in", change.replaced, change.node),
+                              edit, timeout);
+    }
+    return change.kind
+               ? add_to_group(group, change.node, change.kind == member_kind::voter, change.priority, timeout)
+               : remove_from_group(group, change.node, timeout);
+}
+
 net::task<> follow_cluster(hosted_group* group) {
     constexpr net::nanoseconds interval = std::chrono::milliseconds(200);
     const auto leads = [group] {
@@ -302,8 +355,7 @@ net::task<> follow_cluster(hosted_group* group) {
             continue;
         }
         co_await group->context().cluster.until_tick();
-        const std::vector<member_change> changes =
-            plan_member_changes(group->status(), wanted_members_of(*group));
+        const std::vector<member_change> changes = plan_changes(*group, wanted_members_of(*group));
         for (auto next = changes.begin(); next != changes.end() && leads(); ++next) {
             co_await attempt_change(group, *next);
         }

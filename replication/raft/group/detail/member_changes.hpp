@@ -5,9 +5,11 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
+#include <phoenix/replication/raft/group/member_plan.hpp>
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 namespace phoenix::replication::raft {
 
@@ -15,6 +17,10 @@ namespace phoenix::replication::raft {
 [[nodiscard]] net::task<> bootstrap_group(hosted_group* group, bool may_exist, net::nanoseconds timeout);
 
 [[nodiscard]] net::task<> bootstrap_without_asking(hosted_group* group);
+
+/// See raft_service::plan_changes() and make_change().
+[[nodiscard]] std::vector<member_change> plan_changes(hosted_group& group, wanted_members wanted);
+[[nodiscard]] net::task<> make_change(hosted_group* group, member_change change, net::nanoseconds timeout);
 
 /// While this member leads, adapts the group to the members of the cluster. Runs until it is cancelled.
 [[nodiscard]] net::task<> follow_cluster(hosted_group* group);
