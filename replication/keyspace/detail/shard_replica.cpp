@@ -1,7 +1,6 @@
 #include <phoenix/replication/keyspace/detail/shard_replica.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/keyspace/rendezvous.hpp>
 
 #include <fmt/format.h>
 
@@ -30,7 +29,7 @@ void add_counters(const shard_status& copy, space_counters& sum) noexcept {
 
 void shard_replica::reassign(net::monotonic_time now) {
     const service_state& shared = space_.shared;
-    replicas_ = replicas_of(space_.id, number_, space_.candidates, space_.options.factor, space_.zones);
+    replicas_ = space_.assigned[number_];
     const bool was_replica =
         std::exchange(is_replica_, shared.has_started && !shared.is_retiring &&
                                        std::ranges::binary_search(replicas_, shared.self.node));

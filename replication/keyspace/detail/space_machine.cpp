@@ -58,8 +58,12 @@ void space_machine::reassign(net::monotonic_time now) {
         }
     }
     members_ = shared().members;
-    space_.candidates = find_candidates();
-    space_.zones = find_zones();
+    const std::vector<node_id> former_candidates = std::exchange(space_.candidates, find_candidates());
+    const std::vector<std::uint64_t> former_zones = std::exchange(space_.zones, find_zones());
+    if (space_.assigned.empty() || space_.candidates != former_candidates || space_.zones != former_zones) {
+        space_.assigned =
+            assign_shards(id(), options().shards, space_.candidates, options().factor, space_.zones);
+    }
     const std::uint64_t zones = space_.zones.empty() ? 0 : crdt::bytes_hash(space_.zones);
     space_.view = (crdt::bytes_hash(space_.candidates) ^ zones) | 1U;
     for (std::unique_ptr<placed_shard>& each : shared().node.placed->claim(id(), options().shards)) {
@@ -398,15 +402,15 @@ space_inventory space_machine::take_inventory(const inventory_query& query) cons
             zones.push_back(zone_of(node));
         }
     }
+    const shard_map assigned = assign_shards(id(), options().shards, staying, options().factor, zones);
     space_inventory found{options().name, id(), options().factor};
     for (std::uint32_t number = 0; number < slots_.size(); ++number) {
         const shard_replica& own = shard(number);
-        const std::vector<node_id> replicas = replicas_of(id(), number, staying, options().factor, zones);
         found.shards.push_back(
             {.is_held = std::ranges::binary_search(own.holders(), query.node),
              .vouches = own.quorum() != nullptr && own.quorum()->vouches(),
              .counted = own.quorum() != nullptr ? own.quorum()->counted() : std::vector<node_id>(),
-             .would_be_replica = std::ranges::binary_search(replicas, shared().self.node)});
+             .would_be_replica = std::ranges::binary_search(assigned[number], shared().self.node)});
     }
     return found;
 }
