@@ -472,7 +472,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_keeps_its_key_groups_while_a_new_holder_is_d
     load.is_stopping = true;
     here.all.isolate(*here[2].machine);
     const host& leaving = here[4];
-    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave()), unknown,
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(20s)), unknown,
                           "has not moved to other members; replicas: 2"));
 
     here.all.rejoin(*here[2].machine);

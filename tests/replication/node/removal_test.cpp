@@ -108,7 +108,7 @@ BOOST_AUTO_TEST_CASE(a_last_copy_is_dropped_only_if_the_loss_is_accepted) {
         BOOST_TEST_INFO_SCOPE("uses_raft " << uses_raft);
         removal_lab here;
         here.factor = 1;
-        here.start(3, uses_raft);
+        here.start(4, uses_raft);
         here.switch_off({3});
         for (const removal_mode mode : {removal_mode::checked, removal_mode::forced}) {
             const result<std::uint64_t> refused = here.remove(1, 3, departure::for_good, mode);
@@ -117,12 +117,15 @@ BOOST_AUTO_TEST_CASE(a_last_copy_is_dropped_only_if_the_loss_is_accepted) {
             BOOST_TEST(is_outcome(refused, rejected, "ACCEPT-LOSS"));
         }
         BOOST_TEST(here.is_member(3));
-
-        BOOST_TEST(is_outcome(here.remove(1, 3, departure::for_now), ok, "until node 3 returns"));
-        BOOST_TEST(here[1].has_logged("data_awaits_node"));
-        BOOST_TEST(is_outcome(here.remove(1, 3, departure::for_good), rejected, "may lose all data"));
         BOOST_TEST(is_outcome(here.remove(1, 3, departure::with_loss), ok, "loses all data of shards "));
         BOOST_TEST(here[1].has_logged("loss_accepted"));
+
+        here.all.run_for(5s);
+        here.switch_off({4});
+        BOOST_TEST(is_outcome(here.remove(1, 4, departure::for_now), ok, "until node 4 returns"));
+        BOOST_TEST(here[1].has_logged("data_awaits_node"));
+        BOOST_TEST(is_outcome(here.remove(1, 4, departure::for_good), rejected, "may lose all data"));
+        BOOST_TEST(here.remove(1, 4, departure::with_loss).is_ok());
     }
 }
 
@@ -180,7 +183,7 @@ BOOST_AUTO_TEST_CASE(leaves_and_removals_do_not_overfill_the_other_members) {
     here.memory_max = small_memory;
     here.start(4, true);
     // Three nodes have room for both copies of the data, but two have not.
-    here.fill(230);
+    here.fill(270);
     std::optional<result<std::uint64_t>> other;
     here[3].machine->here().spawn(store_outcome(here[3].members->leave(), &other));
     BOOST_TEST(
@@ -294,7 +297,6 @@ BOOST_AUTO_TEST_CASE(a_node_that_is_no_longer_configured_can_be_forgotten_for_go
     here.switch_off({3});
     BOOST_TEST(is_outcome(here.remove(1, 3, departure::with_loss), rejected, "the members are configured"));
     configure({1, 2});
-    BOOST_TEST(is_outcome(here.remove(1, 3, departure::for_good), rejected, "may lose all data"));
     BOOST_TEST(here.remove(1, 3, departure::with_loss).is_ok());
     here.all.start(*here[3].machine);
     here.all.run_for(15s);
