@@ -120,6 +120,8 @@ struct admission_terms {
     static constexpr std::uint32_t seeks_cluster = 8;
     /// An established node has refused the sender, and none has admitted it since.
     static constexpr std::uint32_t was_refused = 16;
+    /// `receiver_ban` counts only with this flag. A ban cannot be undone, so one wrong number must not cause it.
+    static constexpr std::uint32_t has_receiver_ban = 32;
 
     std::uint32_t flags = 0;
     /// The ascending ids of the type versions that the sender writes; empty if it admits nodes that lack them.

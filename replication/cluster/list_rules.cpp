@@ -91,8 +91,8 @@ bool is_applicable(const codec::raft_member_list& to, const codec::list_row& req
 
 void put_row(codec::raft_member_list& into, codec::list_row row) {
     row.keeps_data = row.keeps_data && row.is_member();
+    row.ban = row.is_dismissed && row.checked_members != 0 ? row.ban : 0;
     row.disks = row.checked_members = 0;
-    row.ban = row.is_dismissed ? row.ban : 0;
     const auto index = std::ranges::lower_bound(into.rows, row.node, {}, &codec::list_row::node);
     if (index != into.rows.end() && index->node == row.node) {
         row.ban = std::max(row.ban, index->ban);

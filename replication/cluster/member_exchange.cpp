@@ -181,6 +181,10 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
     if (row.exclusion > exclusion + listing_step_max) {
         row.exclusion = static_cast<std::uint32_t>(exclusion / 2 * 2 + listing_step_max + row.exclusion % 2);
     }
+    if (row.is_banned() && !row.is_dismissed) {
+        // A ban cannot be undone, so one wrong number must not cause it.
+        row.ban = 0;
+    }
     if (row.zone.incarnation > row.incarnation) {
         // The node itself could never correct this claim.
         row.zone = {};

@@ -674,6 +674,7 @@ codec::admission_terms node_impl::terms_for(node_id node, handshake::side side) 
     terms.flags = (is_known ? admission_terms::knows_receiver : 0) |
                   (is_established() ? admission_terms::is_established : 0) |
                   (seeks_cluster ? admission_terms::seeks_cluster : 0);
+    terms.flags |= terms.receiver_ban != 0 ? admission_terms::has_receiver_ban : 0;
     if (admits_restrictive_nodes_) {
         return terms;
     }

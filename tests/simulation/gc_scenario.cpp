@@ -10,6 +10,7 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/batch_vector.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/result.hpp>
 
 #include "cluster_run.hpp"

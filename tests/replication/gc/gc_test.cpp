@@ -76,7 +76,7 @@ struct trio : sim_lab {
         all.run_for(1s);
         all.isolate((*this)[3].machine());
         all.run_for(7s);
-        BOOST_TEST((*this)[1].forget(3, kind).is_ok());
+        BOOST_TEST((*this)[1].forget(3, kind, removal_mode::forced).is_ok());
     }
 
     void let_return() {
@@ -422,10 +422,8 @@ BOOST_AUTO_TEST_CASE(nodes_that_are_stale_for_each_other_warn_that_removed_data_
     add(here[1], "basket");
     add(here[1], "shelf");
     here.all.kill(here[2].machine());
-    here.all.run_for(1s);
-    here.all.isolate(here[3].machine());
-    here.all.run_for(7s);
-    for (const auto& [at, gone] : {std::pair(1, 3), std::pair(1, 2), std::pair(3, 1), std::pair(3, 2)}) {
+    here.send_away();
+    for (const auto& [at, gone] : {std::pair(1, 2), std::pair(3, 1), std::pair(3, 2)}) {
         BOOST_TEST(here[node_id(at)].forget(node_id(gone), departure::for_now, removal_mode::forced).is_ok());
     }
     here[1]->open<names>("basket").remove();
