@@ -186,6 +186,10 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
     if (row.standing.step > step + listing_step_max) {
         row.standing.step = step / 4 * 4 + listing_step_max + row.standing.step % 4;
     }
+    if (row.is_banned() && !row.is_dismissed) {
+        // A ban cannot be undone, so one wrong number must not cause it.
+        row.ban = 0;
+    }
     if (row.zone.incarnation > row.incarnation) {
         // The node itself could never correct this claim.
         row.zone = {};
