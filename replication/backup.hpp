@@ -40,8 +40,14 @@ struct backup_summary {
     std::uint64_t fields = 0;
     /// The last log entry that the state of each Raft group includes.
     std::map<std::string, std::uint64_t> groups;
-    /// Descriptions of the data that the node could not save, such as a Raft group that it does not belong to.
+    /// Descriptions of the data that may be missing. Empty unless backup_options::allows_partial was set.
     std::vector<std::string> omitted;
+};
+
+struct backup_options {
+    /// Saves whatever can be reached, instead of failing, and describes the rest in backup_summary::omitted. This lets
+    /// the last survivor of a cluster save its data.
+    bool allows_partial = false;
 };
 
 struct restore_options {
@@ -63,19 +69,26 @@ struct restore_result {
 };
 
 /// Replaces the file `path` with a backup. It has all keyspaces and groups that are open on `source`, except the member
-/// list. Each object and each group is saved as of one moment, but these moments differ. Throws errc::unavailable if the
-/// node is loading or if a shard or a group cannot be read, and the errors of net::file. A call that fails or is
-/// cancelled leaves `path` as it was.
-[[nodiscard]] net::task<backup_summary> write_backup(node& source, std::string path);
+/// list, with every write that a majority had confirmed before the call. Each object and each group is saved as of one
+/// moment, but these moments differ.
+///
+/// Throws errc::unavailable if the node is loading, or if the backup would be incomplete: it needs a majority of the
+/// members, of each shard and of each group. The error names the shards and the missing nodes. Also throws the errors
+/// of reads and of net::file. A call that fails or is cancelled leaves `path` as it was.
+[[nodiscard]] net::task<backup_summary> write_backup(node& source, std::string path,
+                                                     backup_options options = {});
 
 /// Reads a whole backup. Throws errc::unreadable_data if it is damaged or incomplete, errc::unsupported_format if it has
 /// a later format, and the errors of net::file.
 [[nodiscard]] net::task<backup_summary> verify_backup(std::string path);
 
-/// Verifies a backup, and then writes its keys to the cluster. Throws like verify_backup(), errc::unavailable unless a
-/// majority of the members answers, and the errors of writes.
-/// After a failure, the keys written so far stay, and the call can be repeated. Never run two restores at different
-/// nodes at once, since both could add to a counter.
+/// Verifies a backup, writes its keys to the cluster, and waits until a majority has them. It needs a majority of the
+/// members, and of each shard that gets keys. Otherwise, it writes nothing, and throws errc::unavailable with the shards
+/// and the missing nodes. Also throws like verify_backup(), and the errors of writes. After a failure, the keys written
+/// so far stay, and the call can be repeated at any node.
+///
+/// Counters, logs and other types that are not idempotent would add up if two nodes wrote them. A restore of such keys,
+/// or of a partial backup, therefore needs all members and replicas. It waits while another node runs such a restore.
 [[nodiscard]] net::task<restore_result> restore_backup(node& target, std::string path,
                                                        restore_options options = {});
 
@@ -92,8 +105,7 @@ struct restore_target {
 struct object_restorer {
     /// Replaces the object that has the key of `saved`. Returns the reason if it skips the object, and otherwise "".
     std::function<std::string(const restore_target& target, const stored_object& saved)> write;
-    /// True if it does no harm when two nodes write the same object. Otherwise, objects are skipped unless all members
-    /// answer, since an absent one may have the writes of an earlier restore.
+    /// True if it does no harm when two nodes write the same object. Otherwise, see restore_backup().
     bool is_idempotent = false;
 };
 

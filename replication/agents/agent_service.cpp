@@ -53,6 +53,7 @@ public:
     }
 
     void take_part_in(detail::backup_catalog& backups) {
+        server().set_fence(backups.lock.ticket());
         backups.spaces[detail::fields_space] = std::make_unique<agents::detail::field_backup>(
             context(), declared(), [this](std::string_view key) { return open_key(key); });
         for (const auto& field : declared().fields()) {

@@ -47,7 +47,8 @@ public:
 
     /// Returns the first `limit` ids that begin with `prefix` and come after `cursor`, of the agents of a struct that
     /// have a value in any field. Local fields count only on this node, and cached ones only if their owner answers.
-    /// With the level `local`, this node's copies of the other tiers are used; they may be outdated.
+    /// If a shard does not meet the level, the failure names all such shards. With the level `local`, any one copy of
+    /// the other tiers is used, which may lack confirmed writes.
     ///
     /// No id appears twice, and none is missed if one of its fields has a value during the whole listing. Each page
     /// examines all objects of the node, some thousands in each turn, so prefer large pages. `timeout` limits each wait
@@ -56,14 +57,14 @@ public:
     template <class State>
     [[nodiscard]] net::task<result<agent_page>>
     list(std::string_view prefix = {}, std::string_view cursor = {}, std::size_t limit = 10'000,
-         const consistency_level& wanted = consistency_level::local,
+         const consistency_level& wanted = consistency_level::majority,
          net::nanoseconds timeout = raft::default_timeout) {
         return list_ids(replication::detail::cpp_type_of<State>(), std::string(prefix), std::string(cursor),
                         limit, wanted, timeout);
     }
 
-    /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. Throws like
-    /// field::read().
+    /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. Needs a majority of each
+    /// shard. Throws like field::read().
     [[nodiscard]] virtual net::task<std::vector<field_conflict>> conflicts() = 0;
 
     /// Calls `callback` for each conflict in the fields of which this node is a replica, whether their agents are open or

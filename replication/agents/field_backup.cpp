@@ -4,23 +4,24 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/agents/core/field_cell.hpp>
+#include <phoenix/replication/agents/core/raft_backend.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>
-#include <map>
+#include <optional>
 #include <utility>
 
 namespace phoenix::replication::agents::detail {
 
 namespace {
 
-using replication::detail::attendance;
 using replication::detail::backup_item;
+using replication::detail::backup_run;
 using replication::detail::backup_timeout;
 using replication::detail::backup_writer;
-using replication::detail::restore_rules;
+using replication::detail::restore_run;
 using replication::detail::saved_object;
 
 constexpr std::size_t concurrent_fields = 64;
@@ -52,19 +53,41 @@ struct saved_field {
     return now.members.has(now.self);
 }
 
-/// Returns the level at which a read hears all present replicas. The node has heard those of its ordinary objects.
-[[nodiscard]] consistency_level level_of(field_slot& slot, const attendance& members) {
+/// Returns null unless the field is in a keyspace.
+[[nodiscard]] const field_cell* placed_cell_of(const field_slot& slot) {
     const field_cell* const cell = slot.find_cell();
-    return cell != nullptr && cell->home().space() != nullptr ? members.level_for(cell->home().replicas())
-                                                              : consistency_level::local;
+    return cell != nullptr && cell->home().space() != nullptr ? cell : nullptr;
 }
 
-/// Appends a field as a saved_object, unless it is empty.
-[[nodiscard]] net::task<> save_field(std::shared_ptr<field_slot> slot, const attendance& members,
+/// Like result::throw_if_failed(), but names the shard of a placed cell.
+void expect_answer(const result<>& status, const field_cell* placed) {
+    if (!status && placed != nullptr) {
+        throw std::system_error(status.error,
+                                fmt::format("shard {} of keyspace '{}': {}", placed->home().shard(),
+                                            placed->home().space()->options().name, status.reason));
+    }
+    status.throw_if_failed();
+}
+
+/// Returns backup_run::level_of(). The node has already fetched the ordinary objects.
+[[nodiscard]] std::optional<consistency_level> level_in(const backup_run& run, const cell_home& home) {
+    return home.space() != nullptr ? run.level_of(home.space()->options().name, home.shard())
+                                   : consistency_level::local;
+}
+
+/// Appends a field as a saved_object, unless it is empty. `has_quorum` is false if the Raft group has no majority.
+[[nodiscard]] net::task<> save_field(std::shared_ptr<field_slot> slot, backup_run* run, bool has_quorum,
                                      crdt::byte_writer* out) {
-    const consistency_level level = level_of(*slot, members);
-    const result<field_source> found = co_await slot->locate(level, backup_timeout);
-    found.throw_if_failed();
+    const field_cell* const cell = placed_cell_of(*slot);
+    const consistency_level level =
+        cell != nullptr ? level_in(*run, cell->home()).value() : consistency_level::local;
+    const std::optional<field_source> held =
+        slot->where() == tier::consensus && !has_quorum ? slot->held() : std::nullopt;
+    result<field_source> found = result<field_source>::ok(held.value_or(field_source()));
+    if (!held) {
+        found = co_await slot->locate(level, backup_timeout);
+    }
+    expect_answer(found, cell);
     const cell_type& cells = *slot->definition().cells;
     saved_field saved{saved_field::never, found.value.bytes};
     encoded_state in_cell;
@@ -79,6 +102,9 @@ struct saved_field {
         crdt::byte_writer state;
         saved.write(state);
         saved_object{slot->definition().stored->id(), slot->key(), state.bytes()}.write(*out);
+    }
+    if (!level.is_local()) {
+        run->seen.merge(cell->shown_token());
     }
 }
 
@@ -129,7 +155,7 @@ private:
 
 /// Returns field_slot::write_again() for a state of the version `type`. Throws `refusal`.
 [[nodiscard]] std::unique_ptr<field_operation> write_of(field_slot& slot, std::uint64_t type,
-                                                        encoded_view state, const restore_rules& rules) {
+                                                        encoded_view state) {
     const field_definition& field = slot.definition();
     encoded_value converted;
     if (type == field.stored->previous_id() && field.values.conversion) {
@@ -142,14 +168,12 @@ private:
     if (write == nullptr) {
         throw refusal(errc::unsupported_type, "its type needs restore_traits");
     }
-    if (!field.is_restore_idempotent && !rules.members.is_complete()) {
-        throw refusal(errc::level_not_met, replication::detail::needs_all_members);
-    }
     return write;
 }
 
 /// Throws `refusal` if a failure concerns only this field, and otherwise std::system_error.
-void expect_applied(const result<>& status, std::string_view key) {
+void expect_applied(const result<>& status, const field_slot& slot) {
+    const std::string_view key = slot.key();
     if (status.error == errc::invalid_request || status.error == errc::unsupported_type ||
         status.error == errc::schema_mismatch || status.error == errc::limit_exceeded ||
         status.error == errc::invalid_options || status.error == errc::busy) {
@@ -158,13 +182,14 @@ void expect_applied(const result<>& status, std::string_view key) {
                       status.reason.substr(status.reason.starts_with(key) ? key.size() + 2 : 0));
     }
     if (status.outcome != outcome::unconfirmed) {
-        status.throw_if_failed();
+        expect_answer(status, placed_cell_of(slot));
     }
 }
 
 /// Returns the counter of restore_result to which the field adds. Throws like expect_applied().
 [[nodiscard]] net::task<std::uint64_t restore_result::*> write_field(field_slot* slot, saved_object object,
-                                                                     restore_rules rules) {
+                                                                     restore_run* run) {
+    const bool overwrite = run->rules.overwrite;
     const saved_field saved = saved_field::read(crdt::byte_reader(object.state));
     const field_definition& field = slot->definition();
     if (saved.deadline <= slot->context().store.wall_time()) {
@@ -174,11 +199,12 @@ void expect_applied(const result<>& status, std::string_view key) {
         throw refusal(errc::invalid_request,
                       fmt::format("it is in the tier {} now", to_string(slot->where())));
     }
-    const consistency_level level = level_of(*slot, rules.members);
+    const field_cell* const cell = placed_cell_of(*slot);
+    const consistency_level level = cell != nullptr ? consistency_level::majority : consistency_level::local;
     const result<field_source> found = co_await slot->locate(level, backup_timeout);
-    found.throw_if_failed();
+    expect_answer(found, cell);
     const bool is_agreed = slot->where() == tier::consensus;
-    if (slot->has_value() && (is_agreed || !rules.overwrite)) {
+    if (slot->has_value() && (is_agreed || !overwrite)) {
         co_return &restore_result::present;
     }
     if (is_agreed && (saved.deadline != saved_field::never || field.declared.ttl())) {
@@ -190,13 +216,16 @@ void expect_applied(const result<>& status, std::string_view key) {
         throw refusal(errc::unsupported_type, "it cannot be overwritten until the upgrade is finalized");
     }
     std::unique_ptr<field_operation> write = std::make_unique<guarded_restoration>(
-        field, write_of(*slot, object.type, saved.state, rules), saved.deadline, rules.overwrite);
+        field, write_of(*slot, object.type, saved.state), saved.deadline, overwrite);
     try {
         const result<> written =
             co_await slot->update(std::move(write), consistency_level::local, backup_timeout);
-        expect_applied(written, slot->key());
+        expect_applied(written, *slot);
     } catch (const guarded_restoration::has_value&) {
         co_return &restore_result::present;
+    }
+    if (cell != nullptr) {
+        run->seen.merge(cell->shown_token());
     }
     co_return &restore_result::restored;
 }
@@ -207,47 +236,68 @@ void expect_applied(const result<>& status, std::string_view key) {
 
 struct field_backup::saving {
     backup_writer& out;
-    attendance members;
+    backup_run& run;
+    bool has_quorum = true;
     std::vector<std::string> waiting = {};
     /// Held while an item is added, since several shards are searched at once.
     net::semaphore turn{1};
 };
 
-net::task<> field_backup::save(backup_writer& out, attendance members) {
-    saving work{out, members};
-    std::map<std::size_t, std::vector<const field_definition*>> by_factor;
+net::task<> field_backup::save(backup_writer& out, backup_run& run) {
+    saving work{out, run};
+    std::vector<const field_definition*> fields;
     bool needs_group = false;
     for (const auto& field : declared_.fields()) {
         needs_group = needs_group || field->declared.consistency() == tier::consensus;
         if (field->has_cells()) {
-            by_factor[field->declared.factor()].push_back(field.get());
+            fields.push_back(field.get());
         }
     }
-    const bool has_group = is_in_group(context_);
-    if (needs_group && has_group) {
-        const std::vector<std::string> agreed = co_await keys_in_group();
-        for (const std::string& key : agreed) {
-            co_await offer(key, &work);
-        }
+    if (needs_group) {
+        co_await save_group(&work);
     }
     const auto visit = [this, &work](std::string key) {
         return offer(std::move(key), &work);
     };
-    for (const auto& each : by_factor) {
-        cell_search search{each.second, {}, members.level_for(each.first), backup_timeout, visit};
-        co_await search.run(context_);
+    for (int pass = 0; pass < 2; ++pass) {
+        const bool is_local = pass == 1;
+        std::vector<cell_home> homes = cell_home::all_of(context_, fields);
+        std::erase_if(homes, [&](const cell_home& home) {
+            const std::optional<consistency_level> level = level_in(run, home);
+            return !level || level->is_local() != is_local;
+        });
+        cell_search search{fields,
+                           {},
+                           is_local ? consistency_level::local : consistency_level::majority,
+                           backup_timeout,
+                           visit};
+        co_await search.run_in(context_, homes);
     }
     co_await save_waiting(&work);
-    if (needs_group && !has_group) {
-        const std::string omitted = "the consensus fields, since this node is not in their group";
-        co_await out.add_text(backup_item::omission, omitted);
+}
+
+net::task<> field_backup::save_group(saving* work) {
+    if (!is_in_group(context_)) {
+        work->run.omit("the consensus fields, since this node is not in their group");
+        co_return;
+    }
+    const result<> fresh = co_await context_.group.catch_up(backup_timeout);
+    work->has_quorum = fresh.is_ok();
+    if (!fresh && !has_copy_of(context_.group)) {
+        work->run.omit("the consensus fields: " + fresh.reason);
+        co_return;
+    }
+    if (!fresh) {
+        work->run.omit("recent writes of the consensus fields: " + fresh.reason);
+    }
+    const std::vector<std::string> agreed = co_await keys_in_group();
+    for (const std::string& key : agreed) {
+        co_await offer(key, work);
     }
 }
 
 net::task<std::vector<std::string>> field_backup::keys_in_group() {
     std::vector<std::string> keys;
-    const result<> fresh = co_await context_.group.catch_up(backup_timeout);
-    fresh.throw_if_failed();
     const auto& records = context_.agreed.records();
     for (auto next = records.begin(); next != records.end();) {
         keys.push_back(next->first);
@@ -272,7 +322,7 @@ net::task<> field_backup::save_waiting(saving* work) {
     std::vector<net::task<>> reads;
     for (const std::string& key : std::exchange(work->waiting, {})) {
         if (std::shared_ptr<field_slot> slot = open_(key); slot != nullptr && slot->is_shared()) {
-            reads.push_back(save_field(std::move(slot), work->members, &item));
+            reads.push_back(save_field(std::move(slot), &work->run, work->has_quorum, &item));
         }
     }
     co_await net::when_all(std::move(reads));
@@ -291,21 +341,33 @@ net::task<> field_backup::save_waiting(saving* work) {
 
 // --- Restoring.
 
-net::task<> field_backup::restore(std::span<const std::byte> objects, restore_rules rules,
-                                  restore_result& counts) {
+void field_backup::plan(const saved_object& saved, restore_run& run) {
+    // The Raft group orders the writes of the fields without cells.
+    const field_definition* const field = declared_.find_field(field_slot::field_in(saved.key));
+    if (field == nullptr || !field->has_cells()) {
+        return;
+    }
+    run.needs_lock = run.needs_lock || !field->is_restore_idempotent;
+    if (const cell_home home = cell_home::of(context_, *field, saved.key); home.space() != nullptr) {
+        run.shards[home.space()->options().name].insert(home.shard());
+    }
+}
+
+net::task<> field_backup::restore(std::span<const std::byte> objects, restore_run& run) {
     std::vector<net::task<>> writes;
     for (crdt::byte_reader in(objects); in.remaining() > 0;) {
-        writes.push_back(restore_field(saved_object::read(in), rules, counts));
+        writes.push_back(restore_field(saved_object::read(in), run));
     }
     co_await net::when_all(std::move(writes));
 }
 
-net::task<> field_backup::restore_field(saved_object saved, restore_rules rules, restore_result& counts) {
+net::task<> field_backup::restore_field(saved_object saved, restore_run& run) {
+    restore_result& counts = run.counts;
     const std::shared_ptr<field_slot> slot = open_(saved.key);
     std::string obstacle = "it is not in the schema";
     if (slot != nullptr) {
         try {
-            const auto count = co_await write_field(slot.get(), saved, rules);
+            const auto count = co_await write_field(slot.get(), saved, &run);
             ++(counts.*count);
             co_return;
         } catch (const refusal& why) {

@@ -26,21 +26,22 @@ public:
         : context_(context), declared_(declared), open_(std::move(open)) {}
 
     [[nodiscard]] net::task<> save(replication::detail::backup_writer& out,
-                                   replication::detail::attendance members) override;
+                                   replication::detail::backup_run& run) override;
+    void plan(const replication::detail::saved_object& saved, replication::detail::restore_run& run) override;
     [[nodiscard]] net::task<> restore(std::span<const std::byte> objects,
-                                      replication::detail::restore_rules rules,
-                                      restore_result& counts) override;
+                                      replication::detail::restore_run& run) override;
 
 private:
     struct saving;
 
-    /// Returns the keys of the fields in the Raft group.
+    [[nodiscard]] net::task<> save_group(saving* work);
+    /// Returns the keys of the fields in this node's copy of the Raft group.
     [[nodiscard]] net::task<std::vector<std::string>> keys_in_group();
     /// Saves the fields of all waiting keys, once these are enough.
     [[nodiscard]] net::task<> offer(std::string key, saving* work);
     [[nodiscard]] net::task<> save_waiting(saving* work);
     [[nodiscard]] net::task<> restore_field(replication::detail::saved_object saved,
-                                            replication::detail::restore_rules rules, restore_result& counts);
+                                            replication::detail::restore_run& run);
 
     field_context& context_;
     const schema& declared_;

@@ -2,6 +2,7 @@
 
 #include <phoenix/replication/backup/backup_file.hpp>
 
+#include <algorithm>
 #include <vector>
 
 namespace phoenix::replication::detail {
@@ -32,8 +33,42 @@ constexpr const char* needs_traits = "it needs restore_traits";
 
 } // namespace
 
+void backup_run::omit(const std::string& data) {
+    if (!options.allows_partial) {
+        throw_error(errc::unavailable, "writing a backup: expected all data, but it would lack " + data +
+                                           ". To save the rest, ask for a partial backup");
+    }
+    omitted.push_back(data);
+}
+
+std::optional<consistency_level> backup_run::level_of(const std::string& space, std::uint32_t shard) const {
+    const auto found = degraded.find(space);
+    if (found == degraded.end() || !found->second.contains(shard)) {
+        return consistency_level::majority;
+    }
+    return found->second.at(shard) ? std::optional(consistency_level::local) : std::nullopt;
+}
+
+bool backup_catalog::is_idempotent(std::uint64_t type) const {
+    const object_type* const known = types->find(type);
+    if (known == nullptr) {
+        return true; // its objects are skipped
+    }
+    const auto restorer = object_restorers.find(known->id());
+    return restorer != object_restorers.end() ? restorer->second.is_idempotent
+                                              : known->is_restore_idempotent();
+}
+
+bool backup_catalog::has_leaving_copies() const {
+    return std::ranges::any_of(keyspaces, [](const auto& each) { return each.second->has_leaving_copies(); });
+}
+
 void backup_catalog::restore(const restore_target& target, std::span<const std::byte> objects,
                              const restore_rules& rules, restore_result& counts) {
+    if (rules.ticket != 0 && rules.ticket != lock.ticket()) {
+        throw_error(errc::conflict,
+                    "a replica has started, or has met another restore, since this restore began: repeat it");
+    }
     object_store& store = target.objects;
     for (crdt::byte_reader in(objects); in.remaining() > 0;) {
         const saved_object saved = saved_object::read(in);
@@ -56,8 +91,8 @@ void backup_catalog::restore(const restore_target& target, std::span<const std::
             ++counts.present;
         } else if (restorer == object_restorers.end()) {
             obstacle = needs_traits;
-        } else if (!restorer->second.is_idempotent && !rules.members.is_complete()) {
-            obstacle = needs_all_members;
+        } else if (!restorer->second.is_idempotent && rules.ticket == 0) {
+            obstacle = "it is not idempotent at a replica: call enable_restore() alike on all members";
         } else if (saved.state.size() > store.delta_bytes_max()) {
             obstacle = "the object is too large for one write";
         } else {

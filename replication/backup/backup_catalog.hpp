@@ -5,21 +5,24 @@
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/backup.hpp>
+#include <phoenix/replication/backup/restore_lock.hpp>
 
-#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication::detail {
 
 class backup_writer;
+struct saved_object;
 
 /// The timeout of each request to a shard or a Raft group.
 inline constexpr net::nanoseconds backup_timeout = std::chrono::seconds(10);
@@ -27,43 +30,40 @@ inline constexpr net::nanoseconds backup_timeout = std::chrono::seconds(10);
 /// The name of the backup_space of all fields of agents, and that of their Raft group, which is not saved as such.
 inline constexpr const char* fields_space = codec::client_subscribe::agent_fields;
 
-inline constexpr const char* needs_all_members = "it can be restored only while all members answer";
 inline constexpr const char* not_replaceable = "it cannot be overwritten, since its type cannot be removed";
 
-/// The result of calling all members at the start of a backup or a restore.
-struct attendance {
-    /// The number of members that have answered, and the ids of the others.
-    std::size_t present = 1;
-    std::vector<node_id> absent = {};
+/// The state of one call of write_backup().
+struct backup_run {
+    /// Records that some data may be missing. Throws errc::unavailable unless the backup may be partial.
+    void omit(const std::string& data);
 
-    /// True if no write of an earlier restore can be missed.
-    [[nodiscard]] bool is_complete() const noexcept { return absent.empty(); }
+    /// Returns the level at which a shard is read; nothing if it is left out.
+    [[nodiscard]] std::optional<consistency_level> level_of(const std::string& space,
+                                                            std::uint32_t shard) const;
 
-    [[nodiscard]] bool is_majority() const noexcept { return present > absent.size(); }
-
-    /// Returns the highest level that a shard with these replicas can meet.
-    [[nodiscard]] consistency_level level_for(std::span<const node_id> replicas) const {
-        const auto is_present = [this](node_id each) {
-            return std::ranges::count(absent, each) == 0;
-        };
-        return level_of(static_cast<std::size_t>(std::ranges::count_if(replicas, is_present)));
-    }
-
-    /// Returns the highest level that all shards with this replication factor can meet.
-    [[nodiscard]] consistency_level level_for(std::size_t factor) const {
-        const std::size_t replicas = std::min(factor, present + absent.size());
-        return level_of(replicas - std::min(replicas, absent.size()));
-    }
-
-private:
-    [[nodiscard]] static consistency_level level_of(std::size_t nodes) {
-        return nodes > 1 ? consistency_level::nodes(nodes) : consistency_level::local;
-    }
+    backup_options options;
+    std::vector<std::string> omitted = {};
+    /// By keyspace, the shards that lack a majority: true if one of their copies has answered.
+    std::map<std::string, std::map<std::uint32_t, bool>> degraded = {};
+    /// Names the writes that were read from the other shards.
+    causal_token seen = {};
 };
 
 struct restore_rules {
     bool overwrite = false;
-    attendance members;
+    /// The result of restore_lock::acquire(); 0 without the lock.
+    std::uint64_t ticket = 0;
+};
+
+/// The state of one call of restore_backup().
+struct restore_run {
+    restore_rules rules;
+    /// By keyspace, the shards of the selected objects.
+    std::map<std::string, std::set<std::uint32_t>> shards = {};
+    bool needs_lock = false;
+    /// Names the writes that were read or made in these shards.
+    causal_token seen = {};
+    restore_result counts = {};
 };
 
 /// A keyspace, or the fields of all agents. This interface keeps the node's library independent of theirs.
@@ -72,11 +72,32 @@ public:
     virtual ~backup_space() = default;
 
     /// Adds items of objects.
-    [[nodiscard]] virtual net::task<> save(backup_writer& out, attendance members) = 0;
+    [[nodiscard]] virtual net::task<> save(backup_writer& out, backup_run& run) = 0;
+
+    /// Records the needs of an object in restore_run::shards and `needs_lock`.
+    virtual void plan(const saved_object& saved, restore_run& run) = 0;
 
     /// Writes a sequence of saved_object, wherever they belong.
-    [[nodiscard]] virtual net::task<> restore(std::span<const std::byte> objects, restore_rules rules,
-                                              restore_result& counts) = 0;
+    [[nodiscard]] virtual net::task<> restore(std::span<const std::byte> objects, restore_run& run) = 0;
+};
+
+/// The shards of a placement::keyspace, which documents the barriers.
+class shard_access {
+public:
+    using shard_list = placement::shard_list;
+
+    virtual ~shard_access() = default;
+
+    [[nodiscard]] virtual shard_list all() const = 0;
+    [[nodiscard]] virtual bool has_leaving_copies() const = 0;
+    [[nodiscard]] virtual net::task<result<shard_list>> read_barrier(shard_list shards,
+                                                                     consistency_level wanted,
+                                                                     net::nanoseconds timeout,
+                                                                     causal_token* token) = 0;
+    [[nodiscard]] virtual net::task<result<shard_list>> write_barrier(shard_list shards,
+                                                                      consistency_level wanted,
+                                                                      net::nanoseconds timeout,
+                                                                      causal_token* token) = 0;
 };
 
 struct backup_catalog {
@@ -84,7 +105,16 @@ struct backup_catalog {
     void restore(const restore_target& target, std::span<const std::byte> objects, const restore_rules& rules,
                  restore_result& counts);
 
+    /// False if the objects of a type would add up if two nodes restored them.
+    [[nodiscard]] bool is_idempotent(std::uint64_t type) const;
+
+    [[nodiscard]] bool has_leaving_copies() const;
+
+    /// The node's types.
+    const type_registry* types = nullptr;
     std::map<std::string, std::unique_ptr<backup_space>> spaces;
+    /// All keyspaces, including those of fields.
+    std::map<std::string, std::unique_ptr<shard_access>> keyspaces;
     /// The ordinary objects of the types with these ids are saved by a backup_space.
     std::set<std::uint64_t> delegated_types;
     /// By the id of the type.
@@ -92,6 +122,9 @@ struct backup_catalog {
     std::map<std::string, group_restorer> group_restorers;
     /// Held during a backup or a restore.
     net::semaphore turn{1};
+    restore_lock lock{[this] {
+        return has_leaving_copies();
+    }};
 };
 
 } // namespace phoenix::replication::detail

@@ -1,6 +1,7 @@
 #include <phoenix/replication/keyspace/keyspace.hpp>
 
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/keyspace/detail/key_routing.hpp>
 #include <phoenix/replication/keyspace/detail/key_scan.hpp>
@@ -10,9 +11,12 @@
 #include <phoenix/replication/keyspace/detail/watch_client.hpp>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <iterator>
+#include <numeric>
+#include <set>
 
 namespace phoenix::replication::placement {
 
@@ -141,6 +145,54 @@ submit_request(detail::space_machine& space, detail::request_client& client, cod
     co_return result<bool>(written, written.value.value == crdt::encode(true));
 }
 
+[[nodiscard]] net::task<result<shard_list>> run_barrier(keyspace* shared, detail::space_machine* space,
+                                                        operation_kind kind, shard_list shards,
+                                                        consistency_level wanted, net::nanoseconds timeout,
+                                                        causal_token* token) {
+    constexpr std::size_t named_shards_max = 32;
+    const space_options& options = space->options();
+    // Only the shard knows which copies a majority read must hear.
+    const bool is_fixed =
+        kind == operation_kind::query && wanted.which() == consistency_level::kind::majority;
+    const std::uint32_t copies = copies_for(wanted, options);
+    std::vector<net::task<result<operation_reply>>> calls;
+    for (const std::uint32_t shard : shards) {
+        consistency_level level = wanted;
+        if (const std::size_t replicas = space->shard(shard).replicas().size();
+            !is_fixed && replicas > 0 && replicas < copies) {
+            const consistency_level fewer = consistency_level::nodes(replicas);
+            level = wanted.is_durable() ? fewer.durable() : fewer;
+        }
+        calls.push_back(shared->call_raw(detail::barrier_operation, kind, {}, {}, level, timeout,
+                                         {.token = token, .shard = shard}));
+    }
+    const std::vector<result<operation_reply>> replies = co_await net::when_all(std::move(calls));
+    result<> first;
+    shard_list failed;
+    std::set<node_id> missing;
+    for (std::size_t index = 0; index < replies.size(); ++index) {
+        if (!replies[index]) {
+            first = first ? result<>(replies[index]) : first;
+            failed.push_back(shards[index]);
+            const acknowledgements& found = replies[index].value.acknowledged;
+            const std::vector<node_id> silent =
+                found.nodes.empty() ? space->shard(shards[index]).replicas() : found.missing;
+            missing.insert(silent.begin(), silent.end());
+        }
+    }
+    if (failed.empty()) {
+        co_return result<>();
+    }
+    const std::span<const std::uint32_t> named(failed.data(), std::min(failed.size(), named_shards_max));
+    const std::string rest = fmt::format(" and {} more", failed.size() - named.size());
+    const std::string reason =
+        fmt::format("too few copies have answered for these shards of keyspace '{}': {}{}; missing nodes: {} "
+                    "(shard {}: {})",
+                    options.name, fmt::join(named, ", "), named.size() < failed.size() ? rest : "",
+                    fmt::join(missing, ", "), failed.front(), first.reason);
+    co_return result<shard_list>(result<>::rejected(first.error, reason), std::move(failed));
+}
+
 } // namespace
 
 // --- Writes.
@@ -218,7 +270,8 @@ net::task<result<key_page>> keyspace::list_raw(const object_type* type, std::str
         throw_error(errc::invalid_options, "listing objects: expected a limit of at least 1, found 0");
     }
     constexpr std::uint64_t positions = detail::key_scan::positions;
-    const detail::shard_range shards = detail::shards_of(options(), prefix, true);
+    const detail::shard_range shards = extras.shard ? detail::shard_range{*extras.shard, *extras.shard + 1}
+                                                    : detail::shards_of(options(), prefix, true);
     cursor = std::max(cursor, shards.first * positions);
     std::uint64_t position = cursor % positions;
     codec::placement_request request{.action = codec::placement_action::list,
@@ -230,7 +283,9 @@ net::task<result<key_page>> keyspace::list_raw(const object_type* type, std::str
         request.argument = crdt::encode(detail::key_scan::query(position, limit - page.keys.size()));
         const auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
         if (!found) {
-            co_return result<>::rejected(found.error, found.reason);
+            co_return result<>::rejected(found.error,
+                                         fmt::format("listing shard {} of keyspace '{}': {}", request.shard,
+                                                     options().name, found.reason));
         }
         auto part = crdt::decode<detail::key_scan::page>(found.value.value);
         if (part.second < positions && (part.second <= position || part.first.empty())) {
@@ -243,6 +298,18 @@ net::task<result<key_page>> keyspace::list_raw(const object_type* type, std::str
     }
     page.next = request.shard < shards.end ? request.shard * positions + position : 0;
     co_return result<key_page>::ok(std::move(page));
+}
+
+// --- Barriers.
+
+net::task<result<shard_list>> keyspace::read_barrier(shard_list shards, consistency_level wanted,
+                                                     net::nanoseconds timeout, causal_token* token) {
+    return run_barrier(this, &space_, operation_kind::query, std::move(shards), wanted, timeout, token);
+}
+
+net::task<result<shard_list>> keyspace::write_barrier(shard_list shards, consistency_level wanted,
+                                                      net::nanoseconds timeout, causal_token* token) {
+    return run_barrier(this, &space_, operation_kind::shrink, std::move(shards), wanted, timeout, token);
 }
 
 // --- Events.
@@ -306,6 +373,13 @@ const space_options& keyspace::options() const noexcept {
 
 std::uint32_t keyspace::shard_of(std::string_view key) const noexcept {
     return detail::shards_of(options(), key, false).first;
+}
+
+shard_list keyspace::shards_with(std::string_view prefix) const {
+    const detail::shard_range range = detail::shards_of(options(), prefix, true);
+    shard_list shards(range.end - range.first);
+    std::iota(shards.begin(), shards.end(), range.first);
+    return shards;
 }
 
 void keyspace::repair_now() {

@@ -47,6 +47,9 @@ class shard;
 
 namespace phoenix::replication::placement {
 
+/// Numbers of shards, each below space_options::shards.
+using shard_list = std::vector<std::uint32_t>;
+
 struct request_options {
     /// The token of a client, which must outlive the task. The replica first waits until it has everything that the
     /// token names in its shard. Afterwards, the token also names what the request has written or read. If no replica
@@ -56,7 +59,7 @@ struct request_options {
     std::optional<std::chrono::microseconds> lifetime = {};
     /// The replica that gets the first attempt, unless it is unreachable or suspected; 0 for the usual choice.
     node_id preferred = 0;
-    /// Makes call_raw() use this shard instead of that of the key. It must be below space_options::shards.
+    /// Makes call_raw() or a listing use this shard, whatever the key. It must be below space_options::shards.
     std::optional<std::uint32_t> shard = {};
     /// The context under which a write is traced. By default, that of the node::traced() in which its task is created.
     const trace_context* trace = nullptr;
@@ -270,9 +273,9 @@ public:
     }
 
     /// Like node::list(), but a cursor is valid on all nodes and at any time. The level and the timeout apply to each
-    /// shard. After a failure, try the same cursor again. A page examines all objects of the shards that it reaches, so
-    /// prefer large pages. A listing waits for a token, but does not extend it. The cursors of a listing ascend, and
-    /// one that was rounded down skips no key.
+    /// shard. A failure names the shard; try the same cursor again. A page examines all objects of the shards that it
+    /// reaches, so prefer large pages. A listing waits for a token, but does not extend it. The cursors of a listing
+    /// ascend, and one that was rounded down skips no key.
     template <crdt::delta_crdt T>
     [[nodiscard]] net::task<result<key_page>> list(std::string prefix, std::uint64_t cursor,
                                                    std::size_t limit, consistency_level wanted,
@@ -292,6 +295,19 @@ public:
             return found;
         }
     }
+
+    // --- Barriers. They ask all `shards` at once, so `timeout` bounds the whole call. If the cluster has fewer members
+    // than the level needs, all replicas are enough. A failure is `rejected`: its value lists the shards that have
+    // failed, in the given order, and its reason names them and the missing nodes. See request_options for `token`.
+
+    /// Like node::read_barrier(). Later requests with `token` see the writes that it has found, at any level.
+    [[nodiscard]] net::task<result<shard_list>> read_barrier(shard_list shards, consistency_level wanted,
+                                                             net::nanoseconds timeout,
+                                                             causal_token* token = nullptr);
+
+    /// Like node::write_barrier(): waits until everything that `token` names in these shards meets the level.
+    [[nodiscard]] net::task<result<shard_list>> write_barrier(shard_list shards, consistency_level wanted,
+                                                              net::nanoseconds timeout, causal_token* token);
 
     // --- Events. A subscription makes this node keep a copy of the objects, which follows one replica of each shard.
     // Subscribing throws errc::limit_exceeded beyond placement_options::watches_max, or if the key is too long.
@@ -321,6 +337,9 @@ public:
     [[nodiscard]] const space_options& options() const noexcept;
 
     [[nodiscard]] std::uint32_t shard_of(std::string_view key) const noexcept;
+
+    /// Returns the shards that may have keys with this prefix, ascending.
+    [[nodiscard]] shard_list shards_with(std::string_view prefix) const;
 
     /// Like node::repair_now(), for this node's copies of this keyspace alone.
     void repair_now();

@@ -19,6 +19,7 @@ placement::keyspace& node::open_keyspace(const placement::space_options& layout)
         services_->keyspaces = added.get();
     }
     placement::keyspace& opened = services_->keyspaces->add_space(layout);
+    services_->backups.keyspaces[layout.name] = std::make_unique<placement::detail::keyspace_shards>(opened);
     // Clients and backups reach the cells of fields only through the fields.
     if (!layout.name.starts_with(codec::client_subscribe::agent_fields)) {
         services_->backups.spaces[layout.name] =

@@ -23,6 +23,8 @@ struct space_options {
     /// prefix, all keys with that prefix must have the same tag. By default, the tag is the text between the first `{`
     /// and the next `}`, as in Redis Cluster.
     std::string_view (*tag_of)(std::string_view key) = nullptr;
+    /// True if a miss is better than an error, since the objects can be made again.
+    bool is_cache = false;
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;

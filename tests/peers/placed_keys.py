@@ -244,6 +244,8 @@ def a_replica_is_killed(peers):
     finish_scans = begin_scans(peers[0], dead.held)
     dead.kill()
     finish_scans()
+    # One of two replicas may be stale. The other commands on all keys are in a_shard_without_replicas_is_down().
+    expect_error(peers[0], f"missing nodes: {dead.number} ", "FLUSHALL")
     for peer in peers[:-1]:
         expect_all_keys(peer)
     with peers[0].client() as client:
@@ -256,7 +258,7 @@ def a_replica_is_killed(peers):
 
 
 def a_shard_without_replicas_is_down(peers):
-    """Waits for three timeouts, which is too long for a short run."""
+    """Waits for several timeouts, which is too long for a short run."""
     key = peers[-1].held[0]
     replicas = [peer for peer in peers if key in peer.held]
     survivor = next(peer for peer in peers if peer not in replicas)
@@ -268,6 +270,8 @@ def a_shard_without_replicas_is_down(peers):
         peer.kill()
     until(lambda: placement_of(survivor)["awaited_members"] == FACTOR, "the links to close")
     expect_error(survivor, "CLUSTERDOWN", "SET", key, "lost")
+    for command in ("DBSIZE",), ("KEYS", "p:*"), ("SCAN", 0, "COUNT", 4096), ("RANDOMKEY",):
+        expect_error(survivor, "these shards of keyspace 'keys'", *command)
 
 
 def a_change_hides_no_key(cluster, peers):

@@ -8,6 +8,7 @@ One peer is down during the restore, and returns later with the FLUSHALL on its 
 
 import re
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import judge
 from judge import expect, say
@@ -17,7 +18,7 @@ from prefixes import expect_equal
 from raft_group import ask, start_group, until_served
 from recovery import refusal_of
 
-FLAGS = ("--placed-prefix", "p:", "--placed-shards", 8, "--placed-factor", 2)
+FLAGS = ("--placed-prefix", "p:", "--placed-shards", 8, "--placed-factor", 3)
 KINDS = ("", "p:", "raft:")
 STRINGS = [f"{kind}k{number}" for kind in KINDS for number in range(300)]
 # Each kind also has a counter, a hash and a set. Ordinary and placed keys have one with a deadline.
@@ -77,6 +78,14 @@ def a_damaged_file_changes_nothing(admin, peer):
     expect_error(peer, "expected a name", "PHOENIX.BACKUP", "SAVE", "../night")
 
 
+def two_restores_at_once_double_no_number(peers):
+    (peers[0].data / "backup-night").write_bytes((peers[1].data / "backup-night").read_bytes())
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda peer: ask(peer, "PHOENIX.BACKUP", "RESTORE", "night", "OVERWRITE"), peers[:2]))
+    for peer in peers[:2]:
+        expect_restored(peer)
+
+
 def only_overwrite_replaces_keys(admin, peer):
     with peer.client() as client:
         client.pipeline([("SET", kind + "k7", "new") for kind in KINDS] + [("INCR", kind + "count") for kind in KINDS])
@@ -111,11 +120,15 @@ def restore_with_a_straggler(given, admin):
         for peer in peers:
             expect_restored(peer)
         say("the keys are back, also at the peer that returned late")
+        two_restores_at_once_double_no_number(peers)
         only_overwrite_replaces_keys(admin, second)
         backup = (second.data / "backup-night").read_bytes()
         until_served(first, "PHOENIX.RAFT", "REMOVE", second.number)
         until(lambda: "not a member" in refusal_of(second, "GET", "raft:k7"), f"{second.name} to leave the group")
-        admin.expect(1, "NOT SAVED: group keys, which lacks this node", "backup", "night", "--overwrite", at=second)
+        admin.expect(2, "would lack group keys, which lacks this node", "backup", "night", "--overwrite", at=second)
+        expect((second.data / "backup-night").read_bytes() == backup, "expected a failed backup to leave the file alone")
+        admin.expect(1, "NOT SAVED: group keys, which lacks this node", "backup", "part", "--partial", at=second)
+        admin.expect(0, "NOT SAVED: group keys", "verify", second.data / "backup-part")
         return backup, fence
 
 

@@ -7,6 +7,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 namespace resp {
 
 namespace {
@@ -74,11 +76,16 @@ void run_phoenix_backup(call& c) {
 
 phoenix::net::task<> answer_backup(replication::node& node, std::string directory,
                                    std::span<const std::string_view> request, reply_writer& reply) {
-    const bool overwrites = request.size() == 4 && equals_nocase(request[3], "overwrite");
-    const bool saves = equals_nocase(request[1], "save") && (request.size() == 3 || overwrites);
-    if (!saves && !equals_nocase(request[1], "restore")) {
-        refuse(
-            "ERR expected PHOENIX.BACKUP SAVE name [OVERWRITE], or RESTORE name [PREFIX text] [OVERWRITE]");
+    const bool saves = equals_nocase(request[1], "save");
+    const auto count_words = [request](std::string_view word) {
+        return std::ranges::count_if(request.subspan(3),
+                                     [word](std::string_view each) { return equals_nocase(each, word); });
+    };
+    const bool overwrites = count_words("overwrite") > 0;
+    if (saves ? count_words("overwrite") + count_words("partial") + 3 != std::ssize(request)
+              : !equals_nocase(request[1], "restore")) {
+        refuse("ERR expected PHOENIX.BACKUP SAVE name [OVERWRITE] [PARTIAL], or RESTORE name [PREFIX text] "
+               "[OVERWRITE]");
     }
     const std::string path = backup_path(directory, request[2]);
     const bool is_there = co_await replication::exists(path);
@@ -89,7 +96,8 @@ phoenix::net::task<> answer_backup(replication::node& node, std::string director
         refuse(fmt::format("ERR expected the file {} at this peer: give the name without \"backup-\"", path));
     }
     if (saves) {
-        const replication::backup_summary saved = co_await replication::write_backup(node, path);
+        const replication::backup_options options{.allows_partial = count_words("partial") > 0};
+        const replication::backup_summary saved = co_await replication::write_backup(node, path, options);
         reply_summary(saved, reply);
     } else {
         const replication::restore_options options = restore_options_in(request.subspan(3));

@@ -86,6 +86,13 @@ private:
     [[nodiscard]] net::task<> answer_keyless() {
         const bool has_placed =
             what_.uses_all_keys() && call_.owner.spans_placed_keys(what_, call_.arguments);
+        if (has_placed && what_.name != "scan") {
+            // This comes first, so that a FLUSHALL deletes nothing if a shard lacks a majority.
+            const std::string_view pattern = what_.name == "keys" ? call_[1] : "*";
+            call_.owner.refuse_if_loading(what_);
+            co_await catch_up_placed(pattern);
+            co_await pause();
+        }
         if (what_.has(command_flag::write)) {
             if (uses_group_) {
                 co_await remove_all();
@@ -342,6 +349,11 @@ private:
         }
     }
 
+    /// Throws command_error unless a majority answers for each shard that may have keys which match a pattern.
+    [[nodiscard]] net::task<> catch_up_placed(std::string_view pattern) {
+        return placed_->catch_up(placed_->shards_with(literal_prefix(pattern)));
+    }
+
     /// Returns a page of the placed keys that match a pattern.
     [[nodiscard]] net::task<replication::key_page> list_placed(std::string_view pattern, std::uint64_t cursor,
                                                                std::size_t limit) {
@@ -392,6 +404,10 @@ private:
             }
         }
         const std::uint64_t from = (cursor - std::min(cursor, first_placed_cursor)) << dropped_cursor_bits;
+        if (from == 0) {
+            // The client may go on to read the keys, as an export does. A stale replica would take them for missing.
+            co_await catch_up_placed(options.pattern);
+        }
         const std::size_t limit = std::clamp(options.count, placed_page_min, placed_page_max);
         replication::key_page page = co_await list_placed(options.pattern, from, limit);
         if (options.type) {
@@ -412,6 +428,11 @@ private:
             wanted.is_block = true;
             wanted.add(std::array<std::string_view, 2>{"type", key});
         }
+        placement::shard_list shards;
+        for (const auto& each : requests) {
+            shards.push_back(each.first);
+        }
+        co_await placed_->catch_up(shards);
         const shard_replies replies = co_await run_on_shards(std::move(requests));
         std::map<std::uint32_t, std::string_view> types(replies.begin(), replies.end());
         for (auto& each : types) {
@@ -440,6 +461,7 @@ private:
             co_await run_on_shards(std::move(requests));
             cursor = page.next;
         } while (cursor != 0);
+        co_await placed_->confirm();
     }
 
     // --- Consensus keys.

@@ -139,18 +139,43 @@ net::task<std::string> placed_connection::send(std::uint32_t shard, raft_request
     co_return reply.bytes();
 }
 
+void placed_connection::check_read(const replication::result<>& status) {
+    if (has_missed_token(status)) {
+        seen_ = {};
+    }
+    if (!status) {
+        refuse(describe_placed_failure(status));
+    }
+}
+
+net::task<> placed_connection::catch_up(placement::shard_list shards) {
+    if (!space_.options().is_cache) {
+        const replication::result<placement::shard_list> heard = co_await space_.read_barrier(
+            shards, replication::consistency_level::majority, placed_timeout, &seen_);
+        check_read(heard);
+    }
+}
+
+net::task<> placed_connection::confirm() {
+    if (!space_.options().is_cache) {
+        const placement::shard_list all = shards_with({});
+        const replication::result<placement::shard_list> spread = co_await space_.write_barrier(
+            all, replication::consistency_level::majority, placed_timeout, &seen_);
+        if (!spread) {
+            refuse("UNKNOWN only some of the keys may have been changed: " + spread.reason);
+        }
+    }
+}
+
 net::task<replication::key_page> placed_connection::list(std::string prefix, std::uint64_t cursor,
                                                          std::size_t limit) {
     const placement::request_options extras{.token = &seen_};
-    const replication::consistency_level level = replication::consistency_level::local;
+    const replication::consistency_level level = space_.options().is_cache
+                                                     ? replication::consistency_level::local
+                                                     : replication::consistency_level::majority;
     replication::result<replication::key_page> page =
         co_await space_.list_raw(nullptr, std::move(prefix), cursor, limit, level, placed_timeout, extras);
-    if (has_missed_token(page)) {
-        seen_ = {};
-    }
-    if (!page) {
-        refuse(describe_placed_failure(page));
-    }
+    check_read(page);
     co_return std::move(page.value);
 }
 

@@ -41,7 +41,18 @@ public:
     /// Runs the requests concurrently. A request that fails gets an error as its reply.
     [[nodiscard]] net::task<shard_replies> run_all(shard_requests requests);
 
-    /// See placement::keyspace::list(). Throws command_error.
+    [[nodiscard]] placement::shard_list shards_with(std::string_view prefix) const {
+        return space_.shards_with(prefix);
+    }
+
+    /// Makes the later requests of this connection see every write that a majority of these shards has confirmed.
+    /// Throws a command_error that names the shards without a majority. Does nothing for a cache.
+    [[nodiscard]] net::task<> catch_up(placement::shard_list shards);
+
+    /// Waits until a majority of each shard has all that this connection has seen. Otherwise like catch_up().
+    [[nodiscard]] net::task<> confirm();
+
+    /// See placement::keyspace::list(). Needs a majority of each shard, except for a cache. Throws command_error.
     [[nodiscard]] net::task<replication::key_page> list(std::string prefix, std::uint64_t cursor,
                                                         std::size_t limit);
 
@@ -61,6 +72,8 @@ private:
         std::uint64_t request = 0;
     };
 
+    /// Throws command_error if a read of several shards has failed.
+    void check_read(const replication::result<>& status);
     /// Returns the encoded reply, which may be an error.
     [[nodiscard]] net::task<std::string> send(std::uint32_t shard, raft_request wanted);
     /// Asks the replicas of a shard, and sets `copies` to the number of those that have this connection's writes.

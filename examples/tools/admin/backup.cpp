@@ -27,6 +27,7 @@ struct backup_arguments {
     std::string address;
     std::string prefix;
     bool overwrites = false;
+    bool allows_partial = false;
 };
 
 [[nodiscard]] std::shared_ptr<backup_arguments> add_backup_arguments(CLI::App& command) {
@@ -77,13 +78,18 @@ void print_backup_summary(const phoenix::replication::backup_summary& found) {
 
 action define_backup(CLI::App& command) {
     command.description("Save all keys of a running cluster in one file");
-    command.footer("Exit status: 0 on success; 1 if some data was not saved; 2 after an error.");
+    command.footer("Exit status: 0 on success; 1 if --partial has left data out; 2 after an error.");
     const std::shared_ptr<backup_arguments> options = add_backup_arguments(command);
     command.add_flag("--overwrite", options->overwrites, "Replace a backup with the same name");
+    command.add_flag("--partial", options->allows_partial,
+                     "Save whatever can be reached, instead of failing");
     return [options] {
         std::vector<std::string> request{"PHOENIX.BACKUP", "SAVE", options->name};
         if (options->overwrites) {
             request.emplace_back("OVERWRITE");
+        }
+        if (options->allows_partial) {
+            request.emplace_back("PARTIAL");
         }
         const resp_client::reply saved = ask_for_backup(*options, request);
         std::cout << "Saved backup-" << options->name << " on the machine of " << options->address << ": "

@@ -31,6 +31,10 @@ constexpr std::size_t concurrent_scans = 8;
             cells.before = search->filter.before;
             const net::monotonic_time deadline = net::later(context->loop.now(), search->timeout);
             result<cell_page> page = co_await home.scan(cells, search->wanted, deadline);
+            if (!page && home.space() != nullptr) {
+                page.reason = fmt::format("shard {} of keyspace '{}': {}", home.shard(),
+                                          home.space()->options().name, page.reason);
+            }
             page.throw_if_failed();
             if (page.value.next != 0 && page.value.copy == cells.copy && page.value.next <= cells.next) {
                 throw_error(errc::protocol_violation, "expected a page that advances the search");
@@ -214,8 +218,8 @@ net::task<result<placement::operation_reply>> cell_home::call(std::uint64_t oper
             errc::level_not_met,
             fmt::format("level not met: the field's replication factor is only {}", factor));
     }
-    if (wanted.depends_on_members()) {
-        const std::size_t copies = context_->at_most_members(factor);
+    if (const std::size_t copies = context_->at_most_members(factor);
+        wanted.depends_on_members() && copies < factor) {
         const consistency_level counted = consistency_level::nodes(
             wanted.which() == consistency_level::kind::all ? copies : copies / 2 + 1);
         wanted = wanted.is_durable() ? counted.durable() : counted;
@@ -226,10 +230,29 @@ net::task<result<placement::operation_reply>> cell_home::call(std::uint64_t oper
 }
 
 net::task<> cell_search::run(field_context& context) {
+    const std::vector<cell_home> homes = cell_home::all_of(context, fields);
+    std::vector<net::task<result<placement::shard_list>>> barriers;
+    for (const cell_home& home : homes) {
+        if (home.space() != nullptr && home.shard() == 0 &&
+            wanted.which() == consistency_level::kind::majority) {
+            barriers.push_back(home.space()->read_barrier(home.space()->shards_with({}), wanted, timeout));
+        }
+    }
+    const std::vector<result<placement::shard_list>> answers = co_await net::when_all(std::move(barriers));
+    result<> all;
+    for (const result<>& each : answers) {
+        if (!each) {
+            all = result<>::rejected(each.error, all ? each.reason : all.reason + "; " + each.reason);
+        }
+    }
+    all.throw_if_failed();
+    co_await run_in(context, homes);
+}
+
+net::task<> cell_search::run_in(field_context& context, std::vector<cell_home> rest) {
     for (const field_definition* const field : fields) {
         filter.fields.push_back(field->name);
     }
-    std::vector<cell_home> rest = cell_home::all_of(context, fields);
     std::vector<net::task<>> work;
     while (work.size() < std::min(concurrent_scans, rest.size())) {
         work.push_back(search_homes(&context, this, &rest));

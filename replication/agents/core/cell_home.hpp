@@ -36,6 +36,8 @@ public:
 
     [[nodiscard]] placement::keyspace* space() const noexcept { return space_; }
 
+    [[nodiscard]] std::uint32_t shard() const noexcept { return shard_; }
+
     /// These two return null unless this node serves the shard. The results are valid until the caller is suspended.
     [[nodiscard]] object_store* store() const {
         return space_ != nullptr ? placed_store() : &context_->store;
@@ -106,8 +108,11 @@ struct cell_search {
     /// Gets the keys in any order, and perhaps twice. Several calls run at the same time.
     std::function<net::task<>(std::string key)> visit;
 
-    /// Throws std::system_error if a shard does not answer.
+    /// Throws std::system_error if a shard does not meet the level. For `majority`, the error names all such shards.
     [[nodiscard]] net::task<> run(field_context& context);
+
+    /// Like run(), for some of the shards. An error names only the first that fails.
+    [[nodiscard]] net::task<> run_in(field_context& context, std::vector<cell_home> rest);
 };
 
 } // namespace phoenix::replication::agents::detail

@@ -131,6 +131,7 @@ cell_report cell_server::fetch(object_store& store, std::string_view key, const 
     report.has_disk = has_disk_;
     report.is_disk_full = store.is_disk_full();
     report.is_memory_full = store.is_memory_full();
+    report.fence = fence();
     return report;
 }
 
@@ -153,7 +154,8 @@ cell_version cell_server::commit(object_store& store, std::string_view key, cons
                                own->barriers_answered == store.barriers_answered();
     const bool has_expired =
         found != nullptr && found->is_expired(store.wall_time()) && !found->is_expired(change.cluster_time);
-    if (!change.delta.empty() && (has_expired || (!is_unchanged && !is_still_lent))) {
+    if (!change.delta.empty() &&
+        (has_expired || change.fence != fence() || (!is_unchanged && !is_still_lent))) {
         if (own != nullptr) {
             own->was_overtaken = true;
         }

@@ -117,8 +117,12 @@ net::task<result<>> field_cell::reach(causal_token awaited, net::monotonic_time 
     }
 }
 
+causal_token field_cell::shown_token() const {
+    return is_here() || remote_ == nullptr ? home_.token() : remote_->token();
+}
+
 causal_token field_cell::token() {
-    causal_token issued = is_here() || remote_ == nullptr ? home_.token() : remote_->token();
+    causal_token issued = shown_token();
     is_named_ = true;
     if (lacks_receipt_ && !is_here()) {
         throw_error(

@@ -96,6 +96,9 @@ public:
     [[nodiscard]] net::task<result<>> reach(causal_token awaited, net::monotonic_time deadline);
     [[nodiscard]] causal_token token();
 
+    /// Names the state that the accessors show, and the updates that this node has just made. Throws like node::token().
+    [[nodiscard]] causal_token shown_token() const;
+
     /// Makes token() name an update, even if the shard moves or this node turns to another replica. A receipt without a
     /// token stands for an update of this node's copy.
     void note_write(const write_receipt& written);

@@ -272,9 +272,8 @@ net::task<> field_service::find_conflict(std::string key, std::map<std::string, 
     if (slot == nullptr) {
         co_return;
     }
-    co_await or_throw(slot->until_held(net::later(context_.loop.now(), default_timeout)));
-    const std::optional<field_source> source = slot->held();
-    if (std::optional<field_conflict> unresolved = source ? slot->conflict(*source) : std::nullopt) {
+    const result<field_source> source = co_await slot->locate(consistency_level::majority, default_timeout);
+    if (std::optional<field_conflict> unresolved = slot->conflict(source.value_or_throw())) {
         found->insert_or_assign(std::move(key), *std::move(unresolved));
     }
 }
@@ -282,7 +281,7 @@ net::task<> field_service::find_conflict(std::string key, std::map<std::string, 
 net::task<std::vector<field_conflict>> field_service::conflicts() {
     co_await net::with_deadline(context_.host.caught_up(), default_timeout);
     std::map<std::string, field_conflict> found;
-    cell_search search{{}, {.wants_conflicts = true}, consistency_level::local, default_timeout, {}};
+    cell_search search{{}, {.wants_conflicts = true}, consistency_level::majority, default_timeout, {}};
     search.visit = [this, &found](std::string key) {
         return find_conflict(std::move(key), &found);
     };

@@ -38,6 +38,8 @@ protected:
 
     [[nodiscard]] field_context& context() noexcept { return context_; }
 
+    [[nodiscard]] cell_server& server() noexcept { return server_; }
+
     [[nodiscard]] const schema& declared() const noexcept { return schema_; }
 
     /// Returns null if the schema has no field for this key.

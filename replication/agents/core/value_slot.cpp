@@ -80,6 +80,8 @@ void any_value_slot::define(field_definition& field) {
         field.has_cells() && !rules.is_merged && rules.kind != conflict_strategy::last_writer;
     if (!rules.is_merged) {
         field.cells = std::make_unique<value_cells>();
+        // A strategy function would combine the values of two restores, and may add them up.
+        field.is_restore_idempotent = !rules.keeps_history;
         return;
     }
     if (rules.conversion) {

@@ -2,6 +2,8 @@
 
 #include <phoenix/replication/backup/backup_file.hpp>
 
+#include <fmt/format.h>
+
 #include <map>
 
 namespace phoenix::replication::placement::detail {
@@ -35,7 +37,7 @@ using replication::detail::backup_timeout;
     crdt::byte_reader in(input.argument);
     replication::detail::restore_rules rules;
     rules.overwrite = crdt::read_value<bool>(in);
-    rules.members.absent = crdt::read_value<std::vector<node_id>>(in);
+    rules.ticket = in.read_varint();
     restore_result counts;
     catalog.restore({input.objects, input.changes, input.companion}, in.read_raw(in.remaining()), rules,
                     counts);
@@ -50,23 +52,41 @@ using replication::detail::backup_timeout;
 } // namespace
 
 keyspace_backup::keyspace_backup(keyspace& space, replication::detail::backup_catalog& catalog)
-    : space_(space), fetch_(space.define_raw("phoenix.backup " + space.options().name, &fetch_for_backup)),
+    : catalog_(catalog), space_(space),
+      fetch_(space.define_raw("phoenix.backup " + space.options().name, &fetch_for_backup)),
       restore_(space.define_raw(
           "phoenix.restore " + space.options().name,
           [&catalog](const operation_call& input) { return restore_from_backup(catalog, input); })) {}
 
+void keyspace_backup::expect_answer(const result<>& status, std::uint32_t shard) const {
+    if (!status) {
+        throw std::system_error(status.error, fmt::format("shard {} of keyspace '{}': {}", shard,
+                                                          space_.options().name, status.reason));
+    }
+}
+
 net::task<> keyspace_backup::save(replication::detail::backup_writer& out,
-                                  replication::detail::attendance members) {
+                                  replication::detail::backup_run& run) {
+    for (std::uint32_t shard = 0; shard < space_.options().shards; ++shard) {
+        if (const std::optional<consistency_level> level = run.level_of(space_.options().name, shard)) {
+            causal_token* const seen = level->is_local() ? nullptr : &run.seen;
+            co_await save_shard(shard, *level, out, seen);
+        }
+    }
+}
+
+net::task<> keyspace_backup::save_shard(std::uint32_t shard, consistency_level level,
+                                        replication::detail::backup_writer& out, causal_token* seen) {
     constexpr std::size_t page_keys = 16'384;
-    const consistency_level level = members.level_for(space_.options().factor);
     const std::string all;
+    const request_options extras{.token = seen, .shard = shard};
     std::uint64_t cursor = 0;
     do {
         const result<key_page> page =
-            co_await space_.list_raw(nullptr, all, cursor, page_keys, level, backup_timeout);
+            co_await space_.list_raw(nullptr, all, cursor, page_keys, level, backup_timeout, extras);
         page.throw_if_failed();
         for (std::span<const std::string> rest = page.value.keys; !rest.empty();) {
-            const std::size_t saved = co_await save_some(rest, level, out);
+            const std::size_t saved = co_await save_some(rest, level, out, seen);
             rest = rest.subspan(saved);
         }
         cursor = page.value.next;
@@ -74,19 +94,19 @@ net::task<> keyspace_backup::save(replication::detail::backup_writer& out,
 }
 
 net::task<std::size_t> keyspace_backup::save_some(std::span<const std::string> keys, consistency_level level,
-                                                  replication::detail::backup_writer& out) {
+                                                  replication::detail::backup_writer& out,
+                                                  causal_token* seen) {
     const std::uint32_t shard = space_.shard_of(keys.front());
     crdt::byte_writer argument;
     std::size_t asked = 0;
-    while (asked < keys.size() && argument.size() < replication::detail::backup_item_bytes / 4 &&
-           space_.shard_of(keys[asked]) == shard) {
+    while (asked < keys.size() && argument.size() < replication::detail::backup_item_bytes / 4) {
         argument.write_string(keys[asked++]);
     }
-    const request_options extras{.shard = shard};
+    const request_options extras{.token = seen, .shard = shard};
     net::task<result<operation_reply>> request =
         space_.call_raw(fetch_, operation_kind::query, {}, argument.take(), level, backup_timeout, extras);
     const result<operation_reply> fetched = co_await std::move(request);
-    fetched.throw_if_failed();
+    expect_answer(fetched, shard);
     crdt::byte_reader in(fetched.value.value);
     const std::size_t handled = in.read_varint(asked, "a number of keys");
     if (handled == 0) {
@@ -97,8 +117,14 @@ net::task<std::size_t> keyspace_backup::save_some(std::span<const std::string> k
     co_return handled;
 }
 
+void keyspace_backup::plan(const replication::detail::saved_object& saved,
+                           replication::detail::restore_run& run) {
+    run.shards[space_.options().name].insert(space_.shard_of(saved.key));
+    run.needs_lock = run.needs_lock || !catalog_.is_idempotent(saved.type);
+}
+
 net::task<> keyspace_backup::restore(std::span<const std::byte> objects,
-                                     replication::detail::restore_rules rules, restore_result& counts) {
+                                     replication::detail::restore_run& run) {
     // The backup may be from a keyspace with another number of shards.
     std::map<std::uint32_t, crdt::byte_writer> shards;
     for (crdt::byte_reader in(objects); in.remaining() > 0;) {
@@ -106,31 +132,28 @@ net::task<> keyspace_backup::restore(std::span<const std::byte> objects,
         each.write(shards[space_.shard_of(each.key)]);
     }
     for (const auto& each : shards) {
-        co_await restore_shard(each.first, each.second.bytes(), rules, counts);
+        co_await restore_shard(each.first, each.second.bytes(), run);
     }
 }
 
 net::task<> keyspace_backup::restore_shard(std::uint32_t shard, std::span<const std::byte> objects,
-                                           replication::detail::restore_rules rules, restore_result& counts) {
-    causal_token seen;
-    const request_options extras{.token = &seen, .shard = shard};
-    const consistency_level replicas = rules.members.level_for(space_.status(shard).replicas);
-    if (!replicas.is_local()) {
-        // The token makes the write wait for everything that the present replicas have now.
-        net::task<result<operation_reply>> barrier =
-            space_.call_raw(fetch_, operation_kind::query, {}, {}, replicas, backup_timeout, extras);
-        const result<operation_reply> heard = co_await std::move(barrier);
-        heard.throw_if_failed();
-    }
+                                           replication::detail::restore_run& run) {
+    // The token makes the write wait for the keys that clients have written since the restore began.
+    const request_options extras{.token = &run.seen, .shard = shard};
+    const shard_list only(1, shard);
+    const result<shard_list> heard =
+        co_await space_.read_barrier(only, consistency_level::majority, backup_timeout, &run.seen);
+    heard.throw_if_failed();
     crdt::byte_writer argument;
-    crdt::write_value(argument, rules.overwrite);
-    crdt::write_value(argument, rules.members.absent);
+    crdt::write_value(argument, run.rules.overwrite);
+    argument.write_varint(run.rules.ticket);
     argument.write_raw(objects);
     net::task<result<operation_reply>> request =
         space_.call_raw(restore_, operation_kind::update, {}, argument.take(), consistency_level::local,
                         backup_timeout, extras);
     const result<operation_reply> written = co_await std::move(request);
-    written.throw_if_failed();
+    expect_answer(written, shard);
+    restore_result& counts = run.counts;
     crdt::byte_reader in(written.value.value);
     counts.restored += in.read_varint();
     counts.present += in.read_varint();

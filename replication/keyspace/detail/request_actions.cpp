@@ -36,6 +36,9 @@ namespace {
 
 [[nodiscard]] operation_effect run_operation(const service_state& shared, std::uint64_t id,
                                              const operation_call& input) {
+    if (id == barrier_operation) {
+        return {};
+    }
     const auto found = shared.operations.find(id);
     if (found == shared.operations.end()) {
         throw_undefined(shared, "the operation");

@@ -9,6 +9,9 @@
 
 namespace phoenix::replication::placement::detail {
 
+/// The id of the operation without an effect, which all keyspaces have.
+inline constexpr std::uint64_t barrier_operation = 1;
+
 /// Returns the type with this id. Throws errc::unknown_type.
 [[nodiscard]] const object_type& requested_type(const service_state& shared, std::uint64_t id);
 

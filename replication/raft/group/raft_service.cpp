@@ -317,7 +317,10 @@ net::task<group_snapshot> raft_service::snapshot_of(std::string name, net::nanos
         taken.failure = group.failure();
     } else {
         const result<> current = co_await group.catch_up(timeout);
-        current.throw_if_failed();
+        if (!group.has_data() || !group.is_running() || group.is_restoring()) {
+            current.throw_if_failed();
+        }
+        taken.failure = current ? "" : to_string(current);
     }
     taken.parts = group.state().snapshot();
     taken.last = group.applied();

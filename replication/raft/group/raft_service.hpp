@@ -42,7 +42,7 @@ struct group_snapshot {
     node_id holder = 0;
     /// The last entry that the state includes.
     log_index last;
-    /// Not empty if this node cannot apply the entry after `last`.
+    /// Not empty if committed entries may follow `last`: this node cannot apply them, or reaches no majority.
     std::string failure;
 };
 
@@ -84,8 +84,8 @@ public:
 
     [[nodiscard]] std::vector<std::string> group_names() const;
 
-    /// Returns the state of an open group, with all commands that were committed before the call. Throws
-    /// errc::unavailable.
+    /// Returns the state of an open group, with all commands that were committed before the call unless
+    /// group_snapshot::failure is set. Throws errc::unavailable.
     [[nodiscard]] net::task<group_snapshot> snapshot_of(std::string name, net::nanoseconds timeout);
 
     /// Creates each open group that no node has, except the one named `skipped`. Throws like group::bootstrap().

@@ -14,6 +14,7 @@ namespace phoenix::replication::agents::backup_tests {
 using namespace std::chrono_literals;
 using replication::testing::load_whole_file;
 using replication::testing::store_whole_file;
+using testing::error_of;
 using testing::says;
 
 struct order {
@@ -183,18 +184,71 @@ BOOST_AUTO_TEST_CASE(another_release_gets_the_fields_that_it_can_read) {
     }));
 }
 
-BOOST_AUTO_TEST_CASE(counters_and_logs_wait_for_a_member_that_may_have_restored_them) {
+BOOST_AUTO_TEST_CASE(counters_and_logs_need_a_member_that_may_have_restored_them) {
     order_lab lab;
     lab.fill();
     lab.save();
     lab.apply(2, lab[2].remove());
     lab.world.lose_power(lab.machine(3));
     lab.world.run_for(10s);
-    const restore_result done = lab.restore({.prefix = "worker.hi"});
-    BOOST_TEST(done.restored == 0U);
-    BOOST_TEST(done.skipped.at("field worker.hits: it can be restored only while all members answer") == 1U);
-    BOOST_TEST(done.skipped.at("field worker.history: it can be restored only while all members answer") ==
-               1U);
+    BOOST_TEST(says(error_of([&] { lab.restore({.prefix = "worker.hits"}); }), {"all members", "Node 3"}));
+    BOOST_TEST(says(error_of([&] { lab.restore({.prefix = "worker.history"}); }), {"all members", "Node 3"}));
+}
+
+net::task<> restore_and_count(node* target, restore_options options, int* finished) {
+    [[maybe_unused]] const restore_result done = co_await restore_backup(*target, "/monday", options);
+    ++*finished;
+}
+
+BOOST_AUTO_TEST_CASE(two_restores_at_once_double_no_counter_and_no_log) {
+    order_lab lab;
+    lab.fill();
+    lab.save();
+    lab.finish(2, store_whole_file("/monday", lab.finish(1, load_whole_file("/monday"))));
+    for (int number = 0; number < order_count; ++number) {
+        lab.apply(2, lab.open<order>(2, std::to_string(number)).remove());
+    }
+    for (int round = 0; round < 2; ++round) {
+        int finished = 0;
+        for (node_id id = 1; id <= 2; ++id) {
+            lab.machine(id).here().spawn(
+                restore_and_count(&lab.node(id), {.overwrite = round > 0}, &finished));
+        }
+        lab.run_until([&] { return finished == 2; });
+        lab.settle();
+        lab.expect_filled();
+    }
+}
+
+struct pair_of_copies {
+    field<int> size{policy::crdt.with_factor(2)};
+    field<int> agreed{policy::consensus};
+};
+
+BOOST_AUTO_TEST_CASE(backups_restores_and_listings_name_all_shards_without_a_majority) {
+    backup_lab<pair_of_copies> lab;
+    for (int number = 0; number < order_count; ++number) {
+        lab.apply(1, lab.open<pair_of_copies>(1, std::to_string(number)).size.set(1));
+    }
+    lab.apply(1, lab[1].agreed.set(1));
+    lab.save();
+    const std::vector<node_id> replicas = lab[1].size.replicas();
+    const node_id lost = replicas.back();
+    lab.world.lose_power(lab.machine(lost));
+    lab.world.run_for(10s);
+    const std::vector<std::string> names{"these shards of keyspace 'phoenix.fields/2'",
+                                         "missing nodes: " + std::to_string(lost)};
+    BOOST_TEST(says(error_of([&] { lab.save(); }), names));
+    BOOST_TEST(says(error_of([&] { lab.restore(); }), names));
+    BOOST_TEST(says(lab.finish(1, lab.node(1).agents().list<pair_of_copies>()).reason, names));
+    const backup_options partial{.allows_partial = true};
+    BOOST_TEST(lab.finish(1, write_backup(lab.node(1), "/monday", partial)).fields == order_count + 1U);
+
+    lab.world.isolate(lab.machine(1));
+    lab.world.run_for(10s);
+    const backup_summary alone = lab.finish(1, write_backup(lab.node(1), "/monday", partial));
+    BOOST_TEST(alone.fields == lab.cells_on(1) + 1);
+    BOOST_TEST(says(alone.omitted.back(), {"recent writes of the consensus fields"}));
 }
 
 BOOST_AUTO_TEST_CASE(a_group_that_does_not_exist_is_no_omission_but_an_absent_majority_is) {
@@ -204,7 +258,10 @@ BOOST_AUTO_TEST_CASE(a_group_that_does_not_exist_is_no_omission_but_an_absent_ma
     BOOST_TEST(lab.finish(1, write_backup(lab.node(1), "/monday")).omitted.empty());
     lab.world.isolate(lab.machine(1));
     lab.world.run_for(10s);
-    const backup_summary stale = lab.finish(1, write_backup(lab.node(1), "/monday"));
+    BOOST_TEST(
+        says(error_of([&] { lab.finish(1, write_backup(lab.node(1), "/monday")); }), {"1 of 3 members"}));
+    const backup_summary stale =
+        lab.finish(1, write_backup(lab.node(1), "/monday", {.allows_partial = true}));
     BOOST_TEST(says(stale.omitted.at(0), {"recent writes", "1 of 3 members"}));
 }
 

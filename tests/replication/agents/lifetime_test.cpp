@@ -163,7 +163,8 @@ BOOST_AUTO_TEST_CASE(agents_of_all_tiers_are_listed_once_and_in_pages) {
     BOOST_TEST(says(error_of([&] { (void)finish(1, node(1).agents().list<session>("", "", 0)); }),
                     {"limit from 1"}));
     world.isolate(machine(2));
-    BOOST_TEST(ids_on(2, "us") == texts{"us/1"});
+    BOOST_TEST(value_of(2, node(2).agents().list<session>("us", "", 9, consistency_level::local)).ids ==
+               texts{"us/1"});
     BOOST_TEST((finish(2, node(2).agents().list<session>("", "", 1, consistency_level::majority, 1s)).error ==
                 errc::level_not_met));
 }

@@ -9,7 +9,9 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <cstdint>
+#include <deque>
 #include <optional>
 #include <string>
 #include <system_error>
@@ -95,12 +97,44 @@ public:
         pass(10s);
     }
 
-    /// Runs a task on node 1, and passes its exception on.
+    [[nodiscard]] placement::keyspace& carts() const { return *spaces_.front(); }
+
+    /// Returns the shards of which a node is a replica, as errors list them.
+    [[nodiscard]] std::string shards_on(node_id id) const {
+        std::string text;
+        for (const std::uint32_t shard : carts().shards_with("")) {
+            if (std::ranges::count(carts().status(shard).replicas, id) > 0) {
+                text += (text.empty() ? "" : ", ") + std::to_string(shard);
+            }
+        }
+        return text;
+    }
+
+    /// Saves a backup, and gives nodes 1 and 2 the file.
+    void save() {
+        await(write_backup(at(1), "/monday"));
+        await(store_whole_file("/monday", await(load_whole_file("/monday"))), 2);
+    }
+
+    struct running_restore {
+        std::optional<restore_result> done;
+        std::exception_ptr failure;
+    };
+
+    /// The result lasts as long as the lab.
+    const running_restore& start_restore(std::size_t id, restore_options options = {}) {
+        running_restore& added = restores_.emplace_back();
+        peers_.at(id - 1)->machine().here().spawn(
+            keep(restore_backup(at(id), "/monday", std::move(options)), &added.done, &added.failure));
+        return added;
+    }
+
+    /// Runs a task on a node, and passes its exception on.
     template <class Result>
-    Result await(net::task<Result> work) {
+    Result await(net::task<Result> work, std::size_t id = 1) {
         std::optional<Result> outcome;
         std::exception_ptr failure;
-        peers_.front()->machine().here().spawn(keep(std::move(work), &outcome, &failure));
+        peers_.at(id - 1)->machine().here().spawn(keep(std::move(work), &outcome, &failure));
         BOOST_TEST_REQUIRE(lab_.all.run_until([&] { return outcome || failure; }, 120s));
         if (failure) {
             std::rethrow_exception(failure);
@@ -170,11 +204,22 @@ private:
         }
     }
 
+    std::deque<running_restore> restores_;
     sim_lab lab_;
     std::vector<sim_peer*> peers_;
     std::vector<placement::keyspace*> spaces_;
     std::optional<placement::operation<counter, std::int64_t>> add_;
 };
+
+/// Returns a predicate for an exception whose text contains all parts.
+[[nodiscard]] auto names_all(const std::vector<std::string>& parts) {
+    return [parts](const std::system_error& e) {
+        const std::string text = e.what();
+        BOOST_TEST_INFO(text);
+        return std::ranges::all_of(parts,
+                                   [&](const std::string& each) { return text.find(each) != text.npos; });
+    };
+}
 
 [[nodiscard]] net::task<bool> cancel_a_backup(node* source) {
     net::task<> work = cancel_once_it_exists(write_backup(*source, "/monday"), unfinished_backup);
@@ -318,15 +363,99 @@ BOOST_AUTO_TEST_CASE(restore_traits_undo_the_removal_of_another_type) {
     BOOST_TEST(lab.at(3).open<seat_set>("row 1")->contains(7));
 }
 
-BOOST_AUTO_TEST_CASE(counters_wait_for_a_member_that_may_have_restored_them) {
+BOOST_AUTO_TEST_CASE(counters_need_a_member_that_may_have_restored_them) {
     backup_lab lab;
     lab.fill();
-    lab.await(write_backup(lab.at(1), "/monday"));
+    lab.save();
     lab.remove_all();
     lab.lose(3);
-    const restore_result done = lab.restore();
-    BOOST_TEST(done.restored == 4U);
-    BOOST_TEST(done.skipped.at("type counter: it can be restored only while all members answer") == 41U);
+    BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error, names_all({"all members", "Node 3"}));
+    BOOST_TEST(lab.at(1).open<name_set>("guests")->empty());
+    BOOST_TEST(lab.restore({.prefix = "guests"}).restored == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(two_restores_at_once_double_no_counter) {
+    backup_lab lab;
+    lab.fill();
+    lab.save();
+    lab.remove_all();
+    for (int round = 0; round < 2; ++round) {
+        const auto& first = lab.start_restore(1, {.overwrite = round > 0});
+        const auto& second = lab.start_restore(2, {.overwrite = round > 0});
+        lab.pass(10s);
+        BOOST_TEST((first.done && second.done));
+        BOOST_TEST(lab.total_in_carts() == 80);
+        BOOST_TEST(lab.at(3).open<counter>("hits")->value() == -5);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_restore_that_is_cut_off_is_completed_elsewhere_and_only_once) {
+    backup_lab lab;
+    lab.fill();
+    lab.save();
+    lab.remove_all();
+    const auto& first = lab.start_restore(2);
+    while (lab.at(2).open<counter>("hits")->value() == 0) {
+        lab.pass(10us);
+    }
+    lab.isolate(2);
+    BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error, names_all({"Node 2"}));
+    lab.pass(30s);
+    BOOST_TEST_REQUIRE(static_cast<bool>(first.failure));
+    BOOST_CHECK_EXCEPTION(std::rethrow_exception(first.failure), std::system_error, names_all({"shard"}));
+    lab.rejoin(2);
+    BOOST_TEST(lab.restore().restored > 0U);
+    BOOST_TEST(lab.total_in_carts() == 80);
+    BOOST_TEST(lab.at(3).open<counter>("hits")->value() == -5);
+}
+
+BOOST_AUTO_TEST_CASE(a_replica_refuses_a_late_write_of_an_earlier_restore) {
+    backup_lab lab;
+    lab.fill();
+    lab.save();
+    lab.restore();
+    crdt::byte_writer late;
+    crdt::write_value(late, false);
+    late.write_varint(17); // its ticket
+    const std::uint64_t operation = crdt::bytes_hash(std::string("phoenix.restore carts"));
+    const auto written = lab.await(lab.carts().call_raw(operation, placement::operation_kind::update,
+                                                        "cart:1", late.take(), consistency_level::local, 1s));
+    BOOST_TEST((written.error == errc::conflict));
+}
+
+BOOST_AUTO_TEST_CASE(a_majority_of_the_cluster_is_no_majority_of_a_shard) {
+    backup_lab lab;
+    lab.fill();
+    lab.lose(3);
+    const std::string shards = lab.shards_on(3);
+    BOOST_CHECK_EXCEPTION(lab.await(write_backup(lab.at(1), "/monday")), std::system_error,
+                          names_all({"'carts': " + shards + "; missing nodes: 3"}));
+    const auto page = lab.await(lab.carts().list<counter>("", 0, 99, consistency_level::majority, 1s));
+    BOOST_TEST(page.reason.starts_with("listing shard " + shards.substr(0, 1)));
+
+    const backup_summary saved = lab.await(write_backup(lab.at(1), "/monday", {.allows_partial = true}));
+    BOOST_TEST(saved.keyspaces.at("carts") == 40U);
+    BOOST_TEST(saved.omitted ==
+               std::vector<std::string>{"recent writes in these shards of keyspace carts: " + shards});
+    BOOST_CHECK_EXCEPTION(lab.restore({.prefix = "guests"}), std::system_error,
+                          names_all({"partial", "Node 3"}));
+}
+
+BOOST_AUTO_TEST_CASE(the_last_survivor_saves_what_it_has_if_it_may) {
+    backup_lab lab;
+    lab.fill();
+    lab.pass(1s);
+    lab.lose(2);
+    lab.lose(3);
+    const backup_summary saved = lab.await(write_backup(lab.at(1), "/monday", {.allows_partial = true}));
+    BOOST_TEST(saved.objects == 4U);
+    BOOST_TEST(saved.keyspaces.at("carts") == lab.carts().status().objects);
+    BOOST_TEST(saved.groups.contains("settings"));
+    BOOST_TEST_REQUIRE(saved.omitted.size() == 4U);
+    BOOST_TEST(saved.omitted[0].ends_with("carts: " + lab.shards_on(1)));
+    BOOST_TEST(saved.omitted[1].starts_with("all objects in these shards"));
+    BOOST_TEST(saved.omitted[2].ends_with("missing nodes: 2, 3"));
+    BOOST_TEST(saved.omitted[3].starts_with("the end of the log of group settings"));
 }
 
 BOOST_AUTO_TEST_CASE(a_minority_restores_nothing) {
@@ -336,9 +465,7 @@ BOOST_AUTO_TEST_CASE(a_minority_restores_nothing) {
     lab.remove_all();
     lab.lose(2);
     lab.lose(3);
-    BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error, [](const auto& e) {
-        return std::string(e.what()).find("1 of 3 members") != std::string::npos;
-    });
+    BOOST_CHECK_EXCEPTION(lab.restore({.prefix = "motto"}), std::system_error, names_all({"1 of 3 members"}));
     BOOST_TEST(lab.at(1).open<value<std::string>>("motto")->empty());
 }
 

@@ -361,7 +361,8 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     const node_id leader = here.leader();
     const node_id follower = node_id(leader % 3 + 1);
     node& stuck = here.at(follower).running->self;
-    BOOST_TEST(here.await(follower, write_backup(stuck, "/saved")).omitted.size() == 1U);
+    BOOST_TEST(here.await(follower, write_backup(stuck, "/saved", {.allows_partial = true})).omitted.size() ==
+               1U);
     texts saved;
     const auto read_texts = [&saved](const state_machine& state, log_index, const restore_options&,
                                      restore_result&) {
