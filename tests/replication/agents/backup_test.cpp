@@ -44,7 +44,9 @@ struct tally {
 
 template <class State>
 struct backup_lab : testing::state_lab<State> {
-    backup_lab() { this->bootstrap(); }
+    explicit backup_lab(const net::sim::plan& plan = {}) : testing::state_lab<State>(3, plan) {
+        this->bootstrap();
+    }
 
     backup_summary save() { return this->finish(1, write_backup(this->node(1), "/monday")); }
 
@@ -61,6 +63,8 @@ constexpr std::uint64_t saved_fields = 7;
 constexpr std::uint64_t restored_fields = 6;
 
 struct order_lab : backup_lab<order> {
+    using backup_lab::backup_lab;
+
     void fill() {
         for (int number = 0; number < order_count; ++number) {
             agent<order>& each = open<order>(2, std::to_string(number));
@@ -201,7 +205,10 @@ net::task<> restore_and_count(node* target, restore_options options, int* finish
 }
 
 BOOST_AUTO_TEST_CASE(two_restores_at_once_double_no_counter_and_no_log) {
-    order_lab lab;
+    // With fast links or consensus fields, one restore would stay ahead of the other even without the lock.
+    net::sim::plan network;
+    network.latency = 10ms;
+    order_lab lab(network);
     lab.fill();
     lab.save();
     lab.finish(2, store_whole_file("/monday", lab.finish(1, load_whole_file("/monday"))));
@@ -212,10 +219,10 @@ BOOST_AUTO_TEST_CASE(two_restores_at_once_double_no_counter_and_no_log) {
         int finished = 0;
         for (node_id id = 1; id <= 2; ++id) {
             lab.machine(id).here().spawn(
-                restore_and_count(&lab.node(id), {.overwrite = round > 0}, &finished));
+                restore_and_count(&lab.node(id), {.prefix = "worker.hi", .overwrite = round > 0}, &finished));
         }
         lab.run_until([&] { return finished == 2; });
-        lab.settle();
+        lab.restore();
         lab.expect_filled();
     }
 }
