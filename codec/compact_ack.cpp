@@ -63,6 +63,9 @@ private:
 // --- Writing.
 
 frame ack_compactor::compact(const ack& message, const limits& bounds) {
+    if (message.empty_hops != 0) {
+        return {};
+    }
     const bool has_probes = message.asks != 0 || message.answers != 0;
     const bool has_stamp = message.latest != stamp();
     payload_.clear();

@@ -41,8 +41,8 @@ struct ack_slot {
 
 class ack_compactor {
 public:
-    /// Returns the `compact_ack` for an ack. The peer must receive all results, in order. Throws
-    /// errc::limit_exceeded if the frame is too large; the connection must then be closed.
+    /// Returns the `compact_ack` for an ack, or an empty frame if it has `empty_hops`. The peer must receive all results,
+    /// in order. Throws errc::limit_exceeded if the frame is too large; the connection must then be closed.
     [[nodiscard]] frame compact(const ack& message, const limits& bounds);
 
 private:

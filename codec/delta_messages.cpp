@@ -82,7 +82,7 @@ void check_subscription(std::span<const identity> origins, const limits& bounds)
     return out.finish(wire::CreateAck(out.flat(), about, flags, has_ends, has, neighbour_ends, neighbours,
                                       message.latest.wall_us, message.latest.logical, joined_us, stable_us,
                                       static_cast<std::uint8_t>(message.phase), message.asks, message.answers,
-                                      message.tells_more));
+                                      message.tells_more, message.empty_hops));
 }
 
 [[nodiscard]] ack_columns ack_columns_of(const wire::Ack& flat) {
@@ -101,6 +101,7 @@ void copy_ack(const wire::Ack& flat, const ack_columns& columns, ack& message) {
     message.asks = flat.asks();
     message.answers = flat.answers();
     message.tells_more = flat.tells_more();
+    message.empty_hops = flat.empty_hops();
     message.peers.resize(columns.about.size());
     for (std::size_t index = 0; index < columns.about.size(); ++index) {
         const auto has = columns.has[index];

@@ -53,6 +53,8 @@ struct ack {
     std::uint64_t answers = 0;
     /// True if the sender knows of nodes that it has not reported yet.
     bool tells_more = false;
+    /// All nodes that are fewer hops away from the sender are loading without data of their own, and miss no peer.
+    std::uint32_t empty_hops = 0;
 
     [[nodiscard]] static ack read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const ack&, const ack&) = default;

@@ -244,7 +244,7 @@ frame batch_expander::expand(std::span<const std::byte> payload, batch_reference
 
 frame shorten(const ack& message, const identity& sender, const identity& receiver) {
     if (message.peers.size() != 1 || message.phase != node_phase::open || message.asks != 0 ||
-        message.answers != 0 || message.tells_more) {
+        message.answers != 0 || message.tells_more || message.empty_hops != 0) {
         return {};
     }
     const peer_ack& row = message.peers.front();

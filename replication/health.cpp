@@ -33,12 +33,13 @@ std::string to_string(const readiness& state) {
         text += text.empty() ? "" : ", ";
         text += unready_reason_name(reason);
     }
+    text += state.loading_obstacle.empty() ? "" : ": " + state.loading_obstacle;
     return state.is_ready() ? "ready" : text;
 }
 
 readiness readiness_probe::check() {
     const node_status status = node_.brief_status();
-    readiness found;
+    readiness found{.loading_obstacle = status.loading_obstacle};
     if (status.phase == codec::node_phase::loading) {
         found.reasons.push_back(unready_reason::loading);
     } else if (status.phase == codec::node_phase::open && !has_shards_) {
@@ -51,7 +52,7 @@ readiness readiness_probe::check() {
         found.reasons.push_back(unready_reason::fenced);
     }
     if (const member_service* const members = node_.members()) {
-        // Before the bootstrap, there is no list, and the initial members serve without one.
+        // A missing list needs no check: a new node keeps loading while an absent peer may have one.
         const members_status list = members->status();
         if (list.is_leaving || (list.number != 0 && !list.is_member)) {
             found.reasons.push_back(unready_reason::not_member);

@@ -38,17 +38,20 @@ enum class unready_reason : std::uint8_t {
 
 struct readiness {
     std::vector<unready_reason> reasons = {};
+    /// See node::loading_obstacle().
+    std::string loading_obstacle = {};
 
     [[nodiscard]] bool is_ready() const noexcept { return reasons.empty(); }
 };
 
-/// Returns "ready", or the names of the reasons, as in "loading, not_member".
+/// Returns "ready", or the names of the reasons, as in "loading, not_member". A colon and the obstacle may follow.
 [[nodiscard]] std::string to_string(const readiness& state);
 
 /// Use a probe only on the loop's thread. The loop and the node must outlive it.
 ///
 /// Shards count only until a check has found them loaded. Later moves can affect all nodes at once, as when a member
-/// leaves, and the nodes forward requests meanwhile. Missing peers and Raft groups without a leader never count.
+/// leaves, and the nodes forward requests meanwhile. Once the node has caught up, missing peers and Raft groups without
+/// a leader never count.
 class readiness_probe {
 public:
     /// The probe stops waiting for shards that make no progress for `stall_max` while a member is missing. Otherwise,

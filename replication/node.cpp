@@ -184,6 +184,10 @@ bool node::is_loading() const noexcept {
     return impl_->data().is_loading();
 }
 
+std::string node::loading_obstacle() const {
+    return impl_->data().loading_obstacle();
+}
+
 net::task<> node::caught_up() {
     return impl_->data().caught_up();
 }

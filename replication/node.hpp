@@ -289,8 +289,14 @@ public:
     /// that case, writes throw errc::reloading until a peer has all earlier changes of this node.
     [[nodiscard]] bool is_loading() const noexcept;
 
+    /// Says whom a loading node waits for without a time limit, and what to do about it, as in "it has no data of its
+    /// own, and waits for ...". Empty if there is no such obstacle.
+    [[nodiscard]] std::string loading_obstacle() const;
+
     /// Waits until this node has everything that its peers had when they were linked. node_options::life limits the
-    /// wait for an unreachable peer. Throws errc::stopping if the node stops first. run() must be active.
+    /// wait for an unreachable peer. But a node without data of its own waits until it has the data of a peer that has
+    /// loaded, or until all peers say that they are empty, too (loading_options::is_lenient turns that off). Throws
+    /// errc::stopping if the node stops first. run() must be active.
     [[nodiscard]] net::task<> caught_up();
 
     /// Waits until a node with a new directory, or without one, has the state of its open Raft groups and its votes

@@ -131,6 +131,10 @@ struct node_status {
     std::vector<net::endpoint> listens;
     /// Phase of the node's life cycle (shard/progress/life_cycle.hpp).
     codec::node_phase phase = codec::node_phase::loading;
+    /// See node::loading_obstacle().
+    std::string loading_obstacle;
+    /// The number of times that the node has opened without evidence (loading_options::is_lenient).
+    std::uint64_t lenient_starts = 0;
     bool is_fenced = false;
     /// In microseconds since 1970.
     std::uint64_t cluster_time = 0;

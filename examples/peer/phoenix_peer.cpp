@@ -112,6 +112,10 @@ public:
         if (consensus_.is_outside_list()) {
             return "this peer is not in the member list: it has left, or has not joined yet";
         }
+        if (const std::string why = node_.loading_obstacle(); !why.empty()) {
+            // Some clients know this error by its usual text.
+            return cluster::describe_loading() + ": " + why;
+        }
         return prefixes_.is_pending() ? prefixes_.obstacle() : cluster::describe_loading();
     }
 

@@ -88,7 +88,8 @@ public:
 
     [[nodiscard]] node_id self() const noexcept { return self_; }
 
-    [[nodiscard]] bool is_initial_member() const noexcept override { return self_ <= initial_members_; }
+    /// True if this node is one of those that found the list automatically.
+    [[nodiscard]] bool is_initial_member() const noexcept { return self_ <= initial_members_; }
 
     /// True if this node is leaving, and waits for other members to take its data.
     [[nodiscard]] bool is_handing_over() const;

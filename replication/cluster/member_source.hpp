@@ -83,9 +83,6 @@ public:
 
     /// True if this node is leaving, and enough members have its data.
     [[nodiscard]] virtual bool has_handed_over() const noexcept = 0;
-
-    /// True if this node is one of those that found the list automatically.
-    [[nodiscard]] virtual bool is_initial_member() const noexcept = 0;
 };
 
 } // namespace phoenix::replication

@@ -81,7 +81,8 @@ namespace {
 
 node_impl::node_impl(net::loop& owner, type_registry types, const node_options& options)
     : loop_(owner), cluster_(validated(options).cluster), shared_settings_(options.shared_settings),
-      zone_(options.zone.empty() ? 0 : crdt::bytes_hash(options.zone) | 1U), types_(std::move(types)),
+      zone_(options.zone.empty() ? 0 : crdt::bytes_hash(options.zone) | 1U),
+      initial_members_(options.raft_members ? options.bootstrap_expect : 0), types_(std::move(types)),
       list_(options.id, options.members),
       members_(list_, options.delta.frames, options.delta.acks.nodes_max, [this] { members_changed(); }),
       clocks_(options.delta.frames, owner.now(),
@@ -259,6 +260,7 @@ net::task<> node_impl::recover() {
     if (highest >= self().incarnation) {
         overtake(highest);
     }
+    shard_.life().set_has_data(shard_.disk()->is_filled());
     has_past_ = list_.rows().size() > 1 || (highest != 0 && highest != self().incarnation);
     if (has_past_) {
         shard_.absences().await_unknown_nodes([this] { return named_nodes(); });
@@ -353,15 +355,39 @@ std::string node_impl::loading_obstacle() const {
             return fmt::format("its release is incompatible with that of node {}: {}", node, why);
         }
     }
-    if (!needs_open_peer()) {
-        return {};
+    if (source_ == nullptr && refused_by_ != 0 && has_weight(refused_by_)) {
+        return fmt::format("node {} has refused it as a non-member", refused_by_);
     }
-    const std::string missing = missing_peers();
-    return source_ == nullptr
-               ? fmt::format("node {} has refused it as a non-member", refused_by_)
-               : "it has no member list, and these peers may have one: " +
-                     (missing.empty() ? "those whose addresses lead back to this node" : missing) +
-                     "; start them, or remove them from this node's peers";
+    return {};
+}
+
+std::string node_impl::unheard_peers() const {
+    // The text is made at each tick, and is part of error replies.
+    constexpr std::size_t shown_max = 5;
+    std::string text;
+    std::size_t count = 0;
+    for (const target_status& each : targets()) {
+        if ((each.is_missing() || is_held_back(each.node)) && ++count <= shown_max) {
+            const std::string why =
+                each.is_linked ? "one of the two nodes is not a member yet" : each.failure;
+            text += (count > 1 ? ", " : "") + each.text() + (why.empty() ? "" : " (" + why + ")");
+        }
+    }
+    if (count > 0 || targets().empty()) {
+        return count > shown_max ? fmt::format("{} and {} more", text, count - shown_max) : text;
+    }
+    // DNS may know only some of the nodes so far, or only this one. The ids of the members then show who is missing.
+    std::vector<node_id> members = list_.configured();
+    for (node_id node = 1; list_.number() == 0 && node <= initial_members_; ++node) {
+        members.push_back(node);
+    }
+    std::erase_if(members,
+                  [this](node_id node) { return node == self().node || others().incarnation_of(node) != 0; });
+    if (!members.empty()) {
+        return describe_nodes(members) + " (expected as a member, but not heard of)";
+    }
+    return shard_.progress().links().empty() && expects_peers() ? "the peers whose addresses lead back to it"
+                                                                : "";
 }
 
 // --- Links.
@@ -748,29 +774,6 @@ bool node_impl::has_weight(node_id refuser) const {
     // The refusal of a node that was removed since has no weight.
     const auto row = list_.rows().find(refuser);
     return row == list_.rows().end() || row->second.listing % 2 == 0;
-}
-
-bool node_impl::needs_open_peer() const {
-    if (source_ == nullptr) {
-        return refused_by_ != 0 && has_weight(refused_by_);
-    }
-    const member_list& members = list_;
-    // A supervisor may start the other initial members only once this one has opened.
-    if (members.number() != 0 || shard_.has_reloaded() || source_->is_initial_member()) {
-        return false;
-    }
-    // The peers may have a list. This node cannot tell, unless it has met one of them, now or before a restart.
-    if (members.rows().size() <= 1 && is_alone()) {
-        return expects_peers();
-    }
-    // The linked nodes may be newcomers, too. They are not if they have the data of some other process.
-    const auto is_self_or_linked = [this](const auto& origin) {
-        return origin.replica == self() ||
-               std::ranges::any_of(shard_.progress().links(),
-                                   [&](const auto& link) { return link.second.peer == origin.replica; });
-    };
-    return std::ranges::all_of(shard_.delta().joined(), is_self_or_linked) &&
-           std::ranges::any_of(targets(), &target_status::is_missing);
 }
 
 void node_impl::open_link(link_id link) {

@@ -188,9 +188,6 @@ private:
         work_.set();
     }
 
-    /// Returns true if this process has never heard of another node.
-    [[nodiscard]] bool is_alone() const noexcept { return others().known_nodes() == 0; }
-
     /// Reacts to the claims of peers that contradict this node's identity.
     void check_fenced();
 
@@ -224,8 +221,6 @@ private:
 
     void set_source(member_source& source) override;
     [[nodiscard]] bool is_held_back(node_id node) const noexcept;
-    /// True if this node seems to be outside a cluster with a Raft-managed list, and so must not finish loading alone.
-    [[nodiscard]] bool needs_open_peer() const;
     /// True if a node's refusal of this one suggests that the cluster is on that node's side.
     [[nodiscard]] bool has_weight(node_id refuser) const;
 
@@ -250,6 +245,7 @@ private:
 
     // --- shard_host
     [[nodiscard]] named_peers expected_peers() const override;
+    [[nodiscard]] std::string unheard_peers() const override;
     [[nodiscard]] bool expects_peers() const override;
     [[nodiscard]] std::string loading_obstacle() const override;
 
@@ -266,6 +262,8 @@ private:
     const std::string shared_settings_;
     /// See codec::member_zone::id.
     const std::uint64_t zone_;
+    /// The nodes 1 to this number create the Raft-managed member list; 0 if none do.
+    const std::size_t initial_members_;
     const type_registry types_;
     /// Set when tick() is to be called.
     net::event work_;

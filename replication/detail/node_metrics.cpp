@@ -25,6 +25,8 @@ void write_identity(metric_writer& out, const node_status& status) {
     phase.add({{"phase", "loading"}}, status.phase == codec::node_phase::loading);
     phase.add({{"phase", "open"}}, status.phase == codec::node_phase::open);
     phase.add({{"phase", "stopping"}}, status.phase == codec::node_phase::stopping);
+    out.counter("phoenix_node_lenient_starts_total", "Times that the node has opened without evidence.")
+        .add(status.lenient_starts);
     out.gauge("phoenix_node_fenced", "1 if a later process has the id of this node.").add(status.is_fenced);
     out.gauge("phoenix_cluster_time_seconds", "The cluster time, since 1970.")
         .add(std::chrono::microseconds(status.cluster_time));

@@ -46,6 +46,8 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
         delta_.unsent().await_disks(std::bind_front(&durable_vectors::last_durable_at, &durable_));
         gc_.set_disk(*disk_);
     }
+    // The host of a placed shard has evidence of its own.
+    life_.set_has_data(!members_.list().is_cluster());
     objects_.add_observer(*this);
 }
 
@@ -229,17 +231,37 @@ void shard::advance_life() {
         return;
     }
     const bool was_blocked = life_.is_blocked();
-    const std::string obstacle = delta_.retired().has_refused()
-                                     ? "its data differs from the incarnations that a peer has retired"
-                                     : host_.loading_obstacle();
-    if (life_.advance(loop_.now(), host_.expected_peers(), !obstacle.empty())) {
+    const bool needs_open_peer = !conflict().empty();
+    const std::string unheard = life_.has_data()  ? ""
+                                : needs_open_peer ? "a peer that it is in conflict with"
+                                                  : host_.unheard_peers();
+    if (life_.advance(loop_.now(), host_.expected_peers(), needs_open_peer, unheard)) {
         work_.set();
         return life_.is_over() ? end_stopping() : end_loading();
     }
     if (life_.is_blocked() && !was_blocked) {
+        const std::string obstacle = loading_obstacle();
         log(net::log_level::warning, "loading_blocked", "this node keeps loading, because " + obstacle,
             {{"node", self().node}, {"reason", obstacle}});
     }
+}
+
+std::string shard::conflict() const {
+    return delta_.retired().has_refused() ? "its data differs from the incarnations that a peer has retired"
+                                          : host_.loading_obstacle();
+}
+
+std::string shard::loading_obstacle() const {
+    if (!is_loading()) {
+        return {};
+    }
+    if (std::string found = conflict(); !found.empty() || life_.awaited().empty()) {
+        return found;
+    }
+    return fmt::format("it has no data of its own, and waits for {}. If a peer will never come, drop it "
+                       "(PHOENIX.PEER REMOVE, node::stop_dialling), or restart one node with --lenient-start "
+                       "(loading_options::is_lenient)",
+                       life_.awaited());
 }
 
 void shard::end_loading() {
@@ -248,6 +270,14 @@ void shard::end_loading() {
         clocks_.judge(loop_.now());
     }
     has_loaded_.set();
+    if (!life_.awaited().empty()) {
+        ++lenient_starts_;
+        log(net::log_level::warning, "lenient_start",
+            "the start is lenient, so this node opens although the cluster's data may be missing: it was "
+            "waiting for " +
+                life_.awaited(),
+            {{"node", self().node}, {"missing", life_.awaited()}});
+    }
     std::string missing = host_.missing_peers();
     for (const auto& [node, fault] : life_.skipped_peers()) {
         log(net::log_level::warning, "loading_stalled",
@@ -257,6 +287,7 @@ void shard::end_loading() {
             {{"node", self().node}, {"peer", node}, {"reason", std::string(fault)}});
         missing += (missing.empty() ? "node " : ", node ") + std::to_string(node);
     }
+    missing = missing.empty() ? life_.awaited() : missing;
     const bool is_complete = missing.empty();
     log(is_complete ? net::log_level::info : net::log_level::warning, "caught_up",
         is_complete
@@ -354,6 +385,7 @@ void shard::reload() {
     host_.renew_incarnation();
     tokens_.remember_state();
     delta_.drop_state();
+    life_.set_has_data(!members_.list().is_cluster());
     is_handing_over_ = false;
     objects_.set_reloading(false);
     ++reloads_;
@@ -592,6 +624,8 @@ std::vector<logged_update> shard::recent_updates(std::size_t count) const {
 void shard::add_status(node_status& status) const {
     status.self = objects_.self();
     status.phase = life_.phase();
+    status.loading_obstacle = loading_obstacle();
+    status.lenient_starts = lenient_starts_;
     status.is_fenced = is_fenced_;
     status.is_time_provisional = objects_.is_time_provisional();
     status.objects = objects_.size();

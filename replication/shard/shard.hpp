@@ -68,6 +68,10 @@ public:
     /// Names the expected peers that are not linked, with the reasons; empty if there are none.
     [[nodiscard]] virtual std::string missing_peers() const { return {}; }
 
+    /// Names the nodes that may have data, and have not answered; empty if there are none. A shard without data of its
+    /// own waits for them, unless a peer that has loaded supplies the data.
+    [[nodiscard]] virtual std::string unheard_peers() const { return {}; }
+
     /// True if the host may be dialling another node.
     [[nodiscard]] virtual bool expects_peers() const { return false; }
 
@@ -140,7 +144,8 @@ public:
         return progress().has_opened() && !is_loading() && !is_handing_over_ && !is_fenced_;
     }
 
-    [[nodiscard]] bool has_reloaded() const noexcept { return reloads_ > 0; }
+    /// See node::loading_obstacle().
+    [[nodiscard]] std::string loading_obstacle() const;
 
     /// See node::caught_up().
     [[nodiscard]] net::task<> caught_up();
@@ -268,6 +273,8 @@ private:
              std::initializer_list<net::log_field> fields) const;
     void freeze() noexcept;
     void advance_life();
+    /// Returns the reason why only a peer that has loaded can end loading; empty if there is none.
+    [[nodiscard]] std::string conflict() const;
     void end_loading();
     void end_stopping();
     /// Counts a frame as progress of loading if it has continued a transfer or a large batch.
@@ -316,6 +323,7 @@ private:
     /// The size of object_store::skipped_types() at the last call of publish_capabilities().
     std::size_t skipped_types_ = 0;
     std::uint64_t reloads_ = 0;
+    std::uint64_t lenient_starts_ = 0;
     /// True while the shard is stale, and waits for a peer to receive all of its changes.
     bool is_handing_over_ = false;
     /// True while the open batch waits for more changes, and its timer will soon cause a tick. These changes need no

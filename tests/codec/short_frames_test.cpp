@@ -231,6 +231,7 @@ BOOST_AUTO_TEST_CASE(a_report_is_shortened_only_if_it_is_a_plain_acknowledgement
     BOOST_TEST(!is_shortened([](ack& each) { each.asks = 1; }));
     BOOST_TEST(!is_shortened([](ack& each) { each.answers = 1; }));
     BOOST_TEST(!is_shortened([](ack& each) { each.tells_more = true; }));
+    BOOST_TEST(!is_shortened([](ack& each) { each.empty_hops = 1; }));
     BOOST_TEST(!is_shortened([](ack& each) { each.peers.clear(); }));
     BOOST_TEST(!is_shortened([](ack& each) { each.peers.push_back({.about = {9, 9}}); }));
     BOOST_TEST(!is_shortened([](ack& each) { each.peers[0].about = {9, 9}; }));

@@ -9,6 +9,7 @@ import time
 
 import judge
 from judge import expect, say
+from members import expect_error
 from metrics import get
 from peers.processes import HOST, Cluster, free_ports, within
 from raft_group import ask
@@ -54,7 +55,10 @@ def check_stuck_loop(peer):
 def check_life(cluster):
     one = add(cluster, 1, [])
     two = add(cluster, 2, [one.listen]).start()
-    until_probe(two, "/readyz", (503, "loading"))
+    awaited = f"it has no data of its own, and waits for {HOST}:{one.listen}"
+    within(60, lambda: f"(503, 'loading: {awaited}" in str(probe(two, "/readyz")), "/readyz to name the missing peer")
+    expect_error(two, f"LOADING Redis is loading the dataset in memory: {awaited}", "GET", "tea")
+    expect(awaited in two.status()["loading_obstacle"], "expected the status to name the missing peer")
     until_probe(two, "/livez", ALIVE)
     one.start()
     until_probe(two, "/readyz", READY)

@@ -196,8 +196,8 @@ def wrong_peers(cluster, victim):
     other_secret = cluster.folder / "other-secret"
     other_secret.write_text("0123456789abcdef0123456789abcdef")
     other_secret.chmod(0o600)
-    strangers = [cluster.add(8, free_ports(1)[0], [victim.listen], secret_file=other_secret),
-                 cluster.add(9, free_ports(1)[0], [victim.listen], cluster="elsewhere")]
+    strangers = [cluster.add(8, free_ports(1)[0], [victim.listen], secret_file=other_secret, options=["--lenient-start"]),
+                 cluster.add(9, free_ports(1)[0], [victim.listen], cluster="elsewhere", options=["--lenient-start"])]
     for stranger in strangers:
         del cluster.peers[cluster.peers.index(stranger)]
         cluster.others.append(stranger)

@@ -224,7 +224,7 @@ def check_stop_during_scrapes(peer):
 def check_lone_peer(cluster):
     """The HTTP threads of a pinned peer are not pinned."""
     port, cpus = free_ports(1)[0], os.sched_getaffinity(0)
-    # The peer dials an address at which nothing listens, so it keeps loading for 10 s.
+    # The peer dials an address at which nothing listens, so it keeps loading.
     listen, dead = free_ports(2)
     alone = cluster.add(8, listen, [dead], options=("--metrics", f"{HOST}:{port}", "--cpu", min(cpus))).start()
     alone.metrics = port

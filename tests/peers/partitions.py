@@ -177,7 +177,10 @@ class Scene:
             self.after(writers, random.uniform(0.4, 0.8))
             victim.kill()
             if restarts_apart := random.random() < 0.5:
+                # The empty peer may reach nobody, and is to take writes all the same.
+                victim.command.append("--lenient-start")
                 victim.start().ready()
+                victim.command.pop()
                 writers.append(self.writer(victim, random, operations // 2))
         for writer in writers:
             writer.join()

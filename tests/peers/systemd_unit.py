@@ -53,7 +53,7 @@ def check_notifications(cluster, address):
         peer = Process("the service", command, resp, cluster.folder / "service.log").start()
         cluster.others.append(peer)
         first = until_message(manager, "STATUS")[0]
-        expect(first["STATUS"] == "loading" and "READY" not in first, f"expected a loading peer, found {first}")
+        expect(first["STATUS"].startswith("loading") and "READY" not in first, f"expected a loading peer, found {first}")
         other.start()
         *loading, ready = until_message(manager, "READY")
         expect(all(int(each.get("EXTEND_TIMEOUT_USEC", 0)) > 0 for each in (first, *loading)),

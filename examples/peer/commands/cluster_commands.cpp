@@ -277,6 +277,7 @@ void run_phoenix_status(call& c) {
         .add("overtaken", status.is_fenced)
         .add("time_provisional", status.is_time_provisional)
         .add("loading", c.owner.is_loading())
+        .add("loading_obstacle", std::string_view(status.loading_obstacle))
         .add("keys", std::uint64_t{c.keys().size()})
         .add("deleted_keys", std::uint64_t{c.keys().deleted()})
         .add("expired_keys", std::uint64_t{c.keys().expired()})

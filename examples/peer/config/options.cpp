@@ -228,6 +228,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     options.peers = peers;
     options.members = {members.begin(), members.end()};
     options.admits_restrictive_nodes = admits_restrictive_nodes;
+    options.life.loading.is_lenient = starts_leniently;
     options.software = "phoenix-peer " PHOENIX_VERSION_STRING;
     options.shared_settings = "--consensus-prefix " + consensus_prefixes.to_string();
     if (placed.is_enabled()) {
@@ -322,6 +323,9 @@ parsed_options parse_options(int argc, char** argv) {
         "--admit-restrictive-nodes", made.admits_restrictive_nodes,
         "Admit new nodes that lack a type or have lower limits, although they restrict the writes of "
         "all peers");
+    app.add_flag("--lenient-start", made.starts_leniently,
+                 "Serve clients after 10 s even without data and without an answer of the other peers. Keys "
+                 "may then seem to be missing");
     bool is_raft_managed = false;
     phoenix::replication::member_options listed;
     app.add_flag("--agreed-members", is_raft_managed,

@@ -99,7 +99,7 @@ void persistence::resume(journal& records, const recovered_shard& found) {
     logged_bytes_ = found.logged_bytes;
     has_gap_ = found.has_gap;
     is_damaged_ = found.is_damaged;
-    is_filled_ = is_filled_ || (found.is_filled && !found.is_damaged);
+    is_filled_ = found.is_filled && !found.is_damaged;
     if (journal_->interruptions() > 0) {
         // The rows of other shards have overflowed the journal, which has dropped the records that it repeats.
         interrupt();
@@ -175,7 +175,7 @@ void persistence::append(record_kind kind, const codec::frame& content) {
 
 codec::member persistence::saved_row(codec::member row) const {
     if (!is_filled_ && row.node == self().node) {
-        row.marks = {unfilled_mark};
+        row.marks.insert(row.marks.begin(), unfilled_mark);
     }
     return row;
 }

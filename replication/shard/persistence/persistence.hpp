@@ -101,7 +101,7 @@ public:
 
     [[nodiscard]] bool is_writing_snapshot() const noexcept { return is_writing_snapshot_; }
 
-    /// False while the disk may have only a part of a placed copy: it has not loaded since it was created or damaged.
+    /// False while the disk may have only a part of the copy: it has not loaded since it was created or damaged.
     [[nodiscard]] bool is_filled() const noexcept { return is_filled_; }
 
     /// See durability_status::needs_restart.
@@ -273,7 +273,7 @@ private:
     bool has_failed_ = false;
     bool is_closed_ = false;
     bool is_damaged_ = false;
-    bool is_filled_ = !tag_.shard.is_placed();
+    bool is_filled_ = false;
     /// The batches with which a copy has finished loading, until `is_filled_`.
     std::optional<batch_vector> loaded_;
     /// Batches that were made before the recovery ended.

@@ -224,8 +224,7 @@ void recovery::restore_members(restored_copy& copy, const codec::members& page) 
     for (codec::member each : page.rows) {
         if (each.node == self_.node) {
             copy.former_types = each.types;
-            copy.found.is_filled =
-                copy.members.list().is_cluster() || std::erase(each.marks, unfilled_mark) == 0;
+            copy.found.is_filled = std::erase(each.marks, unfilled_mark) == 0;
         }
         try {
             copy.members.restore(each);

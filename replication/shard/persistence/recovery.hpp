@@ -39,7 +39,7 @@ inline constexpr auto held_record = record_kind{3};
 /// The two fields of a saved_clock, with 8 bytes each.
 inline constexpr auto clock_record = record_kind{7};
 
-/// A placed copy that has not loaded yet saves its own row with this value in codec::member::marks.
+/// A copy that has not loaded yet saves its own row with this value in codec::member::marks.
 inline constexpr std::uint64_t unfilled_mark = 1;
 
 /// The parts of a shard that are kept on disk.

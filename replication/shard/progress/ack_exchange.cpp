@@ -79,9 +79,16 @@ void ack_exchange::retire_absent(net::monotonic_time now) {
 
 void ack_exchange::set_phase(codec::node_phase phase) noexcept {
     phase_ = phase;
+    empty_hops_ = 0;
     has_opened_ = phase == codec::node_phase::open || (has_opened_ && phase != codec::node_phase::loading);
     schedule_all({});
     check();
+}
+
+void ack_exchange::set_empty_hops(std::uint32_t hops) noexcept {
+    if (std::exchange(empty_hops_, hops) != hops) {
+        schedule_all({});
+    }
 }
 
 void ack_exchange::ask_all() noexcept {
@@ -226,7 +233,7 @@ void ack_exchange::serve(net::monotonic_time now, peer_link& to, net::monotonic_
 
 codec::ack ack_exchange::empty_ack() const {
     const crdt::timestamp& latest = objects_.timestamps().last();
-    return {.latest = {latest.wall_us, latest.logical}, .phase = phase_};
+    return {.latest = {latest.wall_us, latest.logical}, .phase = phase_, .empty_hops = empty_hops_};
 }
 
 void ack_exchange::acknowledge(peer_link& to, std::vector<codec::vector_entry> entries) {
@@ -276,12 +283,13 @@ void ack_exchange::send(net::monotonic_time now, peer_link& to) {
     }
     const bool tells_all = to.others.has_sent_all();
     if (own.has.empty() && !own.tells_neighbours && !has_time && rows.empty() && !to.probes.has_unsent() &&
-        tells_all == to.has_relayed_all) {
+        tells_all == to.has_relayed_all && to.reported_empty_hops == empty_hops_) {
         return;
     }
     to.has_relayed_all = tells_all;
     to.neighbours_revision = around_.revision();
     to.reported_phase = phase_;
+    to.reported_empty_hops = empty_hops_;
     codec::ack head = empty_ack();
     head.asks = to.probes.take_probe();
     head.answers = to.probes.take_unanswered();
@@ -385,6 +393,7 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
     // objects, and the ack's field `latest` is at least as late as every timestamp in the objects.
     receive_timestamp({message.latest.wall_us, message.latest.logical});
     from.phase = message.phase;
+    from.empty_hops = message.empty_hops;
     from.reported = {};
     from.has_more = message.tells_more;
     const auto own = std::ranges::find(message.peers, to_wire(from.peer), &codec::peer_ack::about);
@@ -430,6 +439,9 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
 void ack_exchange::receive_own_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row) {
     from.reported = from_wire(row.has);
     from.has_acked = true;
+    // A stopping node reports a time only if it has been open.
+    from.has_loaded = from.phase == codec::node_phase::open ||
+                      (from.phase == codec::node_phase::stopping && (from.has_loaded || row.joined_us != 0));
     from.has.merge(from.reported);
     known_peer* const known = peers_.meet(from.peer);
     if (known == nullptr) {

@@ -167,6 +167,9 @@ public:
     /// Sets the phase, which is reported to peers. It is `open` at first.
     void set_phase(codec::node_phase phase) noexcept;
 
+    /// Sets codec::ack::empty_hops, which is reported to peers until the next call of set_phase().
+    void set_empty_hops(std::uint32_t hops) noexcept;
+
     /// While this is set, no time counts as settled.
     void set_may_miss_members(bool may_miss) noexcept { may_miss_members_ = may_miss; }
 
@@ -325,6 +328,7 @@ private:
     net::monotonic_time all_due_ = net::no_deadline;
     codec::node_phase phase_ = codec::node_phase::open;
     bool has_opened_ = true;
+    std::uint32_t empty_hops_ = 0;
     bool may_miss_members_ = false;
     net::monotonic_time next_time_request_{};
     std::function<bool()> expects_peers_ = [] {

@@ -37,6 +37,13 @@ void life_cycle::suspend() {
     check();
 }
 
+void life_cycle::set_has_data(bool has_data) {
+    evidence_.reset();
+    if (!has_data) {
+        evidence_.emplace(acks_);
+    }
+}
+
 void life_cycle::check() const noexcept {
     PHOENIX_ASSERT(!loading_ || phase() == node_phase::loading, "a node loads before it opens", phase());
     PHOENIX_ASSERT(handover_.has_value() == (phase() == node_phase::stopping),
@@ -48,6 +55,9 @@ void life_cycle::link_down(link_id link) {
     const auto found = acks_.links().find(link);
     if (found == acks_.links().end()) {
         return;
+    }
+    if (evidence_) {
+        evidence_->observe(found->second);
     }
     if (loading_) {
         loading_->link_down(found->second);
@@ -66,9 +76,14 @@ bool life_cycle::take_turn(net::monotonic_time now) noexcept {
     return !awaits_turn_;
 }
 
-bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer) {
-    if (loading_ && loading_->is_done(now, named, needs_open_peer)) {
+bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer,
+                         std::string_view unheard) {
+    awaited_ = loading_ && evidence_ ? evidence_->update(unheard) : std::string();
+    const bool lacks_evidence = !awaited_.empty() && !options_.loading.is_lenient;
+    if (loading_ && loading_->is_done(now, named, needs_open_peer, lacks_evidence)) {
+        PHOENIX_ASSERT(!lacks_evidence, "a node without data opens only on evidence");
         skipped_peers_ = loading_->stalls().stalled();
+        evidence_.reset();
         loading_.reset();
         acks_.set_phase(node_phase::open);
     } else if (handover_ && !is_over_ && handover_->is_done(now, named)) {

@@ -16,10 +16,13 @@
 #include <phoenix/replication/shard/progress/loading.hpp>
 #include <phoenix/replication/shard/progress/peer_table.hpp>
 #include <phoenix/replication/shard/progress/progress_options.hpp>
+#include <phoenix/replication/shard/progress/start_evidence.hpp>
 
 #include <cstdint>
 #include <optional>
 #include <set>
+#include <string>
+#include <string_view>
 
 namespace phoenix::replication {
 
@@ -42,6 +45,12 @@ public:
         awaits_turn_ = false;
     }
 
+    /// Says whether the node has data of its own, as it has at first and once it has opened. Without such data, it needs
+    /// evidence in order to open (start_evidence.hpp).
+    void set_has_data(bool has_data);
+
+    [[nodiscard]] bool has_data() const noexcept { return !evidence_; }
+
     void link_up(node_id node) { met_.insert(node); }
 
     /// Must be called before the link is removed from the ack_exchange.
@@ -51,8 +60,10 @@ public:
     /// in each turn of its acks (core/pacing.hpp). Otherwise, next() returns the time of that turn.
     [[nodiscard]] bool take_turn(net::monotonic_time now) noexcept;
 
-    /// Makes the next transition if it is due. Returns true if there was one. For `needs_open_peer`, see loading.hpp.
-    bool advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer = false);
+    /// Makes the next transition if it is due. Returns true if there was one. For `needs_open_peer`, see loading.hpp;
+    /// for `unheard`, see start_evidence.hpp.
+    bool advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer = false,
+                 std::string_view unheard = {});
 
     /// Begins the handover. Precondition: all local writes are in batches. Set `has_leftovers` if other changes have
     /// yet to be put into batches (shard/delta/uncovered_objects.hpp), and call leftovers_published() once they are.
@@ -76,6 +87,9 @@ public:
     /// The linked peers without which the node last finished loading.
     [[nodiscard]] const stalled_peers& skipped_peers() const noexcept { return skipped_peers_; }
 
+    /// The last result of start_evidence::update(). In the phase `open`, it is empty unless the start was lenient.
+    [[nodiscard]] const std::string& awaited() const noexcept { return awaited_; }
+
     /// Returns loading::is_blocked(); false in other phases.
     [[nodiscard]] bool is_blocked() const noexcept { return loading_ && loading_->is_blocked(); }
 
@@ -95,6 +109,9 @@ private:
     life_cycle_options options_;
     std::set<node_id> met_;
     std::optional<loading> loading_;
+    /// Empty while the node has data of its own.
+    std::optional<start_evidence> evidence_;
+    std::string awaited_;
     std::optional<handover> handover_;
     stalled_peers skipped_peers_;
     bool is_over_ = false;

@@ -10,8 +10,8 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Maximum number of times that a broken link to the same process can delay loading. Loading must end even if the
-/// link breaks every time, for example because of an invalid object.
+/// Maximum number of times that a broken link to the same process can delay loading. A node with data must open even if
+/// the link breaks every time, for example because of an invalid object.
 constexpr std::size_t breaks_max = 3;
 
 } // namespace
@@ -27,6 +27,12 @@ void loading_options::validate() const {
 bool loading::is_beside_open() const noexcept {
     return std::ranges::any_of(acks_.links(), [](const auto& each) {
         return each.second.has_acked && each.second.phase == codec::node_phase::open;
+    });
+}
+
+bool loading::has_source() const noexcept {
+    return std::ranges::any_of(acks_.links(), [this](const auto& each) {
+        return each.second.has_loaded && !stalls_.is_stalled(each.second.peer.node);
     });
 }
 
@@ -81,8 +87,9 @@ void loading::update_links(net::monotonic_time now, const named_peers& named) {
     check();
 }
 
-bool loading::is_done(net::monotonic_time now, const named_peers& named, bool needs_open_peer) {
-    const bool must_wait = needs_open_peer && !is_beside_open();
+bool loading::is_done(net::monotonic_time now, const named_peers& named, bool needs_open_peer,
+                      bool lacks_evidence) {
+    const bool must_wait = (needs_open_peer && !is_beside_open()) || (lacks_evidence && !has_source());
     if (is_blocked_ && !must_wait) {
         // The first link has just come up, so the other peers get time to follow.
         began_ = now;
@@ -120,7 +127,7 @@ bool loading::is_done(net::monotonic_time now, const named_peers& named, bool ne
             }
         }
     }
-    return wanted_->leq(acks_.joined());
+    return !lacks_evidence && wanted_->leq(acks_.joined());
 }
 
 void loading::check() const noexcept {

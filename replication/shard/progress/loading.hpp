@@ -7,8 +7,8 @@
 // the last link came up. Peers that are still loading count as well, so nodes that start together finish loading at
 // about the same time. The wait is limited if a peer is unreachable, or if a link breaks before this node has joined
 // everything that the peer had. A node without configured peers waits for an incoming link, with a shorter timeout.
-// The wait has no limit while the node must not open alone. A linked peer that makes no progress is skipped
-// (stall_watch.hpp). Not thread-safe.
+// The wait has no limit while the node must not open alone, or lacks evidence (start_evidence.hpp). Apart from that, a
+// linked peer that makes no progress is skipped (stall_watch.hpp). Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -31,11 +31,12 @@ public:
     loading(ack_exchange& acks, const loading_options& options, net::monotonic_time now) noexcept
         : acks_(acks), options_(options), stalls_(acks, options, now), began_(now) {}
 
-    /// While `needs_open_peer` is true, loading ends only if a linked peer is open.
+    /// While `needs_open_peer` is true, loading ends only if a linked peer is open. It never ends while
+    /// `lacks_evidence` is true.
     [[nodiscard]] bool is_done(net::monotonic_time now, const named_peers& named,
-                               bool needs_open_peer = false);
+                               bool needs_open_peer = false, bool lacks_evidence = false);
 
-    /// True if the wait for links has reached its time limit, but `needs_open_peer` keeps the node loading.
+    /// True if the wait for links has reached its time limit, and the node keeps loading although no data is on its way.
     [[nodiscard]] bool is_blocked() const noexcept { return is_blocked_; }
 
     void link_down(const peer_link& gone);
@@ -47,6 +48,8 @@ public:
 
 private:
     [[nodiscard]] bool is_beside_open() const noexcept;
+    /// True if a linked peer has loaded, and is not stalled.
+    [[nodiscard]] bool has_source() const noexcept;
     [[nodiscard]] net::monotonic_time links_due(const named_peers& named) const noexcept;
     /// True if every batch in `promised_` is available, either on this node or on a linked peer.
     [[nodiscard]] bool is_promise_kept() const;

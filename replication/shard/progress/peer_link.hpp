@@ -52,6 +52,10 @@ struct peer_link {
     /// The entries of `has` that the peer's last ack contained.
     batch_vector reported;
     codec::node_phase phase = codec::node_phase::loading;
+    /// True if the peer is open, or was open before it began to stop.
+    bool has_loaded = false;
+    /// See codec::ack::empty_hops.
+    std::uint32_t empty_hops = 0;
     /// True if the peer knows of nodes that it has not reported yet.
     bool has_more = true;
 
@@ -89,6 +93,7 @@ struct peer_link {
     std::int64_t pages = 0;
     std::uint64_t neighbours_revision = 0;
     std::optional<codec::node_phase> reported_phase;
+    std::uint32_t reported_empty_hops = 0;
 
     probe_log probes;
     /// The number of the last probe that ack_exchange::ask_all() asked on this link.

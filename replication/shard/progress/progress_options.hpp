@@ -30,6 +30,8 @@ struct ack_options {
     void validate() const;
 };
 
+/// The time limits let a node finish loading without some of its peers. A node without data of its own also needs
+/// evidence, however long that takes (docs/reference/guarantees.md, "Starting and stopping").
 struct loading_options {
     /// Maximum time to wait for links to all configured peers.
     net::nanoseconds links_max = std::chrono::seconds(10);
@@ -41,6 +43,9 @@ struct loading_options {
     /// Used instead of `stall_max` for a peer that has reported, as long as no open peer has delivered its data. Keep
     /// it above twice delta_options::stall_max, which a transfer can take to start.
     net::nanoseconds stall_max_of_source = std::chrono::seconds(30);
+    /// Lets a node without data of its own finish loading without evidence, after the time limits above. It may then
+    /// serve an empty state in place of the cluster's data. Such a start is logged and counted.
+    bool is_lenient = false;
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;

@@ -40,7 +40,7 @@ BOOST_AUTO_TEST_CASE(a_node_is_not_ready_while_it_is_loading_or_fenced) {
     const testing::sim_peer& one = here.add(testing::sim_lab::options(1, {"10.0.0.2:7000"}));
     here.all.run_for(1s);
     readiness_probe probe(one.machine().here(), *one);
-    BOOST_TEST(to_string(probe.check()) == "loading");
+    BOOST_TEST(to_string(probe.check()).starts_with("loading: it has no data of its own"));
     here.add(testing::sim_lab::options(2));
     here.all.run_for(15s);
     BOOST_TEST(probe.check().is_ready());

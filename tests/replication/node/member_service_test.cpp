@@ -128,7 +128,7 @@ BOOST_AUTO_TEST_CASE(newcomers_that_reach_only_each_other_keep_loading) {
     BOOST_TEST(fourth.holds("old"));
 }
 
-BOOST_AUTO_TEST_CASE(a_new_cluster_opens_once_one_node_stops_dialling_the_missing_peer) {
+BOOST_AUTO_TEST_CASE(a_new_cluster_opens_once_all_nodes_stop_dialling_the_missing_peer) {
     lab here;
     const host& gone = here.add(memory);
     here.all.kill(*gone.machine);
@@ -140,6 +140,9 @@ BOOST_AUTO_TEST_CASE(a_new_cluster_opens_once_one_node_stops_dialling_the_missin
     BOOST_TEST(second.has_logged("loading_blocked"));
 
     second.self->stop_dialling(gone.address());
+    here.all.run_for(15s);
+    BOOST_TEST((first.self->is_loading() && second.self->is_loading()));
+    first.self->stop_dialling(gone.address());
     BOOST_TEST(
         here.all.run_until([&] { return !first.self->is_loading() && !second.self->is_loading(); }, 5s));
 }

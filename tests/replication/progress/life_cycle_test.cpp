@@ -119,6 +119,53 @@ BOOST_AUTO_TEST_CASE(a_link_that_breaks_repeatedly_delays_the_start_by_a_bounded
     BOOST_TEST((took < 40s));
 }
 
+BOOST_AUTO_TEST_CASE(no_stall_and_no_broken_link_opens_a_node_without_data) {
+    life_lab lives(3, small_buffers());
+    open_pair(lives);
+    fill(lives.bench(), 0, many);
+    // The only peer that node 1 names is empty, too.
+    lives.names(1, {2});
+    lives.names(2, {1});
+    lives.start_without_data(1);
+    lives.start_without_data(2);
+    transfer_some(lives);
+    lives.link(1, 2);
+    lives.pass(40s);
+    BOOST_TEST(lives.life(1).is_blocked());
+    for (int attempt = 0; attempt < 5; ++attempt) {
+        lives.unlink(0, 1);
+        lives.pass(11s);
+        BOOST_TEST_REQUIRE((!lives.is_open(1) && !lives.is_open(2)));
+        BOOST_TEST(lives.life(1).awaited().starts_with("node 1 (loaded"));
+        lives.link(0, 1);
+        lives.bench().hold(0, 1);
+    }
+    lives.bench().hold(0, 1, false);
+    lives.run_until([&] { return lives.is_open(2); });
+    BOOST_TEST(lives.bench().objects(2).size() == many);
+}
+
+BOOST_AUTO_TEST_CASE(a_stopping_peer_is_evidence_only_if_it_had_loaded) {
+    for (const bool had_loaded : {true, false}) {
+        life_lab lives(3);
+        if (had_loaded) {
+            open_pair(lives);
+        } else {
+            lives.start_without_data(0);
+            lives.start_without_data(1);
+            lives.link(0, 1);
+            lives.pass(1s);
+        }
+        lives.start_without_data(1);
+        add(lives.bench(), 0, "basket", "tea");
+        lives.stop(0);
+        lives.link(0, 1);
+        lives.pass(20s);
+        BOOST_TEST(lives.bench().set(1, "basket").contains("tea"));
+        BOOST_TEST(lives.is_open(1) == had_loaded);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_loading_node_waits_for_pending_changes_of_its_peers) {
     life_lab lives(2);
     open_pair(lives);

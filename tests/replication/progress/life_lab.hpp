@@ -14,6 +14,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <memory>
@@ -44,13 +45,19 @@ public:
 
     void names(std::size_t node, std::set<std::size_t> others) { names_[node] = std::move(others); }
 
-    /// Starts a new process of the node, without state and without links.
+    /// Starts a new process of the node, without state and without links. It needs no evidence in order to open.
     void start(std::size_t node) {
         lab_.restart(node);
         std::erase_if(links_, [&](const auto& each) { return each.first == node || each.second == node; });
         lives_[node].emplace(lab_.machine(node).acks(), life_cycle_options());
         lab_.objects(node).set_wall_clock([this] { return clock_.at(now()); });
         lives_[node]->begin(now());
+    }
+
+    /// Like start(), for a process that needs evidence.
+    void start_without_data(std::size_t node) {
+        start(node);
+        lives_[node]->set_has_data(false);
     }
 
     void stop(std::size_t node) {
@@ -125,7 +132,8 @@ private:
         for (const std::size_t other : names_[node]) {
             named.push_back({lab_.replica(other).node, is_linked(node, other)});
         }
-        (void)life.advance(now(), named);
+        (void)life.advance(now(), named, false,
+                           std::ranges::all_of(named, &named_peer::is_linked) ? "" : "a peer");
         if (life.is_over()) {
             for (std::size_t other = 0; other < lives_.size(); ++other) {
                 unlink(node, other);
