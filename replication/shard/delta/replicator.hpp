@@ -159,6 +159,8 @@ public:
 
     [[nodiscard]] retired_origins& retired() noexcept { return retired_; }
 
+    [[nodiscard]] const retired_origins& retired() const noexcept { return retired_; }
+
     // --- Stale nodes, which have missed removals that the others have collected (shard/progress/watermarks.hpp).
 
     /// Returns the watermark protocol, which must be added to the node before this machine.
