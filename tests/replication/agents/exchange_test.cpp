@@ -221,7 +221,8 @@ BOOST_AUTO_TEST_CASE(nodes_with_the_same_fields_know_each_other_and_have_no_disp
 BOOST_AUTO_TEST_CASE(a_node_that_has_met_none_of_its_peers_does_not_take_itself_for_the_only_member) {
     exchange_lab here;
     const agent_host& one = here.add({request_count});
-    const agent_host& two = here.add({request_count});
+    agent_host& two = here.add({request_count});
+    two.options.life.loading.is_lenient = true;
     here.all.isolate(*two.machine);
     here.all.run_for(15s);
     BOOST_TEST_REQUIRE(!two->self.is_loading());

@@ -236,6 +236,7 @@ BOOST_AUTO_TEST_CASE(lone_start_deletes_renewed_keys) {
 BOOST_AUTO_TEST_CASE(expiry_waits_for_a_named_peer_that_may_have_joined_during_the_downtime) {
     cluster here(2, [](node_options& options) {
         options.peers.push_back(address_of(3));
+        options.life.loading.is_lenient = true;
         if (options.id == 1) {
             with_disk(options);
         }
@@ -263,6 +264,7 @@ BOOST_AUTO_TEST_CASE(expiry_waits_for_a_named_peer_that_may_have_joined_during_t
 BOOST_AUTO_TEST_CASE(an_address_that_never_answers_delays_expiry_only_within_the_bound) {
     cluster here(2, [](node_options& options) {
         options.peers.push_back(address_of(3));
+        options.life.loading.is_lenient = true;
         with_disk(options);
     });
     here.all.run_for(15s);

@@ -399,6 +399,11 @@ BOOST_AUTO_TEST_CASE(a_node_whose_peers_die_during_its_reload_asks_for_a_restart
     trio here(with_disk_on_third);
     lose_peers_during_reload(here);
     here.all.run_for(15s);
+    BOOST_TEST(here[3]->is_loading());
+    // The peers return empty.
+    here.all.start(here[1].machine());
+    here.all.start(here[2].machine());
+    here.all.run_for(15s);
     BOOST_TEST(here[3].has_said("restart it"));
     BOOST_TEST(here[3]->status().durability.value_or(durability_status()).needs_restart);
     here.restart(3);

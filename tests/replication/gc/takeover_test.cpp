@@ -131,6 +131,7 @@ public:
             each.options.directory = has_disks_ ? "/" : "";
             // Nodes finish loading while a partition lasts.
             each.options.life.loading.links_max = each.options.life.loading.links_max_beside_open = 100ms;
+            each.options.life.loading.is_lenient = true;
             for (node_id id = 1; id <= count_ && has_fixed_members; ++id) {
                 each.options.members.push_back(id);
             }

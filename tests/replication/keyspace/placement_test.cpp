@@ -688,6 +688,7 @@ BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
     here.world().kill(here.machine(1));
     here.world().isolate(here.machine(1));
     here.renew(1);
+    here.peer(1).options.life.loading.is_lenient = true;
     here.world().start(here.machine(1));
     here.world().run_for(20s);
     BOOST_TEST(!here.peer(1)->is_loading());

@@ -442,7 +442,8 @@ BOOST_AUTO_TEST_CASE(after_a_broken_link_the_copy_is_replaced_and_writes_are_unk
 
 BOOST_AUTO_TEST_CASE(a_loading_member_serves_no_copy) {
     sim_lab lab;
-    const sim_peer& member = lab.add(sim_lab::options(1, {"10.0.0.9:7000"}));
+    sim_peer& member = lab.add(sim_lab::options(1, {"10.0.0.9:7000"}));
+    member.options.life.loading.is_lenient = true;
     sim_client guest(lab.all, client_types());
     BOOST_TEST(is_rejected(guest.finish(guest->open<words>("shelf").remove({.timeout = 1s})),
                            errc::unavailable, "not complete"));

@@ -263,6 +263,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_met_nobody_deletes_only_if_it_names_no_peer
     sim_lab here;
     sim_peer& single = here.add(sim_lab::options(1));
     sim_peer& waiting = here.add(sim_lab::options(2, {"10.0.0.99:7000"}));
+    waiting.options.life.loading.is_lenient = true;
     single.add_types = waiting.add_types = add_timed_types;
     here.all.run_for(11s);
     fill(single, "brief", 1s);

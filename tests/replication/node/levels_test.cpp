@@ -188,6 +188,7 @@ BOOST_AUTO_TEST_CASE(a_waiting_write_notices_that_a_member_was_forgotten) {
 BOOST_AUTO_TEST_CASE(a_node_that_has_met_none_of_its_peers_is_no_majority) {
     levels_lab lab({});
     lab.all.isolate(lab.machine(1));
+    lab[1].options.life.loading.is_lenient = true;
     lab.restart(1);
     lab.until_open(1);
     const std::string alone =

@@ -3,6 +3,7 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
 

@@ -222,6 +222,7 @@ BOOST_AUTO_TEST_CASE(the_lag_counts_the_changes_of_all_nodes_and_the_age_of_the_
 BOOST_AUTO_TEST_CASE(the_lag_includes_evicted_batches_and_members_that_were_never_seen) {
     partial_mesh lab(pair_of_nodes, [](node_options& options) {
         options.members = {1, 2, 3};
+        options.life.loading.is_lenient = true;
         options.delta.buffer_batches_max = 4;
     });
     for (int batch = 0; batch < 20; ++batch) {

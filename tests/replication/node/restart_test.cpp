@@ -89,9 +89,12 @@ BOOST_AUTO_TEST_CASE(a_node_that_stops_while_loading_delivers_its_changes_even_w
 BOOST_AUTO_TEST_CASE(a_node_with_a_wrong_clock_does_not_change_the_cluster_time_of_other_nodes) {
     sim_lab here;
     const std::string all[] = {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"};
-    const sim_peer& one = here.add(here.options(1, {all[0], all[1], all[2]}));
-    const sim_peer& two = here.add(here.options(2, {all[0], all[1], all[2]}));
-    const sim_peer& three = here.add(here.options(3, {all[0], all[1], all[2]}));
+    sim_peer& one = here.add(here.options(1, {all[0], all[1], all[2]}));
+    sim_peer& two = here.add(here.options(2, {all[0], all[1], all[2]}));
+    sim_peer& three = here.add(here.options(3, {all[0], all[1], all[2]}));
+    for (sim_peer* const each : {&one, &two, &three}) {
+        each->options.life.loading.is_lenient = true;
+    }
     here.all.stop(three.machine());
     // Node 3 starts alone, with a clock that is a year ahead.
     here.all.jump_clock(three.machine(), 365 * 24h);
@@ -120,6 +123,7 @@ BOOST_AUTO_TEST_CASE(a_node_started_offline_with_a_wrong_clock_is_linked_and_ado
         here.all.stop(two.machine());
         here.all.isolate(two.machine());
         here.all.jump_clock(two.machine(), wrong);
+        two.options.life.loading.is_lenient = true;
         here.all.start(two.machine());
         BOOST_TEST(here.all.run_until([&] { return is_open(two); }, 15s));
         count(two);

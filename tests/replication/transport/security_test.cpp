@@ -508,6 +508,7 @@ BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_that_it_is_overtaken_or_no_mem
         sim_peer& one = here.add(here.certified(1));
         // The node keeps loading for a while, since this peer is missing.
         one.options.peers = {"10.0.0.9:7000"};
+        one.options.life.loading.is_lenient = true;
         here.all.run_for(10ms);
         const codec::frame bye = session_closed(reason, "", one->status().self.incarnation + 1).bye();
         const net::tls_credentials guests = here.root.credentials_for(order_for(node_id(codec::admin_node)));
@@ -594,6 +595,7 @@ BOOST_AUTO_TEST_CASE(a_node_whose_peers_lead_back_to_it_is_a_majority_only_if_th
         tls_lab here;
         sim_peer& one = here.add(here.options(1, std::move(peers)));
         one.options.members = std::move(members);
+        one.options.life.loading.is_lenient = true;
         here.all.add_node([](net::sim::node& self) { return relay_all(self.here(), first_node()); });
         here.all.name_host(one.machine(), "a.internal");
         here.all.name_host(one.machine(), "b.internal");
