@@ -164,6 +164,8 @@ void remove_objects_of_absent_batches(trio& here) {
 void with_slow_transfers(node_options& options) {
     options.delta.buffer_batches_max = 2;
     options.delta.transfer_window_bytes = 1;
+    // The nodes open with the part of a transfer that they have received.
+    options.life.loading.is_lenient = true;
 }
 
 void with_disk_on_third(node_options& options) {

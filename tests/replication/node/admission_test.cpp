@@ -130,9 +130,12 @@ BOOST_FIXTURE_TEST_CASE(a_cluster_of_one_refuses_a_newcomer_that_lacks_one_type,
 }
 
 BOOST_FIXTURE_TEST_CASE(a_refused_node_does_not_get_in_through_a_member_that_restarts, admission_lab) {
-    const sim_peer& one = add_node(1, {2, 3});
+    sim_peer& one = add_node(1, {2, 3});
     const sim_peer& two = add_node(2, {1, 3});
+    // The cluster opens before node 3 comes.
+    one.options.life.loading.is_lenient = true;
     settle();
+    one.options.life.loading.is_lenient = false;
     const sim_peer& small = add_small_node(3, {1, 2});
     settle();
     BOOST_TEST(small.has_said("expected object_bytes_max of at least 1073741824, found 4096"));

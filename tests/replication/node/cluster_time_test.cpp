@@ -236,6 +236,7 @@ BOOST_AUTO_TEST_CASE(deadlines_that_were_set_with_a_wrong_time_are_corrected) {
         for (const std::chrono::hours wrong : {-1h, 1h}) {
             fleet here;
             here[3].options.directory = has_disk ? "/" : "";
+            here[3].options.life.loading.is_lenient = !has_disk;
             fill(here.restart_alone(wrong, 70s), "new", 1min);
             const net::nanoseconds end = here.all.elapsed() + 1min;
             here.heal();

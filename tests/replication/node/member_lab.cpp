@@ -35,6 +35,7 @@ net::task<> run_host(net::loop& here, host* own) {
                          .peers = own->peers,
                          .delta = own->delta};
     options.admits_restrictive_nodes = own->admits_restrictive_nodes;
+    options.life.loading.is_lenient = own->starts_leniently;
     options.directory =
         own->has == equipment::disk_with_data ? own->directory + "-data" : own->data_directory;
     options.durability.journal.segment_bytes = 32UL * 1024;

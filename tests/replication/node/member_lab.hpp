@@ -53,6 +53,7 @@ struct host {
     /// If false, the node does not know the type of hits().
     bool can_count = true;
     bool admits_restrictive_nodes = false;
+    bool starts_leniently = false;
     net::sim::node* machine = nullptr;
     node* self = nullptr;
     member_service* members = nullptr;

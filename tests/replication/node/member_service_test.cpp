@@ -56,6 +56,8 @@ BOOST_AUTO_TEST_CASE(without_a_quorum_members_replicate_but_a_newcomer_gets_noth
     here.bootstrap({disk, disk, memory});
     here.all.kill(*here[2].machine);
     here.all.kill(*here[3].machine);
+    // Both lose their objects.
+    here[1].starts_leniently = here[4].starts_leniently = true;
     here.restart(here[1]);
     here.restart(here[4]);
     here.all.run_for(11s);
