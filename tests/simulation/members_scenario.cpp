@@ -469,6 +469,23 @@ private:
                 inside(own,
                        [address = guide->address()](member_process& process) { process.peer.dial(address); });
             }
+        } else if (std::ranges::all_of(machines_, [](const member_machine& each) {
+                       return each.running == nullptr || each.running->peer.is_loading();
+                   })) {
+            drop_outdated_peer(own);
+        }
+    }
+
+    /// Without a loaded member, a node waits for the peer that it was given, even if that has left or moved.
+    void drop_outdated_peer(member_machine& own) {
+        const std::vector<replication::target_status> targets = own.running->peer.status().targets;
+        const auto is_there = [&](const member_machine& each) {
+            return (each.is_wanted || each.id == 1) && each.address() == targets.front().name;
+        };
+        if (!targets.empty() && std::ranges::none_of(machines_, is_there)) {
+            inside(own, [address = targets.front().name](member_process& process) {
+                process.peer.stop_dialling(address);
+            });
         }
     }
 

@@ -101,6 +101,7 @@ BOOST_AUTO_TEST_CASE(shards_that_wait_for_a_missing_member_delay_readiness_only_
     here.bootstrap({disk, disk});
     here.all.kill(*here[2].machine);
     here.all.kill(*here[3].machine);
+    here[1].starts_leniently = true;
     restart_for_probe(here, here[1]);
     readiness_probe probe = readiness_probe_of(here[1]);
     here.all.run_for(20s);
