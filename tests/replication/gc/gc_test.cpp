@@ -164,6 +164,8 @@ void remove_objects_of_absent_batches(trio& here) {
 void with_slow_transfers(node_options& options) {
     options.delta.buffer_batches_max = 2;
     options.delta.transfer_window_bytes = 1;
+    // The nodes open with the part of a transfer that they have received.
+    options.life.loading.is_lenient = true;
 }
 
 void with_disk_on_third(node_options& options) {
@@ -398,6 +400,11 @@ BOOST_AUTO_TEST_CASE(missing_batches_pin_only_their_objects_and_only_until_the_a
 BOOST_AUTO_TEST_CASE(a_node_whose_peers_die_during_its_reload_asks_for_a_restart) {
     trio here(with_disk_on_third);
     lose_peers_during_reload(here);
+    here.all.run_for(15s);
+    BOOST_TEST(here[3]->is_loading());
+    // The peers return empty.
+    here.all.start(here[1].machine());
+    here.all.start(here[2].machine());
     here.all.run_for(15s);
     BOOST_TEST(here[3].has_said("restart it"));
     BOOST_TEST(here[3]->status().durability.value_or(durability_status()).needs_restart);

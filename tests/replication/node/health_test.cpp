@@ -40,7 +40,7 @@ BOOST_AUTO_TEST_CASE(a_node_is_not_ready_while_it_is_loading_or_fenced) {
     const testing::sim_peer& one = here.add(testing::sim_lab::options(1, {"10.0.0.2:7000"}));
     here.all.run_for(1s);
     readiness_probe probe(one.machine().here(), *one);
-    BOOST_TEST(to_string(probe.check()) == "loading");
+    BOOST_TEST(to_string(probe.check()).starts_with("loading: it has no data of its own"));
     here.add(testing::sim_lab::options(2));
     here.all.run_for(15s);
     BOOST_TEST(probe.check().is_ready());
@@ -101,6 +101,7 @@ BOOST_AUTO_TEST_CASE(shards_that_wait_for_a_missing_member_delay_readiness_only_
     here.bootstrap({disk, disk});
     here.all.kill(*here[2].machine);
     here.all.kill(*here[3].machine);
+    here[1].starts_leniently = true;
     restart_for_probe(here, here[1]);
     readiness_probe probe = readiness_probe_of(here[1]);
     here.all.run_for(20s);
