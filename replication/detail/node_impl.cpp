@@ -813,7 +813,7 @@ void node_impl::exchange_bans(const session_peer& peer) {
 void node_impl::enforce_bans() {
     if (!is_banned_ && list_.is_banned(self().node) && !shard_.is_stopping()) {
         const std::uint64_t ban = list_.rows().at(self().node).ban;
-        if (!has_past_ && is_alone() && shard_.guard().is_valid_incarnation(ban)) {
+        if (!has_past_ && others().known_nodes() == 0 && shard_.guard().is_valid_incarnation(ban)) {
             // This process began empty, and has met no node. Its data only seems older than the ban, as its clock is behind.
             overtake(ban);
             members_.merge({.node = self().node, .first_incarnation = self().incarnation});
