@@ -86,6 +86,7 @@ frame encode(const members& message, const limits& bounds) {
     std::vector<vector_entry> uncovered;
     std::vector<std::uint32_t> exclusions;
     std::vector<member_zone> zones;
+    std::vector<std::uint32_t> caught_up;
     for (const member& each : message.rows) {
         flat.push_back({each.node, each.incarnation, each.listing, each.object_bytes_max,
                         each.frame_bytes_max, each.entries_max, each.key_bytes_max,
@@ -98,6 +99,10 @@ frame encode(const members& message, const limits& bounds) {
         if (each.zone != member_zone()) {
             zones.resize(message.rows.size());
             zones[flat.size() - 1] = each.zone;
+        }
+        if (each.caught_up != 0) {
+            caught_up.resize(message.rows.size());
+            caught_up[flat.size() - 1] = each.caught_up;
         }
         types.add(each.types);
         skipped.add(each.skipped);
@@ -114,9 +119,9 @@ frame encode(const members& message, const limits& bounds) {
     message_builder out(members::kind, bounds,
                         (sizeof(flat_member) + 8) * flat.size() +
                             8 * (types.values.size() + skipped.values.size()) +
-                            sizeof(vector_entry) * uncovered.size() + 4 * exclusions.size() +
-                            sizeof(member_zone) * zones.size() + 4 * marks.ends.size() +
-                            8 * marks.values.size() + formats.size_in_bytes());
+                            sizeof(vector_entry) * uncovered.size() +
+                            4 * (exclusions.size() + caught_up.size()) + sizeof(member_zone) * zones.size() +
+                            4 * marks.ends.size() + 8 * marks.values.size() + formats.size_in_bytes());
     const auto flat_rows = out.rows<wire::Member>(flat);
     const auto flat_type_ends = out.column(types.ends);
     const auto flat_types = out.column(types.values);
@@ -131,9 +136,11 @@ frame encode(const members& message, const limits& bounds) {
     const auto versions = out.column(formats.versions);
     const auto stages = out.column(formats.stages);
     const auto flat_zones = out.rows<wire::MemberZone>(zones);
-    return out.finish(wire::CreateMembers(
-        out.flat(), flat_rows, flat_type_ends, flat_types, flat_skipped_ends, flat_skipped, flat_uncovered,
-        flat_exclusions, mark_ends, flat_marks, texts, text_ends, versions, stages, flat_zones));
+    const auto flat_caught_up = out.column(caught_up);
+    return out.finish(wire::CreateMembers(out.flat(), flat_rows, flat_type_ends, flat_types,
+                                          flat_skipped_ends, flat_skipped, flat_uncovered, flat_exclusions,
+                                          mark_ends, flat_marks, texts, text_ends, versions, stages,
+                                          flat_zones, flat_caught_up));
 }
 
 members members::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -157,6 +164,10 @@ members members::read(std::span<const std::byte> payload, const limits& bounds) 
     if (!zones.empty()) {
         require_rows("members.zones", found.size(), zones.size());
     }
+    const auto caught_up = column("members.caught_up", flat.caught_up());
+    if (!caught_up.empty()) {
+        require_rows("members.caught_up", found.size(), caught_up.size());
+    }
     members message;
     message.formats = read_formats(flat);
     message.rows.reserve(found.size());
@@ -178,6 +189,7 @@ members members::read(std::span<const std::byte> payload, const limits& bounds) 
         made.is_dismissed = (each.flags & dismissed_flag) != 0;
         made.is_named = (each.flags & named_flag) != 0;
         made.zone = zones.empty() ? member_zone() : zones[row];
+        made.caught_up = caught_up.empty() ? 0 : caught_up[row];
         made.exclusion = exclusions.empty() ? 0 : exclusions[row];
         require_at_most("members.exclusions", member::exclusion_max, made.exclusion);
     }

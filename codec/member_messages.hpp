@@ -59,6 +59,9 @@ struct member {
     std::vector<std::uint64_t> marks = {};
     /// Outlasts a restart, unlike types and limits, so that shards stay in place.
     member_zone zone = {};
+    /// Only in the list of a placed shard: 1 plus the node's `listing` and `exclusion` in the cluster's list when its copy
+    /// last caught up with the other copies; 0 if it never has. Never decreases.
+    std::uint32_t caught_up = 0;
 
     friend bool operator==(const member&, const member&) = default;
 };

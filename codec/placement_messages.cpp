@@ -15,6 +15,10 @@ using namespace detail;
 
 namespace {
 
+/// The bits of wire::PlacementCopy::serves.
+constexpr std::uint8_t serves_bit = 1;
+constexpr std::uint8_t disk_trouble_bit = 2;
+
 void check_placement(const placement_copies& message) {
     for (const placement_copy& each : message.copies) {
         if (each.group >= message.groups) {
@@ -45,8 +49,10 @@ frame encode(const placement_copies& message, const limits& bounds) {
     std::vector<wire::PlacementCopy> rows;
     rows.reserve(message.copies.size());
     for (const placement_copy& each : message.copies) {
+        const auto serves = static_cast<std::uint8_t>((each.serves ? serves_bit : 0) |
+                                                      (each.has_disk_trouble ? disk_trouble_bit : 0));
         rows.emplace_back(each.incarnation, each.offer, each.group, static_cast<std::uint8_t>(each.stage),
-                          each.is_holder ? 1 : 0, each.serves ? 1 : 0, each.equal_replicas);
+                          each.is_holder ? 1 : 0, serves, each.equal_replicas);
     }
     message_builder out(placement_copies::kind, bounds, std::span(rows).size_bytes());
     return out.finish(wire::CreatePlacementCopies(out.flat(), message.space, message.groups, message.factor,
@@ -58,9 +64,10 @@ placement_copies placement_copies::read(std::span<const std::byte> payload, cons
     const auto& flat = verified<wire::PlacementCopies>(kind, payload, bounds);
     placement_copies message{flat.space(), flat.groups(), flat.factor(), flat.view(), {}, flat.is_leaving()};
     for (const auto& row : rows<wire::PlacementCopy>("placement_copies.copies", flat.copies())) {
-        message.copies.push_back(
-            {row.group(), read_enum("placement_copies.stage", row.stage(), copy_stage::standing_in),
-             row.is_holder() != 0, row.serves() != 0, row.incarnation(), row.offer(), row.equal_replicas()});
+        message.copies.push_back({row.group(),
+                                  read_enum("placement_copies.stage", row.stage(), copy_stage::standing_in),
+                                  row.is_holder() != 0, (row.serves() & serves_bit) != 0, row.incarnation(),
+                                  row.offer(), row.equal_replicas(), (row.serves() & disk_trouble_bit) != 0});
     }
     check_placement(message);
     return message;

@@ -42,6 +42,8 @@ struct placement_copy {
     std::uint64_t offer = 0;
     /// The number of other assigned replicas that the sender is linked to, and that were equal at their last comparison.
     std::uint8_t equal_replicas = 0;
+    /// True if the replica's disk is full, has failed, is behind or hangs. Requests then go to other replicas.
+    bool has_disk_trouble = false;
 
     friend bool operator==(const placement_copy&, const placement_copy&) = default;
 };

@@ -179,6 +179,10 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
     if (row.exclusion > exclusion + listing_step_max) {
         row.exclusion = static_cast<std::uint32_t>(exclusion / 2 * 2 + listing_step_max + row.exclusion % 2);
     }
+    if (row.node == members_.self()) {
+        // The claim may be about an earlier copy on this node.
+        row.caught_up = 0;
+    }
     if (row.zone.incarnation > row.incarnation) {
         // The node itself could never correct this claim.
         row.zone = {};

@@ -42,6 +42,7 @@ void join(codec::member& known, const codec::member& row) {
     const codec::member_zone zone = std::max(known.zone, row.zone);
     const bool is_named = known.is_named || row.is_named;
     const std::uint32_t exclusion = std::max(known.exclusion, row.exclusion);
+    const std::uint32_t caught_up = std::max(known.caught_up, row.caught_up);
     if (row.incarnation > known.incarnation) {
         known = row;
     } else if (row.incarnation == known.incarnation) {
@@ -59,6 +60,7 @@ void join(codec::member& known, const codec::member& row) {
     known.is_named = is_named;
     known.zone = zone;
     known.exclusion = exclusion;
+    known.caught_up = caught_up;
 }
 
 } // namespace
@@ -217,7 +219,7 @@ const member_list::derived_lists& member_list::derived() const {
     if (lists.named.size() >= 3) {
         lists.electorate = lists.named;
     }
-    if (!lists.is_majority_without(lists.excluded)) {
+    if (is_cluster() && !lists.is_majority_without(lists.excluded)) {
         lists.excluded.clear();
     }
     return derived_ = std::move(lists);

@@ -74,7 +74,8 @@ public:
 
     [[nodiscard]] bool is_listed(node_id node) const noexcept;
 
-    /// The ids of the excluded members, ascending. Exclusions count only while the other members are a majority.
+    /// The ids of the excluded members, ascending. In the cluster's list, exclusions count only while the other members
+    /// are a majority.
     [[nodiscard]] const std::vector<node_id>& excluded() const { return derived().excluded; }
 
     /// True if expiry and garbage collection wait for this node: it is listed, and not excluded.

@@ -289,6 +289,10 @@ replication::detail::shard* keyspace::serving_copy(std::uint32_t shard) {
     return replica.serves() ? &replica.copy()->data() : nullptr;
 }
 
+bool keyspace::passes_writes_on(std::uint32_t shard) const {
+    return space_.shard(shard).passes_writes_on();
+}
+
 std::uint64_t keyspace::token_part(std::uint32_t shard) const noexcept {
     return token_part_of({.space = space_.id(), .shard = shard});
 }

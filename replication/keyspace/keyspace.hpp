@@ -54,7 +54,8 @@ struct request_options {
     causal_token* token = nullptr;
     /// Makes update() and shrink() also call object::expire_after(), in the same step.
     std::optional<std::chrono::microseconds> lifetime = {};
-    /// The replica that gets the first attempt, unless it is unreachable or suspected; 0 for the usual choice.
+    /// The replica that gets the first attempt, unless it is unreachable, is suspected or has disk trouble; 0 for the
+    /// usual choice.
     node_id preferred = 0;
     /// Makes call_raw() use this shard instead of that of the key. It must be below space_options::shards.
     std::optional<std::uint32_t> shard = {};
@@ -369,6 +370,9 @@ public:
 
     /// Returns this node's copy of a shard if it serves it, and otherwise null. Valid until the caller is suspended.
     [[nodiscard]] replication::detail::shard* serving_copy(std::uint32_t shard);
+
+    /// True if the disk of this node has trouble, so that other replicas carry out the writes to a shard.
+    [[nodiscard]] bool passes_writes_on(std::uint32_t shard) const;
 
     /// Returns the argument of causal_token::part() for a shard.
     [[nodiscard]] std::uint64_t token_part(std::uint32_t shard) const noexcept;

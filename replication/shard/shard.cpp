@@ -9,10 +9,18 @@
 
 #include <algorithm>
 #include <functional>
+#include <limits>
 #include <memory>
 #include <utility>
 
 namespace phoenix::replication::detail {
+
+namespace {
+
+/// The changes that a placed shard may always keep until they are on the disks of the other copies, in bytes.
+constexpr std::size_t unsynced_share_min = 32UL * 1024;
+
+} // namespace
 
 shard::shard(const context& given, const crdt::replica_id& self, const shard_options& options)
     : loop_(given.loop), members_(given.members), clocks_(given.clocks), work_(given.work), host_(given.host),
@@ -43,7 +51,15 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     if (given.log != nullptr) {
         disk_.emplace(*given.log, options.id, objects_, delta_, members_, [this] { work_.set(); });
         durable_.set_own(&disk_->durable());
-        delta_.unsent().await_disks(std::bind_front(&durable_vectors::last_durable_at, &durable_));
+        // Changes wait for other disks only within the shard's share of the bound, or one full disk would fill the logs of
+        // all shards.
+        const std::size_t bound = options.gc.pinned_bytes_max;
+        const std::size_t share = std::max(bound / std::max(options.id.shards, 1U), unsynced_share_min);
+        delta_.unsent().await_disks([this, bound, share](node_id node, const crdt::replica_id& origin) {
+            return bound != 0 && delta_.log().bytes() + delta_.unsent().bytes() > share
+                       ? std::numeric_limits<std::uint64_t>::max()
+                       : durable_.last_durable_at(node, origin);
+        });
         gc_.set_disk(*disk_);
     }
     objects_.add_observer(*this);

@@ -12,6 +12,7 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <utility>
 
 namespace phoenix::replication {
@@ -23,6 +24,10 @@ constexpr std::string_view journal_component = "replication.journal";
 /// Number of segment generations that are skipped after a restart. The previous process may have begun segments whose
 /// first record was lost. If a new segment reused such a generation, the leftover records would pass as valid.
 constexpr std::uint32_t lost_generations_max = 64;
+
+/// Far above the time of a sync on a healthy disk, and short enough for other disks to take over a write that has a
+/// timeout of one second.
+constexpr net::nanoseconds stall_min = std::chrono::milliseconds(500);
 
 [[nodiscard]] std::size_t size_of(std::span<const std::span<const std::byte>> pieces) noexcept {
     std::size_t sum = 0;
@@ -203,7 +208,37 @@ net::task<> journal::run() {
 
 net::task<> journal::run_both(net::scope& children, journal* self) {
     children.spawn(self->segments_.run());
+    children.spawn(self->watch());
     co_await self->write();
+}
+
+net::task<> journal::watch() {
+    for (;;) {
+        co_await stall_check_.wait();
+        stall_check_.reset();
+        const bool was_stalled = std::exchange(is_stalled_, stalls_at_ <= loop_.now());
+        next_stall_check_ = is_stalled_ ? net::no_deadline : stalls_at_;
+        stall_timer_.set(next_stall_check_);
+        if (is_stalled_ && !was_stalled) {
+            loop_.log(
+                net::log_level::info, journal_component, "journal_stalled",
+                fmt::format("the journal in {} has been waiting for its disk for half a second", folder_),
+                {{"directory", folder_}});
+        }
+        if (is_stalled_ != was_stalled) {
+            report_progress();
+        }
+    }
+}
+
+void journal::note_operation(net::monotonic_time began) {
+    stalls_at_ = net::later(began, stall_min);
+    if (is_stalled_) {
+        stall_check_.set();
+    } else if (stalls_at_ < next_stall_check_) {
+        next_stall_check_ = stalls_at_;
+        stall_timer_.set(next_stall_check_);
+    }
 }
 
 net::task<> journal::write() {
@@ -214,6 +249,7 @@ net::task<> journal::write() {
             append_mark();
         }
         const std::string failure = co_await failure_of(write_queue());
+        note_operation(net::no_deadline);
         if (!failure.empty()) {
             give_up_segment(failure);
         }
@@ -227,6 +263,7 @@ net::task<> journal::write_queue() {
     // Records that are appended during this call are left for the next call, after the sync.
     const std::uint64_t until = last();
     while (!queue_.empty() && written_ < until) {
+        note_operation(loop_.now());
         if (const std::uint64_t bytes = queue_.front().segment_bytes) {
             if (written_ > durable_) {
                 co_await synchronize();
@@ -285,6 +322,7 @@ net::task<> journal::write_large(chunk& next) {
         buffer.insert(buffer.end(), piece.begin(), piece.end());
         if (buffer.size() >= step_bytes) {
             co_await file_->append(buffer);
+            note_operation(loop_.now());
             buffer.clear();
         }
         if (budget.spend(piece.size())) {
@@ -300,6 +338,7 @@ net::task<> journal::write_large(chunk& next) {
 }
 
 net::task<> journal::synchronize() {
+    note_operation(loop_.now());
     co_await file_->synchronize();
     note_durable();
 }

@@ -65,7 +65,7 @@ public:
 class journal {
 public:
     /// Continues the journal that read_journal() has found. `owner` must outlive the journal. `progressed` is called
-    /// after records became durable, after an interruption, and when is_full() may have changed.
+    /// after records became durable, after an interruption, and when is_full() or is_stalled() may have changed.
     journal(net::loop& owner, std::string folder, const journal_options& options, const journal_owner& who,
             journal_content before, std::function<void()> progressed);
 
@@ -112,6 +112,9 @@ public:
 
     /// True if so many records are waiting to be written that appending more may soon interrupt the journal.
     [[nodiscard]] bool is_behind() const noexcept { return queued_bytes_ > options_.backlog_bytes_max / 4; }
+
+    /// True while a write or a sync has been under way for more than half a second.
+    [[nodiscard]] bool is_stalled() const noexcept { return is_stalled_; }
 
     /// The size of the records that are not written yet.
     [[nodiscard]] std::size_t backlog_bytes() const noexcept { return queued_bytes_; }
@@ -160,6 +163,10 @@ private:
     /// Writes a chunk that ends with a large record.
     [[nodiscard]] net::task<> write_large(chunk& next);
     [[nodiscard]] net::task<> synchronize();
+    /// Keeps is_stalled() up to date.
+    [[nodiscard]] net::task<> watch();
+    /// Records that the previous operation on the disk has ended, and when the next one began; net::no_deadline for none.
+    void note_operation(net::monotonic_time began);
     /// Marks all records written so far as durable.
     void note_durable();
     /// True if the last record is durable, but no `all_durable` record says so yet.
@@ -217,6 +224,13 @@ private:
     net::event work_;
     net::event_timer sync_due_;
     net::monotonic_time synchronized_;
+    /// The time at which the present operation counts as stalled. The timer is not moved for each operation, so it rings
+    /// at the earlier time `next_stall_check_`.
+    net::monotonic_time stalls_at_ = net::no_deadline;
+    net::monotonic_time next_stall_check_ = net::no_deadline;
+    net::event stall_check_;
+    net::event_timer stall_timer_{loop_, stall_check_};
+    bool is_stalled_ = false;
     /// Set and immediately reset by report_progress(), to wake until_durable().
     net::event has_progressed_;
 };

@@ -341,6 +341,7 @@ inline placement_copies some(random_frames& from) {
         made.copies.push_back({static_cast<std::uint32_t>(from.below(made.groups)),
                                static_cast<copy_stage>(from.below(4)), from.coin(), from.coin(),
                                from.number(), from.number()});
+        made.copies.back().has_disk_trouble = made.copies.back().offer % 2 != 0;
     }
     return made;
 }
@@ -563,6 +564,7 @@ inline members some(random_frames& from) {
                       .is_dismissed = from.below(2) == 0};
         if (from.coin()) {
             rows[node].exclusion = member::exclusion_max >> from.below(31);
+            rows[node].caught_up = rows[node].exclusion + 1;
             rows[node].marks = from.some_types();
             rows[node].zone = {rows[node].incarnation, node};
         }

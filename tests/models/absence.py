@@ -7,6 +7,9 @@ into two sides again and again. In the end, no removed element may have returned
 may be lost only if no majority had it, and if a majority has excluded its author. The run passes if no random schedule
 fails with all rules, and if some schedule fails without each rule. A passing run is not a proof.
 
+A second world has a shard with two or three copies, which follow the cluster's exclusions. No two copies may each forget
+removals that the other lacks, since both would then be stale, and removed data would return.
+
 Simplifications: a side synchronizes in one step, so barriers are not modelled (see garbage_collection.py), and disks lose nothing.
 """
 import random
@@ -17,6 +20,9 @@ RULES = dict(
     majority="only a majority excludes members",
     excluded_count="excluded members still count when the majority is computed",
     only_unjoined="a returning node hands over only the changes that the others never joined")
+SHARD_RULES = dict(
+    confirmed="a copy follows an exclusion only after a barrier of the cluster",
+    caught_up="a copy whose node was excluded excludes nobody until it has caught up")
 ALL = frozenset(range(5))
 
 
@@ -104,6 +110,66 @@ class World:
                 self.failure = "a renewed session was deleted without the evidence of a majority"
 
 
+class ShardWorld(World):
+    """The rows of the cluster, the rows of the shard and its data travel in separate steps."""
+
+    def __init__(self, without, factor):
+        super().__init__(without)
+        self.copies, self.caught_up = {index: Node(index) for index in range(factor)}, [0] * factor
+
+    def linked_copies(self, index):
+        return {each: copy for each, copy in self.copies.items() if each in self.side_of(index)}
+
+    def open_channels(self, index):
+        self.sync(index)
+        linked = self.linked_copies(index)
+        counters = [max(copy.exclusions[each] for copy in linked.values()) for each in self.copies]
+        for copy in linked.values():
+            copy.exclusions = [count + count % 2 * (each in linked) for each, count in enumerate(counters)]
+
+    def pass_barrier(self, index):
+        self.open_channels(index)
+        linked = self.linked_copies(index)
+        joined = set().union(*(copy.joined for copy in linked.values()))
+        for copy in linked.values():
+            copy.joined = set(joined)
+        return all(each in linked or self.copies[index].exclusions[each] % 2 for each in self.copies)
+
+    def catch_up(self, index):
+        if self.pass_barrier(index):
+            self.caught_up[index] = self.nodes[index].exclusions[index]
+
+    def follow(self, index):
+        if self.without != "confirmed":
+            self.sync(index)
+            if not self.awaited(index) <= self.side_of(index):
+                return
+        if self.without == "caught_up" or self.caught_up[index] == self.nodes[index].exclusions[index]:
+            for each in self.copies.keys() - self.awaited(index) - self.side_of(index):
+                self.copies[index].exclusions[each] |= 1
+
+    def remove_and_forget(self, index):
+        self.authors.append(index)
+        own = self.copies[index]
+        own.joined.add(len(self.authors))
+        if self.pass_barrier(index):
+            own.watermark = set(own.joined)
+        if any(own.watermark - other.joined and other.watermark - own.joined for other in self.copies.values()):
+            self.failure = "two copies have forgotten removals independently"
+
+
+def run_shard(seed, without=None):
+    rng = random.Random(seed)
+    world = ShardWorld(without, rng.choice((2, 3)))
+    steps = [world.exclude, world.follow, world.follow, world.open_channels, world.catch_up, world.remove_and_forget]
+    for _ in range(60):
+        if rng.random() < 0.15:
+            world.side = frozenset(each for each in ALL if rng.random() < 0.6)
+        else:
+            rng.choice(steps)(rng.randrange(len(world.copies)))
+    return world.failure
+
+
 def run(seed, without=None):
     """Returns a description of the failure, or None."""
     rng, world = random.Random(seed), World(without)
@@ -122,14 +188,17 @@ def run(seed, without=None):
 
 
 def main(count=2000):
-    failures = [f"seed {seed}: {failure}" for seed in range(count) if (failure := run(seed))]
-    print(f"All rules: {len(failures)} failures in {count} schedules")
-    for rule, text in RULES.items():
-        seed = next((seed for seed in range(20000) if run(seed, rule)), None)
-        if seed is None:
-            failures.append(f"expected a failure without the rule {rule}")
-        else:
-            print(f"  {rule}: {text}\n    seed {seed}: {run(seed, rule)}")
+    failures = []
+    for runner, rules in ((run, RULES), (run_shard, SHARD_RULES)):
+        found = [f"{runner.__name__}, seed {seed}: {failure}" for seed in range(count) if (failure := runner(seed))]
+        print(f"All rules of {runner.__name__}: {len(found)} failures in {count} schedules")
+        failures += found
+        for rule, text in rules.items():
+            seed = next((seed for seed in range(20000) if runner(seed, rule)), None)
+            if seed is None:
+                failures.append(f"expected a failure without the rule {rule}")
+            else:
+                print(f"  {rule}: {text}\n    seed {seed}: {runner(seed, rule)}")
     return "\n".join(f"FAILED: {failure}" for failure in failures[:10]) or 0
 
 

@@ -22,6 +22,9 @@ public:
 
     /// The time of this machine's own clock. Absolute times in the commands of clients refer to this clock.
     [[nodiscard]] virtual unix_milliseconds wall_time() const = 0;
+
+    /// The time between the turns in which the peers delete expired keys.
+    [[nodiscard]] virtual unix_milliseconds sweep_turn() const { return 500; }
 };
 
 /// Converts between the cluster time and the absolute times in commands such as EXPIREAT. Clients are assumed to agree

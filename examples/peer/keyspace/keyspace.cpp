@@ -208,10 +208,9 @@ unix_milliseconds keyspace::sweep_limit() {
         // Peers sweep at staggered times. Most of them receive the first peer's deletions before their own turn, and
         // need not delete the same keys again. The order of the peers changes each minute.
         constexpr unix_milliseconds minute = 60'000;
-        constexpr unix_milliseconds turn = 500;
         constexpr std::uint64_t turns = 8;
         sweep_until_ = settled;
-        sweep_at_ = now + (now / minute + objects_.self().node) % turns * turn;
+        sweep_at_ = now + (now / minute + objects_.self().node) % turns * clock_.sweep_turn();
     }
     if (now >= sweep_at_) {
         swept_until_ = sweep_until_;

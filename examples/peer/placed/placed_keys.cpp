@@ -40,6 +40,9 @@ private:
             std::chrono::duration_cast<std::chrono::milliseconds>(since_1970).count());
     }
 
+    /// A shard has few replicas, and the only one that is left may have the last turn.
+    [[nodiscard]] unix_milliseconds sweep_turn() const override { return 125; }
+
     net::loop& loop_;
     const replication::object_store& objects_;
     unix_milliseconds stable_time_ = 0;

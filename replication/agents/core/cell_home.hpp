@@ -48,6 +48,12 @@ public:
 
     /// True if this node has a copy that it does not serve, because it is loading or handing it over.
     [[nodiscard]] bool is_in_transit() const;
+
+    /// See keyspace::passes_writes_on().
+    [[nodiscard]] bool passes_writes_on() const {
+        return space_ != nullptr && space_->passes_writes_on(shard_);
+    }
+
     [[nodiscard]] std::vector<node_id> replicas() const;
 
     // --- This node's copy. The tasks also succeed if this node stops serving the shard.

@@ -185,6 +185,15 @@ net::task<result<write_receipt>> field_cell::change(std::function<void()> step,
             std::ignore = checked_store();
         }
         result<write_receipt> applied = co_await remote().change(step, deadline);
+        if (applied && applied.value.token && applied.value.replica != context_.store.self().node) {
+            // If this node has a copy, too, the caller's next read uses that one.
+            const causal_token& written = *applied.value.token;
+            const result<> reached = co_await home_.reach(written, deadline);
+            if (!reached) {
+                applied = result<>::unconfirmed(errc::level_not_met,
+                                                "the update has not reached this node's copy in time");
+            }
+        }
         // At the deadline, it is better to overtake a borrower than to fail.
         if (applied.outcome != outcome::rejected || !is_here()) {
             refresh();

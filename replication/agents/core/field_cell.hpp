@@ -62,9 +62,17 @@ public:
 
     // --- Changes.
 
+    /// True if changes go to this node's copy. While its disk has trouble, they borrow the cell from another replica,
+    /// unless they must reach the disks of all replicas anyway.
+    [[nodiscard]] bool is_changed_here() const {
+        return is_here() &&
+               (!home_.passes_writes_on() || field_.declared.durability() == durability_level::replicated);
+    }
+
     /// True if change() would not wait, so that the caller may take its step directly.
     [[nodiscard]] bool can_change_now() const {
-        return is_here() && !context_.server.is_reserved(key()) && (remote_ == nullptr || remote_->is_idle());
+        return is_changed_here() && !context_.server.is_reserved(key()) &&
+               (remote_ == nullptr || remote_->is_idle());
     }
 
     /// Calls `step` while the cell is here, and waits until a replica has applied its effect. If a replica refuses

@@ -142,7 +142,7 @@ net::task<> remote_cell::run([[maybe_unused]] std::shared_ptr<field_slot> slot, 
         if (self->waiting_.empty()) {
             break;
         }
-        if (self->cell_.is_here()) {
+        if (self->cell_.is_changed_here()) {
             failure = co_await failure_of(self->change_here());
             continue;
         }
@@ -172,7 +172,8 @@ net::task<> remote_cell::borrow_and_commit(net::monotonic_time deadline) {
     const net::nanoseconds turn = loan_turn_min + 2 * attempt_time_;
     const cell_request request{.borrower = context_.store.self().node,
                                .turn_us = static_cast<std::uint64_t>(turn / std::chrono::microseconds(1))};
-    causal_token written;
+    // The lender must have the changes that were made in this node's copy, if there is one.
+    causal_token written = cell_.home().receipt().token.value_or(causal_token());
     const result<cell_report> loan = co_await ask(request, consistency_level::local, written, deadline);
     if (!loan && context_.loop.now() < deadline) {
         for (const auto& each : waiting_) {

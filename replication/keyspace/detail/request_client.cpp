@@ -118,8 +118,9 @@ net::task<codec::placement_reply> request_client::call(space_machine& space,
             }
             // An attempt at the preferred one takes no turn.
             const bool has_untried = attempts + (preferred == 0 ? 1 : 0) < space.options().factor;
+            const std::error_code cause = cause_of(reply, errc::invalid_request);
             if (reply.status == reply_status::refused && has_untried &&
-                is_specific_to_replica(cause_of(reply, errc::invalid_request))) {
+                (is_specific_to_replica(cause) || cause == errc::storage_full)) {
                 last = std::move(reply);
                 ++attempts;
                 continue;
@@ -151,23 +152,24 @@ net::task<codec::placement_reply> request_client::call(space_machine& space,
 
 std::optional<link_id> request_client::choose(const space_machine& space, std::uint32_t shard,
                                               std::size_t attempts, node_id preferred) const {
-    // All nodes prefer the same replica, so that successive writes of a key usually see each other.
-    std::vector<std::tuple<bool, bool, std::uint64_t, link_id>> ranked;
+    // All nodes prefer the same replica, so that successive writes of a key usually see each other. Reads avoid a
+    // replica with disk trouble, too, since they would miss the latest writes there.
+    std::vector<std::tuple<bool, bool, bool, std::uint64_t, link_id>> ranked;
     for (const link_id link : space.shard(shard).servers()) {
         const shard_peer& peer = space.shard(shard).peers().at(link);
-        if (peer.node == preferred && attempts == 0 && peer.theirs.serves &&
+        if (peer.node == preferred && attempts == 0 && peer.theirs.serves && !peer.theirs.has_disk_trouble &&
             !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node)) {
             return shared_.calls->has_room(link, shared_.method()) ? std::optional(link) : std::nullopt;
         }
         if (peer.theirs.serves && shared_.calls->has_room(link, shared_.method())) {
             const bool is_responsive = !shared_.calls->is_overdue(link) &&
                                        !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node);
-            ranked.emplace_back(is_responsive, peer.theirs.is_holder, score_of(space.id(), shard, peer.node),
-                                link);
+            ranked.emplace_back(is_responsive, !peer.theirs.has_disk_trouble, peer.theirs.is_holder,
+                                score_of(space.id(), shard, peer.node), link);
         }
     }
     if (space.shard(shard).serves()) {
-        ranked.emplace_back(true, true, ~std::uint64_t{0}, own_link);
+        ranked.emplace_back(true, !space.shard(shard).has_disk_trouble(), true, ~std::uint64_t{0}, own_link);
     }
     if (ranked.empty()) {
         return std::nullopt;

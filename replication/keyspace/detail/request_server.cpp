@@ -86,6 +86,12 @@ std::optional<codec::placement_reply> request_server::begin(net::monotonic_time 
     if (!shard_.serves()) {
         return moving_reply();
     }
+    // The caller may not have heard of the trouble yet.
+    if (!request.is_read() && shard_.passes_writes_on()) {
+        return failure_reply(
+            reply_status::elsewhere, errc::unavailable,
+            fmt::format("the disk of node {} is full, has failed, is behind or hangs", shared_.self.node));
+    }
     replication::detail::shard& data = shard_.copy()->data();
     object_store& objects = data.objects();
     if (request.action == placement_action::operate && objects.is_memory_full()) {
@@ -184,9 +190,15 @@ codec::placement_reply request_server::count(open_request& open) {
             data.writes().request_sync(*open.mark, open.awaits_disk ? own_disk : consistency_level::local);
         }
         members = data.writes().acknowledged(*open.mark, wanted, open.relied_on);
-        open.awaits_disk =
-            open.awaits_disk &&
-            !own_disk.is_met_by(data.writes().acknowledged(*open.mark, own_disk, open.relied_on));
+        // If the trouble began after the write, the disk of another replica takes the place of this node's.
+        const bool needs_other_disk = (open.awaits_disk || wanted.is_durable()) && shard_.passes_writes_on();
+        if (needs_other_disk) {
+            data.writes().request_sync(*open.mark, consistency_level::all.durable());
+        }
+        if (open.awaits_disk) {
+            const acknowledgements saved = data.writes().acknowledged(*open.mark, own_disk, open.relied_on);
+            open.awaits_disk = needs_other_disk ? saved.nodes.empty() : !own_disk.is_met_by(saved);
+        }
     }
     const acknowledgements found = shard_.towards_levels(members);
     return {.nodes = to_wire(found.nodes), .missing = to_wire(found.missing)};

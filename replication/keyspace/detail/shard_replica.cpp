@@ -1,6 +1,7 @@
 #include <phoenix/replication/keyspace/detail/shard_replica.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/cluster/failure_detector.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
 
 #include <fmt/format.h>
@@ -399,13 +400,17 @@ void shard_replica::update_members(net::monotonic_time now) {
     for (const node_id node : replicas_) {
         copy_->add_member(node);
     }
+    std::vector<node_id> without_data;
     for (const auto& [link, peer] : peers_) {
         if (peer.has_copy()) {
             copy_->add_member(peer.node);
         }
+        if (!peer.has_data() && copy_->members().rows().contains(peer.node)) {
+            without_data.push_back(peer.node);
+        }
     }
     members_seen_ = copy_->members().changes().count();
-    copy_->data().absences().set_in_minority(!shared.node.members->is_majority_without(space_.unreachable));
+    copy_->data().absences().set_nodes_without_data(std::move(without_data));
     // A member that has left may have handed the shard to any node, so all nodes must have said which copies they have.
     if (stage() < copy_stage::loading || !space_.awaited.empty() ||
         !shared.node.members->is_listed(shared.self.node)) {
@@ -577,7 +582,8 @@ codec::placement_copy shard_replica::describe() const noexcept {
             .is_holder = is_replica_,
             .serves = serves(),
             .incarnation = incarnation_,
-            .equal_replicas = static_cast<std::uint8_t>(equal)};
+            .equal_replicas = static_cast<std::uint8_t>(equal),
+            .has_disk_trouble = has_disk_trouble()};
 }
 
 bool shard_replica::is_equal_to(node_id node) const noexcept {
@@ -613,6 +619,18 @@ acknowledgements shard_replica::towards_levels(const acknowledgements& members) 
 bool shard_replica::serves() const noexcept {
     return stage() == copy_stage::loaded && !space_.shared.is_retiring && !departure_ &&
            (is_replica_ || is_standing_in_ || !has_loaded_peer());
+}
+
+bool shard_replica::has_disk_trouble() const noexcept {
+    return copy_ != nullptr && copy_->data().has_disk() && copy_->data().disk()->has_trouble();
+}
+
+bool shard_replica::passes_writes_on() const noexcept {
+    return has_disk_trouble() && std::ranges::any_of(peers_, [this](const auto& each) {
+               const shard_peer& peer = each.second;
+               return peer.theirs.serves && !peer.theirs.has_disk_trouble &&
+                      !space_.shared.detector->is_suspected(space_.shared.node.loop->now(), peer.node);
+           });
 }
 
 bool shard_replica::has_loaded_peer() const noexcept {

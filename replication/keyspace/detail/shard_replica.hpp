@@ -114,6 +114,12 @@ public:
     /// True if this node accepts requests. A former replica does so until a replica has loaded.
     [[nodiscard]] bool serves() const noexcept;
 
+    /// See codec::placement_copy::has_disk_trouble.
+    [[nodiscard]] bool has_disk_trouble() const noexcept;
+
+    /// True if this node leaves writes to the other replicas, because its disk has trouble, and one of theirs has none.
+    [[nodiscard]] bool passes_writes_on() const noexcept;
+
     /// True while another copy is further behind than delta_options::lag_max allows.
     [[nodiscard]] bool is_throttled() const noexcept {
         return copy_ != nullptr && copy_->data().is_throttled();

@@ -107,7 +107,8 @@ bool shard_watch::should_leave(net::monotonic_time now, link_id link) const {
         return !shard.serves();
     }
     const auto peer = shard.peers().find(link);
-    if (peer == shard.peers().end() || !peer->second.theirs.serves || (shard.serves() && failures_ == 0)) {
+    if (peer == shard.peers().end() || !peer->second.theirs.serves ||
+        (shard.serves() && !shard.passes_writes_on() && failures_ == 0)) {
         return true;
     }
     return shared_.detector->is_suspected(now, peer->second.node) &&

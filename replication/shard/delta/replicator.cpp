@@ -323,11 +323,10 @@ void replicator::trim_log(net::monotonic_time now) {
     batch_vector held;
     joined_.log.trim(options_.buffer_bytes_kept, [&](const crdt::replica_id& origin, std::uint64_t number) {
         if (held.at(origin) == 0) {
-            // A placed shard also waits for the disks of its other copies.
-            const std::uint64_t acked = acks_.held_by_all(origin);
-            held.advance(origin, acks_.members().is_cluster()
-                                     ? acked
-                                     : std::min(acked, context_.unsent.update_held().at(origin)));
+            // A placed shard also waits for the disks of its other copies. But it keeps nothing for excluded members,
+            // since the logs of all shards together could fill the memory.
+            held.advance(origin, acks_.members().is_cluster() ? acks_.held_by_all(origin)
+                                                              : context_.unsent.update_held().at(origin));
         }
         return held.at(origin) >= number;
     });

@@ -24,6 +24,9 @@ net::monotonic_time absence_monitor::serve(net::monotonic_time now, protocol_out
         check_unknown_nodes(out);
         find_absent(now);
     }
+    if (cluster_ != nullptr && (is_due || evidence_.request != 0)) {
+        catch_up();
+    }
     if (absent_.empty() && !named_nodes_) [[likely]] {
         return check_due_;
     }
@@ -113,9 +116,8 @@ bool absence_monitor::is_above_bound() {
     return is_above_bound(census_.pinned_bytes() > 0 ? census_.pinned_bytes_of_node() : 0);
 }
 
-bool absence_monitor::keeps_too_many_changes() {
-    return !context_.delta.acks().members().is_cluster() && !context_.delta.unsent().empty() &&
-           is_above_bound(census_.pinned_bytes_of_node() + census_.unsent_bytes_of_node());
+std::size_t absence_monitor::kept_bytes() const noexcept {
+    return census_.pinned_bytes_of_node() + census_.unsent_bytes_of_node();
 }
 
 bool absence_monitor::is_above_bound(std::size_t pinned) {
@@ -133,36 +135,53 @@ bool absence_monitor::is_above_bound(std::size_t pinned) {
 
 bool absence_monitor::is_short_of_memory() const {
     const std::size_t limit = context_.memory_max;
-    return limit != 0 && census_.pinned_bytes() > 0 && census_.pinned_bytes_of_node() > limit / 64 &&
-           census_.used_bytes() > limit / 4 * 3;
+    return limit != 0 && kept_bytes() > limit / 64 && census_.used_bytes() > limit / 4 * 3;
 }
 
 void absence_monitor::judge(net::monotonic_time now, protocol_output& out) {
     const gc_options& options = context_.options;
-    const bool is_exceeded = is_above_bound();
-    exceeded_since_ = is_exceeded ? std::min(exceeded_since_, now) : net::no_deadline;
-
     const bool has_waited = now - std::ranges::min(std::views::values(absent_)) >= options.absence_min;
     const bool may_exclude = options.on_absence == absence_policy::exclude;
-    const bool is_majority =
-        !is_in_minority_ && context_.delta.acks().members().is_majority_without(absent());
-    needs_exclusion_ = may_exclude && is_majority &&
-                       ((has_waited && (is_exceeded || keeps_too_many_changes())) || is_short_of_memory());
+    const bool is_majority = (cluster_ != nullptr ? *cluster_ : *this).has_majority();
+    const bool is_short = is_short_of_memory();
+    needs_exclusion_ =
+        may_exclude && is_majority && (is_short || (has_waited && is_above_bound(kept_bytes())));
     // A provisional time may be ahead, and make live objects look expired.
-    if (!needs_exclusion_ || context_.objects.is_time_provisional()) {
+    const bool is_needed = needs_exclusion_ && !context_.objects.is_time_provisional();
+    bool is_blocked_by_copies = false;
+    if (cluster_ != nullptr) {
+        const bool is_pending = follow_cluster(is_needed && has_waited);
+        is_blocked_by_copies = may_exclude && is_majority && !is_pending;
+    } else if (!is_needed) {
         request_ = 0;
     } else if (request_ == 0) {
         request_ = context_.barrier.ask();
     }
 
+    // A shard that cannot go on must leave the rest of the memory to those that can.
+    const bool is_exceeded =
+        is_above_bound() || (is_blocked_by_copies && is_short && census_.pinned_bytes() > 0);
+    const bool is_blocked = !is_majority || is_blocked_by_copies;
+    exceeded_since_ = is_exceeded && (is_blocked || cluster_ == nullptr) ? std::min(exceeded_since_, now)
+                                                                         : net::no_deadline;
+    const bool is_stuck = is_blocked && has_waited && net::later(exceeded_since_, options.absence_min) <= now;
     // A program that measures its memory may use all of it, and refuses writes by itself.
     const bool is_limited_by_program = census_.has_gauge() && context_.memory_max != 0;
-    const bool is_stuck = !is_majority && net::later(exceeded_since_, options.absence_min) <= now;
-    if (is_exceeded && has_waited && (!may_exclude || (is_stuck && !is_limited_by_program))) {
-        refuse_writes(out);
+    if (is_exceeded && has_waited && !may_exclude) {
+        refuse_writes("the absence policy is to refuse writes", out);
+    } else if (is_stuck && is_blocked_by_copies) {
+        refuse_writes("they are linked to other nodes, or may have gone on without this copy", out);
+    } else if (is_stuck && !is_limited_by_program) {
+        refuse_writes("the remaining members are not a majority", out);
     } else if (std::exchange(is_refusing_, false)) {
         context_.objects.set_absence_error({});
     }
+}
+
+// --- The cluster.
+
+bool absence_monitor::has_majority() const {
+    return context_.delta.acks().members().is_majority_without(absent());
 }
 
 void absence_monitor::count_answers(net::monotonic_time now, protocol_output& out) {
@@ -175,7 +194,7 @@ void absence_monitor::count_answers(net::monotonic_time now, protocol_output& ou
         return;
     }
     const bool is_urgent = is_short_of_memory() && census_.used_bytes() > context_.memory_max / 8 * 7;
-    const std::size_t bytes = census_.pinned_bytes() + context_.delta.unsent().bytes();
+    const std::size_t bytes = kept_bytes();
     for (const node_id node : *unreachable) {
         // A member that has only just gone may merely be restarting.
         const auto found = absent_.find(node);
@@ -192,14 +211,79 @@ void absence_monitor::count_answers(net::monotonic_time now, protocol_output& ou
     }
 }
 
-void absence_monitor::refuse_writes(protocol_output& out) {
-    const std::string reason =
-        fmt::format("{} bytes of expired and removed data cannot be freed in the absence of {}{}: bring the "
-                    "absent members back, or remove them from the member list",
-                    census_.pinned_bytes(), describe_nodes(absent()),
-                    context_.options.on_absence == absence_policy::exclude
-                        ? ", and the remaining members are not a majority"
-                        : ", and the absence policy is to refuse writes");
+bool absence_monitor::confirm_exclusions() {
+    const std::uint64_t arrivals = context_.delta.acks().members().arrivals();
+    if (evidence_.request == 0 || evidence_.subject != arrivals) {
+        evidence_ = {arrivals, context_.barrier.ask()};
+    }
+    return context_.barrier.has_passed(evidence_.request);
+}
+
+// --- Placed shards.
+
+std::uint32_t absence_monitor::required_catch_up() const {
+    const member_list& cluster = context_.delta.acks().members().cluster();
+    const auto own = cluster.rows().find(cluster.self());
+    const std::uint64_t absences =
+        own != cluster.rows().end() ? own->second.listing + own->second.exclusion : 0;
+    return static_cast<std::uint32_t>(absences + 1);
+}
+
+bool absence_monitor::has_caught_up() const {
+    const member_list& members = context_.delta.acks().members();
+    return members.rows().at(members.self()).caught_up >= required_catch_up();
+}
+
+void absence_monitor::catch_up() {
+    if (has_caught_up()) {
+        evidence_ = {};
+        return;
+    }
+    const member_list& members = context_.delta.acks().members();
+    const std::uint32_t required = required_catch_up();
+    const bool has_passed = evidence_.subject == required && context_.barrier.has_passed(evidence_.request);
+    // A new copy that has only its own writes cannot have data that another copy has removed.
+    const auto is_own = [this](const auto& each) {
+        return each.replica == context_.objects.self();
+    };
+    const bool is_first = members.rows().at(members.self()).caught_up == 0 &&
+                          std::ranges::all_of(context_.delta.joined(), is_own);
+    if (is_first || (has_passed && evidence_.is_second)) {
+        evidence_ = {};
+        context_.members.merge({.node = members.self(), .caught_up = required});
+    } else if (has_passed || (evidence_.subject != required && absent_.empty())) {
+        // The second barrier puts the data that the first has brought on this node's disk.
+        evidence_ = {required, context_.barrier.ask(), has_passed};
+    }
+}
+
+bool absence_monitor::follow_cluster(bool is_needed) {
+    const member_list& cluster = context_.delta.acks().members().cluster();
+    bool is_pending = true;
+    for (const node_id node : absent()) {
+        const bool is_excluded = std::ranges::binary_search(cluster.excluded(), node);
+        // The cluster takes no vote on these two kinds of nodes.
+        const bool is_dispensable = !cluster.is_listed(node) || std::ranges::count(without_data_, node) > 0;
+        if (has_caught_up() &&
+            ((is_excluded && cluster_->confirm_exclusions()) || (is_dispensable && is_needed))) {
+            context_.members.exclude(node);
+        } else if (has_caught_up() && is_excluded && is_needed) {
+            // The cluster's barrier takes a moment, and its end causes no tick here.
+            check_due_ = std::min(check_due_, net::later(context_.clock(), context_.options.interval / 10));
+        }
+        is_pending = is_pending && (cluster_->absent_.contains(node) ||
+                                    (has_caught_up() && (is_excluded || is_dispensable)));
+    }
+    return is_pending;
+}
+
+// --- Refusals and the status.
+
+void absence_monitor::refuse_writes(std::string_view obstacle, protocol_output& out) {
+    const std::string reason = fmt::format(
+        "{} bytes of expired and removed data cannot be freed in the absence of {}, and {}: bring "
+        "the absent members back, or remove them from the member list",
+        census_.pinned_bytes(), describe_nodes(absent()), obstacle);
     context_.objects.set_absence_error(reason);
     if (!std::exchange(is_refusing_, true)) {
         out.log(net::log_level::error, "members_absent", "this node refuses writes, because " + reason,

@@ -5,10 +5,21 @@
 //   const net::monotonic_time due = absences.serve(now, out);
 //
 // Expired and removed data stays in memory until all members have confirmed it. Once that data exceeds its bound
-// (gc_options::pinned_bytes_max), the monitor requests a barrier, whose answers name the members to which each
-// node has no link. If the nodes that answer are a majority, they *exclude* the members that none of them can reach:
-// expiry and garbage collection no longer wait for these. An excluded node remains a member, and its first link ends
-// the exclusion. Without a majority, the node refuses writes instead. Not thread-safe.
+// (gc_options::pinned_bytes_max) in all shards of the node together, the cluster's monitor requests a barrier, whose
+// answers name the members to which each node has no link. If the nodes that answer are a majority, they *exclude* the
+// members that none of them can reach: expiry and garbage collection no longer wait for these. An excluded node remains
+// a member, and its first link ends the exclusion. Without a majority, the node refuses writes instead.
+//
+// The monitor of a placed shard takes no vote: it follows the cluster's exclusions, even if its copy is the only one
+// left. Two majorities of the cluster need not share a copy, though, so two copies could go on without each other in
+// turn, and bring back what the other has removed. Two rules prevent that (tests/models/absence.py):
+//
+// 1. A copy follows an exclusion only after a barrier of the cluster. A majority then knows of the exclusion, and this
+//    node knows whether it was excluded itself.
+// 2. A copy that is new, or whose node was excluded or removed, excludes nobody until it has caught up with the other
+//    copies. If it cannot, its shard refuses writes above the bound.
+//
+// Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -21,6 +32,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -36,9 +48,12 @@ public:
     /// `named_nodes` returns the number of other nodes that the configured peers may stand for.
     void await_unknown_nodes(std::function<std::size_t()> named_nodes) noexcept;
 
-    /// The replicas of a placed shard exclude nobody while they are cut off from the majority of the cluster, which may
-    /// have given the shard to other nodes.
-    void set_in_minority(bool is_in_minority) noexcept { is_in_minority_ = is_in_minority; }
+    /// Makes this the monitor of a placed shard. `cluster` must outlive it.
+    void follow(absence_monitor& cluster) noexcept { cluster_ = &cluster; }
+
+    /// Sets the linked nodes that have no data of this placed shard, such as former replicas. The cluster never excludes
+    /// a linked node, so above the bound, the shard goes on without these by itself.
+    void set_nodes_without_data(std::vector<node_id> nodes) noexcept { without_data_ = std::move(nodes); }
 
     /// Makes the next serve() look for absent members.
     void recheck() noexcept { check_due_ = {}; }
@@ -61,19 +76,47 @@ public:
     void describe(net::monotonic_time now, gc_status& status) const;
 
 private:
+    /// A barrier that shows something only as long as a counter of the cluster's list has the value `subject`.
+    struct evidence {
+        std::uint64_t subject = 0;
+        std::uint64_t request = 0;
+        bool is_second = false;
+    };
+
     void check_unknown_nodes(protocol_output& out);
     void find_absent(net::monotonic_time now);
     void judge(net::monotonic_time now, protocol_output& out);
+    /// True if this shard has pinned data, and that of the node exceeds the bound.
     [[nodiscard]] bool is_above_bound();
     [[nodiscard]] bool is_above_bound(std::size_t pinned);
-    /// True if the changes that placed shards keep for absent copies take the pinned data above its bound.
-    [[nodiscard]] bool keeps_too_many_changes();
+    /// Returns the size of the node's pinned data, and of the changes that its placed shards keep for absent copies.
+    [[nodiscard]] std::size_t kept_bytes() const noexcept;
     [[nodiscard]] bool is_short_of_memory() const;
+    void refuse_writes(std::string_view obstacle, protocol_output& out);
+
+    // --- Only for the cluster.
+
+    [[nodiscard]] bool has_majority() const;
     void count_answers(net::monotonic_time now, protocol_output& out);
-    void refuse_writes(protocol_output& out);
+    /// True if shards may follow the present exclusions. Otherwise, requests the barrier that this takes.
+    [[nodiscard]] bool confirm_exclusions();
+
+    // --- Only for a placed shard.
+
+    /// Returns the value of codec::member::caught_up that allows this copy to exclude members.
+    [[nodiscard]] std::uint32_t required_catch_up() const;
+    [[nodiscard]] bool has_caught_up() const;
+    void catch_up();
+    /// Excludes the absent members that this copy may go on without. Returns true if the others may follow soon.
+    [[nodiscard]] bool follow_cluster(bool is_needed);
 
     gc_context& context_;
     memory_census& census_;
+    /// Null unless this is the monitor of a placed shard.
+    absence_monitor* cluster_ = nullptr;
+    std::vector<node_id> without_data_;
+    /// The barrier of confirm_exclusions(), or of catch_up().
+    evidence evidence_;
     /// Set only while expiry waits for unknown nodes.
     std::function<std::size_t()> named_nodes_;
     /// The absent members that are not excluded, and the times at which their absences began.
@@ -85,7 +128,6 @@ private:
     std::uint64_t request_ = 0;
     bool needs_exclusion_ = false;
     bool is_refusing_ = false;
-    bool is_in_minority_ = false;
 };
 
 } // namespace phoenix::replication

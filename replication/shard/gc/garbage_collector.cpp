@@ -1,6 +1,7 @@
 #include <phoenix/replication/shard/gc/garbage_collector.hpp>
 
 #include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 
 #include <fmt/format.h>
 
@@ -8,6 +9,23 @@
 #include <utility>
 
 namespace phoenix::replication {
+
+namespace {
+
+/// Serves a part whose writes free memory. The first member makes these writes for all, so its full disk must not stop
+/// them. If a crash loses one, the node gets it back from its peers, or repeats it.
+template <class Part>
+[[nodiscard]] net::monotonic_time serve_despite_disk(Part& part, object_store& objects,
+                                                     net::monotonic_time now) {
+    if (!objects.is_disk_full()) [[likely]] {
+        return part.serve(now);
+    }
+    const scope_exit restore([&objects] { objects.set_disk_full(true); });
+    objects.set_disk_full(false);
+    return part.serve(now);
+}
+
+} // namespace
 
 garbage_collector::garbage_collector(gc_context context)
     : context_(std::move(context)), collector_(context_), pruner_(context_), rights_(context_),
@@ -19,10 +37,12 @@ void garbage_collector::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = census_.serve(now);
     // A node that is loading does not know all members yet.
     if (context_.delta.acks().phase() == codec::node_phase::open) {
-        next_tick_ = std::min({next_tick_, expiry_.serve(now), rights_.serve(now)});
+        next_tick_ =
+            std::min({next_tick_, serve_despite_disk(expiry_, context_.objects, now), rights_.serve(now)});
         if (context_.options.is_enabled) {
-            next_tick_ = std::min({next_tick_, absences_.serve(now, out), collector_.serve(now),
-                                   pruner_.serve(now), incarnations_.serve(now)});
+            next_tick_ = std::min({next_tick_, absences_.serve(now, out),
+                                   serve_despite_disk(collector_, context_.objects, now), pruner_.serve(now),
+                                   incarnations_.serve(now)});
         }
     }
     if (excluded_ != context_.delta.acks().members().excluded()) [[unlikely]] {
@@ -38,7 +58,8 @@ void garbage_collector::announce_exclusions(protocol_output& out) {
     const std::vector<node_id> before = std::exchange(excluded_, acks.members().excluded());
     for (const node_id node : excluded_) {
         if (!std::ranges::binary_search(before, node)) {
-            out.log(net::log_level::warning, "member_excluded",
+            out.log(acks.members().is_cluster() ? net::log_level::warning : net::log_level::info,
+                    "member_excluded",
                     fmt::format("a majority goes on without node {}, whose absence has pinned too much "
                                 "memory. On its return, it hands over its changes and loads again; renewals "
                                 "of deadlines that only it has seen may come too late",
@@ -91,17 +112,25 @@ bool garbage_collector::awaits_disk(net::monotonic_time now, protocol_output& ou
         skips_disk_ = false;
         return false;
     }
-    if (disk_->accepts_changes() || context_.options.on_absence != absence_policy::exclude) {
+    if ((disk_->accepts_changes() && !disk_->is_stalled()) ||
+        context_.options.on_absence != absence_policy::exclude) {
         return true;
     }
-    if (!skips_disk_ && absences_.measure_excess(now)) {
+    next_tick_ = std::min(next_tick_, net::later(now, context_.options.interval));
+    if (!skips_disk_ && disk_->accepts_changes() &&
+        now < net::later(next_seal_, context_.options.absence_min)) {
+        return true; // the stall may end soon
+    }
+    // An exclusion needs this node's answer, and the shards that call for it may all be on other nodes.
+    const bool delays_exclusion =
+        census_.has_placed_shards() && !(absences_.absent().empty() && excluded_.empty());
+    if (!skips_disk_ && (delays_exclusion || absences_.measure_excess(now))) {
         skips_disk_ = true;
         // Discards the census, which no absence keeps up to date.
         absences_.recheck();
         out.log(net::log_level::warning, "disk_skipped",
-                "garbage collection goes on without this node's disk, which is full or has failed. If the "
-                "node restarts "
-                "before the disk has caught up, it loads again from its peers",
+                "garbage collection goes on without this node's disk, which is full, has failed or hangs. If "
+                "the node restarts before the disk has caught up, it loads again from its peers",
                 {});
     }
     return !skips_disk_;

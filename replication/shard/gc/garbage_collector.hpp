@@ -79,8 +79,8 @@ public:
 private:
     /// Seals and publishes this node's barrier row (shard/progress/barriers.hpp).
     void answer(net::monotonic_time now, protocol_output& out);
-    /// True if the sealed row must wait for the disk. A full or failed disk is awaited only within the bound on pinned
-    /// data, since it would otherwise fill the memory of all members.
+    /// True if the sealed row must wait for the disk. A full, failed or hung disk is awaited only within the bound on
+    /// pinned data, since it would otherwise fill the memory of all members.
     [[nodiscard]] bool awaits_disk(net::monotonic_time now, protocol_output& out);
     void announce_exclusions(protocol_output& out);
 

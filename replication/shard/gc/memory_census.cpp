@@ -322,7 +322,10 @@ std::size_t memory_census::pinned_bytes_of_node() const noexcept {
 std::size_t memory_census::unsent_bytes_of_node() const noexcept {
     std::size_t bytes = 0;
     for (const memory_census* const each : root_->shards_) {
-        bytes += each->context_.delta.unsent().bytes();
+        if (replicator& delta = each->context_.delta; each != root_) {
+            const std::size_t logged = delta.log().bytes();
+            bytes += delta.unsent().bytes() + logged - std::min(logged, delta.options().buffer_bytes_kept);
+        }
     }
     return bytes;
 }

@@ -104,8 +104,11 @@ public:
     /// The same, for all shards of the node that count pinned data. They share one bound.
     [[nodiscard]] std::size_t pinned_bytes_of_node() const noexcept;
 
-    /// The sum of unsent_changes::bytes() over all shards of the node.
+    /// The sum of unsent_changes::bytes() over the placed shards of the node.
     [[nodiscard]] std::size_t unsent_bytes_of_node() const noexcept;
+
+    /// True if this is the census of a node that has copies of placed shards.
+    [[nodiscard]] bool has_placed_shards() const noexcept { return shards_.size() > 1; }
 
     /// The size of all other data of the node; nothing before the first full pass.
     [[nodiscard]] std::optional<std::size_t> live_bytes() const noexcept;

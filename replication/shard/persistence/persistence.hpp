@@ -82,6 +82,14 @@ public:
                (is_interrupted_ || journal_->is_behind());
     }
 
+    /// See journal::is_stalled().
+    [[nodiscard]] bool is_stalled() const noexcept { return journal_ != nullptr && journal_->is_stalled(); }
+
+    /// True if the disk is full, has failed, is behind or hangs. A write might then be refused, or wait for long.
+    [[nodiscard]] bool has_trouble() const noexcept {
+        return objects_.is_disk_full() || is_behind() || is_stalled();
+    }
+
     /// Makes all pending and future commit groups fail.
     void close() noexcept;
 

@@ -181,7 +181,7 @@ void shard_log::tick() {
     if (clocks_.record() != clock_seen_ && ordinary().accepts_changes()) {
         append_clock();
     }
-    publish_room();
+    publish_condition();
     const std::uint64_t bytes = journal_->bytes();
     if (is_writing_ || (bytes == journal_checked_ && !journal_->is_full())) {
         return;
@@ -202,9 +202,11 @@ bool shard_log::has_room() const noexcept {
     return journal_->has_room(change_bytes);
 }
 
-void shard_log::publish_room() {
-    if (had_room_ != has_room()) [[unlikely]] {
-        had_room_ = !had_room_;
+void shard_log::publish_condition() {
+    const bool is_slow = journal_->is_stalled() || journal_->is_behind();
+    if (had_room_ != has_room() || was_slow_ != is_slow) [[unlikely]] {
+        had_room_ = has_room();
+        was_slow_ = is_slow;
         for (const auto& [id, shard] : shards_) {
             shard->publish_state();
         }
@@ -224,7 +226,7 @@ void shard_log::journal_progressed() {
     }
     std::erase_if(waiting_, [](persistence* each) { return !each->journal_progressed(); });
     ordinary().publish_state();
-    publish_room();
+    publish_condition();
 }
 
 net::task<result<>> shard_log::until_durable() {

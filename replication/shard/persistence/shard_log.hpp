@@ -159,8 +159,8 @@ private:
 
     void expect_layout(std::uint64_t id, const logged_space& space) const;
     void journal_progressed();
-    /// Tells all shards if has_room() has changed.
-    void publish_room();
+    /// Tells all shards if has_room() has changed, or if the journal has begun or ceased to be slow.
+    void publish_condition();
     /// Returns the number of bytes by which the journal may grow before its records are released.
     [[nodiscard]] std::uint64_t growth_max() const noexcept;
     /// Returns the shard that writes the next snapshot; null if none is due.
@@ -224,6 +224,7 @@ private:
     std::optional<std::uint64_t> formats_seen_ = 0;
     std::optional<saved_clock> clock_seen_;
     bool had_room_ = true;
+    bool was_slow_ = false;
     /// True while the directory has the mark of damage.
     bool is_damaged_ = false;
     bool is_writing_ = false;

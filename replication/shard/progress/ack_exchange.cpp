@@ -353,7 +353,8 @@ void ack_exchange::request_times(net::monotonic_time now) {
     if (!std::ranges::all_of(awaited_members(peers_, members_), is_linked)) {
         return;
     }
-    next_time_request_ = net::later(now, options_.repeat_interval / 2);
+    // Expired data stays in memory until the next answer.
+    next_time_request_ = net::later(now, options_.repeat_interval / 5);
     owe_pages(now);
     for (const auto& [id, link] : links_) {
         static_cast<void>(ask(id));

@@ -168,13 +168,18 @@ BOOST_AUTO_TEST_SUITE_END()
 
 BOOST_FIXTURE_TEST_SUITE(founded, worker_lab)
 
-BOOST_AUTO_TEST_CASE(a_full_disk_rejects_only_the_updates_that_need_it) {
-    world.change_disk(machine(1), {.capacity_bytes = 1});
-    for (int round = 0; round < 20 && !testing::store_of(on(1).audit).is_disk_full(); ++round) {
-        (void)finish(1, on(1).on_disk.set(std::string(50'000, 'x'), 100ms));
+BOOST_AUTO_TEST_CASE(full_disks_reject_only_the_updates_that_need_them) {
+    for (const node_id id : {1, 2, 3}) {
+        apply(1, on(1).audit.update(append_entry));
+        world.change_disk(machine(id), {.capacity_bytes = 1});
+        for (int round = 0; round < 20 && !testing::store_of(on(id).audit).is_disk_full(); ++round) {
+            (void)finish(id, on(id).on_disk.set(std::string(50'000, 'x'), 100ms));
+        }
+        BOOST_TEST_REQUIRE(testing::store_of(on(id).audit).is_disk_full());
     }
+    settle();
     BOOST_TEST(says(text_of(1, on(1).audit.update(append_entry)), {"rejected", "is full"}));
-    BOOST_TEST(value_of(1, on(1).audit.read()).empty());
+    BOOST_TEST(value_of(1, on(1).audit.read()).size() == 3U);
     apply(1, on(1).name.set("ann"));
 }
 

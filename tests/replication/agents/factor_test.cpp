@@ -34,6 +34,7 @@ struct worker {
     field<crdt::resettable_counter> visits{on_two};
     field<crdt::lww_map<std::string, int>> scores{on_two};
     field<int> number{on_two};
+    field<int> saved{on_two.with_durability(durability_level::disk)};
     field<int> brief{on_two.with_ttl(2s)};
     field<int> owner{on_two.with_conflicts(conflict_strategy::manual)};
     field<int> everywhere{policy::crdt.on_all_nodes()};
@@ -528,6 +529,17 @@ BOOST_AUTO_TEST_CASE(a_single_node_meets_all_levels_but_reports_that_it_lacks_di
         BOOST_TEST(lab.value_of(1, (lab[1].*member).read()) == 1);
     }
     BOOST_TEST(lab.at(1).has_said("with_factor()"));
+}
+
+BOOST_AUTO_TEST_CASE(a_replica_whose_disk_hangs_has_its_updates_made_by_the_other) {
+    factor_lab lab;
+    const node_id sick = lab.replicas[0];
+    lab.world.stall_disk(lab.machine(sick), 1min);
+    int count = 0;
+    for (const node_id id : {sick, sick, sick, lab.user, lab.user}) {
+        lab.apply(id, lab.on(id).saved.update(add_one));
+        BOOST_TEST(lab.value_of(id, lab.on(id).saved.read()) == ++count);
+    }
 }
 
 struct with_other_factor {

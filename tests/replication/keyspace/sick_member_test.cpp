@@ -1,0 +1,272 @@
+// A member that is down, or whose disk has trouble, neither fills the memory of the others nor fails their writes.
+#include <phoenix/replication/shard/shard.hpp>
+
+#include "behaviour_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::testing::behaviour {
+
+BOOST_AUTO_TEST_SUITE(sick_member_test)
+
+namespace {
+
+using id_list = std::vector<node_id>;
+
+constexpr std::size_t pinned_max = 20'000;
+
+[[nodiscard]] node_options bounded(bool has_disk = true) {
+    node_options options;
+    options.gc.pinned_bytes_max = pinned_max;
+    options.directory = has_disk ? "/" : "";
+    options.durability.journal.segment_bytes = 65'536;
+    return options;
+}
+
+[[nodiscard]] state_kind cache_kind(std::uint32_t factor, std::uint32_t shards, durability kept) {
+    return {"cache",
+            [factor, shards](node& self) {
+                return std::make_unique<placed_adapter>(self,
+                                                        placement::space_options{"lab", shards, factor});
+            },
+            true,
+            [kept](net::loop& loop, const node_options& options) {
+                type_registry types;
+                types.add<words>(kept);
+                return std::make_unique<node>(loop, types, options);
+            }};
+}
+
+/// By default, the keyspace has one shard, whose replicas are `user` and `replicas`.
+struct cache_lab : behaviour_lab {
+    explicit cache_lab(std::uint32_t factor, const node_options& options = bounded(),
+                       std::uint32_t shards = 1, durability kept = durability::interval)
+        : behaviour_lab(cache_kind(factor, shards, kept), options) {}
+
+    [[nodiscard]] placed_adapter& placed(node_id id) const { return dynamic_cast<placed_adapter&>(at(id)); }
+
+    /// Writes twice the bound in keys that expire after a second, and waits for the reaction. Returns the last refusal.
+    std::string churn(node_id id) {
+        std::string refusal;
+        for (std::size_t index = 0; index < 2 * pinned_max / 200; ++index) {
+            const std::string name = std::to_string(++keys) + std::string(200, 'k');
+            const auto written =
+                finish(id, placed(id).space.update(placed(id).add_word, name, "tea", consistency_level::local,
+                                                   patience, {.lifetime = 1s}));
+            refusal = written ? refusal : written.reason;
+        }
+        world.run_for(30s);
+        return refusal;
+    }
+
+    void fill_disk(node_id id) {
+        world.change_disk(machine(id), {.capacity_bytes = 1});
+        node_id writer = 1;
+        while (writer == id || !node_at(writer).status().durability->accepts_changes) {
+            writer = node_id(writer + 1);
+        }
+        for (int round = 0; round < 100 && node_at(id).status().durability->accepts_changes; ++round) {
+            node_at(writer).open<words>("filler").update([](auto all) { all.add(std::string(30'000, 'x')); });
+            pause();
+        }
+        BOOST_TEST_REQUIRE(!node_at(id).status().durability->accepts_changes);
+    }
+
+    /// Each node must be able to write to all shards, and read its writes.
+    void expect_writes(consistency_level level) {
+        for (const node_id id : ids()) {
+            for (int index = 0; index < 12; ++index) {
+                const std::string name = std::to_string(++keys);
+                const result<> written = add(id, name, "tea", level);
+                BOOST_TEST_REQUIRE(written.is_ok(), to_string(written));
+                BOOST_TEST_REQUIRE(read(id, name) == " tea");
+            }
+        }
+    }
+
+    std::size_t keys = 0;
+};
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(the_last_replica_goes_on_once_the_cluster_has_excluded_the_others) {
+    for (const std::uint32_t factor : {2U, 3U}) {
+        cache_lab lab(factor);
+        lab.add_node();
+        lab.add_node();
+        lab.world.run_for(5s);
+        lab.settle();
+        id_list down = lab.placed(1).space.status(0).replicas;
+        const node_id last = down.back();
+        down.pop_back();
+        for (const node_id id : down) {
+            lab.world.kill(lab.machine(id));
+        }
+        for (int round = 0; round < 2; ++round) {
+            BOOST_TEST(lab.churn(last) == "");
+            BOOST_TEST(lab.at(last).objects() == 0U);
+        }
+        BOOST_TEST(lab.node_at(last).status().gc.excluded == down);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(former_replicas_pin_nothing_while_a_member_is_down) {
+    cache_lab lab(3, bounded(false), 16);
+    lab.world.kill(lab.machine(4));
+    lab.add_node();
+    lab.world.run_for(20s);
+    for (int round = 0; round < 6; ++round) {
+        BOOST_TEST(lab.churn(1) == "");
+    }
+    for (const node_id id : {1, 2, 3, 5}) {
+        BOOST_TEST(lab.placed(id).space.status().pinned_bytes <= pinned_max);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_policy_to_refuse_writes_keeps_the_renewals_of_an_absent_replica) {
+    node_options options = bounded();
+    options.gc.on_absence = absence_policy::refuse_writes;
+    cache_lab lab(2, options);
+    const node_id away = lab.replicas[0];
+    lab.put(lab.key, "tea");
+    BOOST_TEST(lab.expire_after(lab.key, 10s));
+    lab.pause();
+    lab.set_cut_off(away, true);
+    BOOST_TEST(lab.finish(away, lab.at(away).expire_after(lab.key, std::nullopt)).value);
+    lab.churn(lab.user);
+    BOOST_TEST(lab.add(lab.user, "other", "tea").error == make_error_code(errc::members_absent));
+    lab.set_cut_off(away, false);
+    lab.world.run_for(20s);
+    BOOST_TEST(lab.read(lab.user, lab.key) == " tea");
+    BOOST_TEST(lab.add(lab.user, "other", "tea").is_ok());
+}
+
+BOOST_AUTO_TEST_CASE(an_excluded_replica_returns_with_its_changes_and_can_then_outlast_the_other) {
+    cache_lab lab(2);
+    const node_id away = lab.replicas[0];
+    lab.put("removed", "tea");
+    lab.set_cut_off(away, true);
+    BOOST_TEST(lab.add(away, "unsent", "rum").is_ok());
+    lab.remove(lab.user, "removed");
+    lab.churn(lab.user);
+    BOOST_TEST(lab.at(lab.user).objects() == 0U);
+    lab.set_cut_off(away, false);
+    lab.world.run_for(20s);
+    BOOST_TEST(lab.read(lab.user, "unsent") == " rum");
+
+    // The disk remembers that the copy has caught up.
+    lab.world.kill(lab.machine(lab.user));
+    lab.world.kill(lab.machine(away));
+    lab.world.start(lab.machine(away));
+    lab.world.run_for(20s);
+    lab.churn(away);
+    BOOST_TEST(lab.at(away).objects() == 1U);
+    BOOST_TEST(lab.read(away, "removed") == "");
+}
+
+BOOST_AUTO_TEST_CASE(replicas_that_are_away_in_turn_do_not_both_forget_removals) {
+    cache_lab lab(2);
+    const node_id first = lab.replicas[0];
+    const node_id second = lab.user;
+    lab.put("early", "tea");
+    lab.put("late", "tea");
+    lab.world.run_for(2s);
+    lab.world.kill(lab.machine(first));
+    lab.remove(second, "early");
+    lab.churn(second);
+    BOOST_TEST(lab.at(second).objects() == 1U);
+    lab.world.kill(lab.machine(second));
+    lab.world.start(lab.machine(first));
+    lab.world.run_for(20s);
+    lab.remove(first, "late");
+    lab.churn(first);
+    BOOST_TEST(lab.churn(first).find("may have gone on without this copy") != std::string::npos);
+    lab.world.start(lab.machine(second));
+    lab.world.run_for(100s);
+    for (const node_id id : {first, second}) {
+        BOOST_TEST(lab.at(id).objects() == 0U);
+        BOOST_TEST(lab.read(id, "early") + lab.read(id, "late") == "");
+    }
+    BOOST_TEST(lab.churn(first) == "");
+}
+
+BOOST_AUTO_TEST_CASE(a_full_or_hung_disk_pins_data_only_within_the_bound) {
+    for (const bool is_full : {true, false}) {
+        cache_lab lab(3);
+        // The replica with the lowest id removes the expired objects.
+        is_full ? lab.fill_disk(lab.user) : lab.world.stall_disk(lab.machine(lab.user), 1h);
+        lab.world.run_for(1s);
+        BOOST_TEST(lab.churn(lab.replicas[0]) == "");
+        BOOST_TEST(lab.at(lab.replicas[0]).objects() == 0U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_logs_of_the_shards_stay_within_the_bound_beside_a_dead_node_or_a_full_disk) {
+    node_options options = bounded();
+    options.gc.pinned_bytes_max = 10 * pinned_max;
+    for (const bool is_dead : {true, false}) {
+        cache_lab lab(2, options);
+        is_dead ? lab.world.kill(lab.machine(lab.replicas[0])) : lab.fill_disk(lab.replicas[0]);
+        for (int index = 0; index < 30; ++index) {
+            BOOST_TEST(lab.add(lab.user, std::to_string(index), std::string(pinned_max, 'x')).is_ok());
+            lab.world.run_for(500ms);
+        }
+        BOOST_TEST(lab.placed(lab.user).space.serving_copy(0)->delta().log().bytes() <=
+                   options.gc.pinned_bytes_max);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_full_disk_does_not_hold_up_the_exclusion_of_another_member) {
+    cache_lab lab(2);
+    node_id bystander = 1;
+    while (lab.at(bystander).is_replica_of(lab.key)) {
+        bystander = node_id(bystander + 1);
+    }
+    lab.fill_disk(bystander);
+    lab.world.kill(lab.machine(lab.replicas[0]));
+    lab.churn(lab.user);
+    BOOST_TEST(lab.at(lab.user).objects() == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(one_full_failed_or_hung_disk_fails_no_write) {
+    const std::vector<std::function<void(cache_lab&)>> faults{
+        [](cache_lab& lab) { lab.fill_disk(lab.user); },
+        [](cache_lab& lab) { lab.world.change_disk(lab.machine(lab.user), {.write_error_rate = 1'000'000}); },
+        [](cache_lab& lab) {
+            lab.world.stall_disk(lab.machine(lab.user), 1min);
+        }};
+    const std::vector<std::pair<durability, consistency_level>> demands{
+        {durability::disk, consistency_level::local},
+        {durability::interval, consistency_level::local.durable()},
+        {durability::interval, consistency_level::majority.durable()}};
+    for (const auto& fault : faults) {
+        for (const auto& [kept, level] : demands) {
+            cache_lab lab(3, bounded(), 4, kept);
+            // The first write to a disk that has just failed or hung is applied before anybody knows.
+            fault(lab);
+            lab.expect_writes(level);
+            lab.world.change_disk(lab.machine(lab.user), {});
+            lab.world.run_for(90s);
+            const std::uint64_t forwarded = lab.placed(lab.user).space.status().counters.forwarded;
+            BOOST_TEST(lab.add(lab.user, lab.key, "tea", consistency_level::all.durable()).is_ok());
+            BOOST_TEST(lab.placed(lab.user).space.status().counters.forwarded == forwarded);
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_write_is_rejected_if_the_disks_of_all_replicas_are_full) {
+    cache_lab lab(2);
+    lab.fill_disk(lab.user);
+    lab.fill_disk(lab.replicas[0]);
+    for (const node_id id : lab.ids()) {
+        BOOST_TEST(lab.add(id, lab.key, "tea").error == make_error_code(errc::storage_full));
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing::behaviour
