@@ -93,6 +93,7 @@ frame encode(const members& message, const limits& bounds) {
     std::vector<member_zone> zones;
     std::vector<flat_ban> bans;
     std::vector<member_standing> standings;
+    std::vector<std::uint32_t> caught_up;
     for (const member& each : message.rows) {
         flat.push_back({each.node, each.incarnation, each.listing, each.object_bytes_max,
                         each.frame_bytes_max, each.entries_max, each.key_bytes_max,
@@ -114,6 +115,10 @@ frame encode(const members& message, const limits& bounds) {
             standings.resize(message.rows.size());
             standings[flat.size() - 1] = each.standing;
         }
+        if (each.caught_up != 0) {
+            caught_up.resize(message.rows.size());
+            caught_up[flat.size() - 1] = each.caught_up;
+        }
         types.add(each.types);
         skipped.add(each.skipped);
         require_types("members.marks", each.marks, bounds);
@@ -129,10 +134,10 @@ frame encode(const members& message, const limits& bounds) {
     message_builder out(members::kind, bounds,
                         (sizeof(flat_member) + 8) * flat.size() +
                             8 * (types.values.size() + skipped.values.size()) +
-                            sizeof(vector_entry) * uncovered.size() + 4 * exclusions.size() +
-                            sizeof(member_zone) * zones.size() + sizeof(member_standing) * standings.size() +
-                            sizeof(flat_ban) * bans.size() + 4 * marks.ends.size() + 8 * marks.values.size() +
-                            formats.size_in_bytes());
+                            sizeof(vector_entry) * uncovered.size() +
+                            4 * (exclusions.size() + caught_up.size()) + sizeof(member_zone) * zones.size() +
+                            sizeof(member_standing) * standings.size() + sizeof(flat_ban) * bans.size() +
+                            4 * marks.ends.size() + 8 * marks.values.size() + formats.size_in_bytes());
     const auto flat_rows = out.rows<wire::Member>(flat);
     const auto flat_type_ends = out.column(types.ends);
     const auto flat_types = out.column(types.values);
@@ -149,10 +154,11 @@ frame encode(const members& message, const limits& bounds) {
     const auto flat_zones = out.rows<wire::MemberZone>(zones);
     const auto flat_bans = out.rows<wire::MemberBan>(bans);
     const auto flat_standings = out.rows<wire::MemberStanding>(standings);
+    const auto flat_caught_up = out.column(caught_up);
     return out.finish(wire::CreateMembers(out.flat(), flat_rows, flat_type_ends, flat_types,
                                           flat_skipped_ends, flat_skipped, flat_uncovered, flat_exclusions,
                                           mark_ends, flat_marks, texts, text_ends, versions, stages,
-                                          flat_zones, flat_bans, flat_standings));
+                                          flat_zones, flat_bans, flat_standings, flat_caught_up));
 }
 
 members members::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -184,6 +190,10 @@ members members::read(std::span<const std::byte> payload, const limits& bounds) 
     if (!standings.empty()) {
         require_rows("members.standings", found.size(), standings.size());
     }
+    const auto caught_up = column("members.caught_up", flat.caught_up());
+    if (!caught_up.empty()) {
+        require_rows("members.caught_up", found.size(), caught_up.size());
+    }
     members message;
     message.formats = read_formats(flat);
     message.rows.reserve(found.size());
@@ -210,6 +220,7 @@ members members::read(std::span<const std::byte> payload, const limits& bounds) 
             made.ban = bans[row].ban;
         }
         made.standing = standings.empty() ? member_standing() : standings[row];
+        made.caught_up = caught_up.empty() ? 0 : caught_up[row];
         made.exclusion = exclusions.empty() ? 0 : exclusions[row];
         require_at_most("members.exclusions", member::exclusion_max, made.exclusion);
     }

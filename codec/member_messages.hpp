@@ -69,6 +69,9 @@ struct member {
     std::vector<std::uint64_t> marks = {};
     /// Outlasts a restart, unlike types and limits, so that shards stay in place.
     member_zone zone = {};
+    /// Only in the list of a placed shard: 1 plus the node's `listing` and `exclusion` in the cluster's list when its copy
+    /// last caught up with the other copies; 0 if it never has. Never decreases.
+    std::uint32_t caught_up = 0;
     /// Used only in the list of a placed shard. Outlasts the node's copy.
     member_standing standing = {};
     /// The incarnation in which the node's data began: its first one after the directory was last empty. 0 if unknown.

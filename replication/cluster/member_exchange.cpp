@@ -190,6 +190,10 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
         // A ban cannot be undone, so one wrong number must not cause it.
         row.ban = 0;
     }
+    if (row.node == members_.self()) {
+        // The claim may be about an earlier copy on this node.
+        row.caught_up = 0;
+    }
     if (row.zone.incarnation > row.incarnation) {
         // The node itself could never correct this claim.
         row.zone = {};

@@ -46,6 +46,7 @@ void join(codec::member& known, const codec::member& row) {
     const std::uint64_t ban = std::max(known.ban, row.ban);
     const codec::member_standing standing{std::max(known.standing.step, row.standing.step),
                                           std::max(known.standing.listing, row.standing.listing)};
+    const std::uint32_t caught_up = std::max(known.caught_up, row.caught_up);
     if (row.incarnation > known.incarnation) {
         known = row;
     } else if (row.incarnation == known.incarnation) {
@@ -66,6 +67,7 @@ void join(codec::member& known, const codec::member& row) {
     known.first_incarnation = first_incarnation;
     known.ban = ban;
     known.standing = standing;
+    known.caught_up = caught_up;
 }
 
 } // namespace
@@ -237,7 +239,7 @@ const member_list::derived_lists& member_list::derived() const {
     if (lists.named.size() >= 3) {
         lists.electorate = lists.named;
     }
-    if (!lists.is_majority_without(lists.excluded)) {
+    if (is_cluster() && !lists.is_majority_without(lists.excluded)) {
         lists.excluded.clear();
     }
     return derived_ = std::move(lists);

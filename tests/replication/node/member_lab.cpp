@@ -59,7 +59,7 @@ net::task<> run_host(net::loop& here, host* own) {
     }
     node self(here, std::move(types), options);
     if (own->factor > 0) {
-        own->placed = &placed.emplace(self, own->factor);
+        own->placed = &placed.emplace(self, own->factor, own->is_cache);
     }
     if (own->own_protocol != nullptr) {
         self.add(*std::exchange(own->own_protocol, nullptr));

@@ -27,7 +27,9 @@ using ids = std::vector<node_id>;
 enum class equipment : std::uint8_t { disk, disk_with_data, memory, no_service };
 
 struct placed_counters {
-    placed_counters(node& host, std::uint32_t factor) : space(host.open_keyspace({"placed", 16, factor})) {}
+    placed_counters(node& host, std::uint32_t factor, bool is_cache)
+        : space(
+              host.open_keyspace({.name = "placed", .shards = 16, .factor = factor, .is_cache = is_cache})) {}
 
     placement::keyspace& space;
     placement::operation<crdt::folding_counter, std::uint32_t> increment =
@@ -52,6 +54,7 @@ struct host {
     delta_options delta = {};
     /// The factor of the keyspace; 0 for a node without one.
     std::uint32_t factor = 0;
+    bool is_cache = false;
     std::size_t memory_max = 0;
     /// See node_options::members and node_options::incarnation.
     ids configured = {};
@@ -115,6 +118,7 @@ struct lab {
         host& added = hosts.emplace_back(host{node_id(hosts.size() + 1), has});
         added.delta = delta;
         added.factor = factor;
+        added.is_cache = is_cache;
         added.memory_max = memory_max;
         added.can_count = can_count;
         added.admits_restrictive_nodes = admits_restrictive_nodes;
@@ -159,6 +163,7 @@ struct lab {
     /// These apply to the nodes that are added from now on.
     delta_options delta;
     std::uint32_t factor = 0;
+    bool is_cache = false;
     std::size_t memory_max = 0;
     bool can_count = true;
     bool admits_restrictive_nodes = false;

@@ -1,0 +1,176 @@
+// A shard whose holders cannot be reached answers with errors. The scenario `shards` tries the same under random faults.
+#include <phoenix/replication/keyspace/detail/quorum_rules.hpp>
+
+#include "../node/removal_lab.hpp"
+#include "../telemetry/scrape.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <string>
+
+namespace phoenix::replication::listed {
+
+BOOST_AUTO_TEST_SUITE(holders_test)
+
+namespace {
+
+constexpr int held_keys = 48;
+
+/// The answers to one read of each key.
+struct held_answers {
+    int found = 0;
+    int missing = 0;
+    int failed = 0;
+    std::string error = {};
+};
+
+net::task<> write_held_key(placed_counters* through, std::string key, int* written) {
+    const consistency_level level = consistency_level::majority.durable();
+    const auto done = co_await through->space.update(through->increment, key, 1, level, 2s);
+    *written += done ? 1 : 0;
+}
+
+net::task<> read_held_key(placed_counters* through, std::string key, consistency_level level,
+                          held_answers* to) {
+    const auto read = co_await through->space.read<crdt::folding_counter>(key, level, 2s);
+    ++(!read ? to->failed : read.value.value() != 0 ? to->found : to->missing);
+    to->error = read ? to->error : read.reason;
+}
+
+struct holders_lab : removal_lab {
+    holders_lab(std::size_t nodes, std::uint32_t copies, bool uses_raft, bool caches = false) {
+        factor = copies;
+        is_cache = caches;
+        start(nodes, uses_raft);
+    }
+
+    /// Returns the number of confirmed writes.
+    int write_all() {
+        int written = 0;
+        for (int key = 0; key < held_keys; ++key) {
+            hosts[0].machine->here().spawn(write_held_key(hosts[0].placed, std::to_string(key), &written));
+        }
+        all.run_for(3s);
+        return written;
+    }
+
+    held_answers read_all(std::size_t at, consistency_level level) {
+        held_answers answers;
+        const host& asked = (*this)[at];
+        for (int key = 0; key < held_keys; ++key) {
+            asked.machine->here().spawn(read_held_key(asked.placed, std::to_string(key), level, &answers));
+        }
+        all.run_for(3s);
+        return answers;
+    }
+
+    [[nodiscard]] placement::space_status status(std::size_t at) {
+        return (*this)[at].placed->space.status();
+    }
+};
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(an_emptied_copy_stays_closed_while_the_other_one_is_down) {
+    for (const bool uses_raft : {true, false}) {
+        BOOST_TEST_INFO_SCOPE("uses_raft " << uses_raft);
+        holders_lab here(5, 2, uses_raft);
+        BOOST_TEST_REQUIRE(here.write_all() == held_keys);
+        here.switch_off({4, 5});
+        here.start_empty(here[4]);
+
+        const held_answers during = here.read_all(1, consistency_level::local);
+        BOOST_TEST(during.missing == 0);
+        BOOST_TEST(during.failed > 0);
+        BOOST_TEST(during.error.find("its data may be on node 5") != std::string::npos, during.error);
+        BOOST_TEST(here[4].has_logged("shard_closed"));
+        BOOST_TEST(here.status(4).awaited_holders == ids{5});
+        const auto metrics = testing::scrape(*here[1].self);
+        BOOST_TEST(metrics.value("phoenix_placement_unavailable_shards") > 0);
+        BOOST_TEST(metrics.value("phoenix_placement_degraded_shards") >
+                   metrics.value("phoenix_placement_unavailable_shards"));
+
+        here.restart(here[5]);
+        here.all.run_for(10s);
+        BOOST_TEST(here.read_all(4, consistency_level::majority).found == held_keys);
+        BOOST_TEST(here.status(1).is_settled());
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_cache_prefers_misses_and_counts_them) {
+    holders_lab here(5, 2, true, true);
+    BOOST_TEST_REQUIRE(here.write_all() == held_keys);
+    here.switch_off({4, 5});
+    here.start_empty(here[4]);
+    const held_answers during = here.read_all(1, consistency_level::local);
+    BOOST_TEST(during.failed == 0);
+    BOOST_TEST(during.missing > 0);
+    BOOST_TEST(here.status(4).counters.opened_without_evidence > 0U);
+    BOOST_TEST(here.status(4).loading == 0U);
+    BOOST_TEST(here[4].has_logged("shard_opened_without_evidence"));
+}
+
+BOOST_AUTO_TEST_CASE(removed_nodes_stay_holders_until_their_loss_is_accepted) {
+    for (const bool uses_raft : {true, false}) {
+        BOOST_TEST_INFO_SCOPE("uses_raft " << uses_raft);
+        holders_lab here(5, 2, uses_raft);
+        BOOST_TEST_REQUIRE(here.write_all() == held_keys);
+        here.switch_off({4, 5});
+        for (const node_id gone : {4, 5}) {
+            BOOST_TEST_REQUIRE(here.remove(1, gone, departure::for_now).is_ok());
+        }
+        here.all.run_for(10s);
+        // The shards that had one of their two copies on these nodes have recovered.
+        const held_answers during = here.read_all(1, consistency_level::majority);
+        BOOST_TEST(during.missing == 0);
+        BOOST_TEST(during.failed > 0);
+        BOOST_TEST(here.status(1).degraded == here.status(1).unavailable);
+
+        for (const node_id gone : {4, 5}) {
+            BOOST_TEST_REQUIRE(here.remove(1, gone, departure::with_loss).is_ok());
+        }
+        here.all.run_for(10s);
+        const held_answers after = here.read_all(1, consistency_level::majority);
+        BOOST_TEST(after.missing == during.failed);
+        BOOST_TEST(after.found == during.found);
+        BOOST_TEST(here.write_all() == held_keys);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(with_raft_an_empty_copy_waits_only_for_the_holders_of_its_shard) {
+    holders_lab here(5, 1, true);
+    here.switch_off({4, 5});
+    here.start_empty(here[4]);
+    BOOST_TEST(here.status(4).holding > 0U);
+    BOOST_TEST(here.status(4).loading == 0U);
+    for (std::uint32_t shard = 0; shard < 16; ++shard) {
+        const placement::shard_status status = here[1].placed->space.status(shard);
+        BOOST_TEST(status.holders == status.replicas);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_single_node_reads_at_a_majority_but_cannot_write_at_one) {
+    holders_lab here(1, 3, false);
+    BOOST_TEST(here.write_all() == 0);
+    BOOST_TEST(here.read_all(1, consistency_level::majority).found == held_keys);
+}
+
+BOOST_AUTO_TEST_CASE(half_of_the_copies_replace_the_others_only_with_a_current_record) {
+    using namespace placement::detail;
+    const witness newcomer{.node = 3, .heard = answer::closed, .is_holder = true};
+    const witness survivor{1, standing::confirming, answer::open, true};
+    const witness absent{2, standing::confirming, answer::none, true};
+    witness removed = absent;
+    removed.is_removed = true;
+    witness returned = survivor;
+    returned.was_removed = true;
+    BOOST_TEST(!is_quorum(std::vector{survivor, removed, newcomer}, 2));
+    BOOST_TEST(is_census(std::vector{survivor, removed, newcomer}, 2));
+    BOOST_TEST(!is_census(std::vector{survivor, absent, newcomer}, 2));
+    BOOST_TEST(!is_census(std::vector{returned, removed, newcomer}, 2));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::listed
