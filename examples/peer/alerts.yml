@@ -54,6 +54,11 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} waits for {{ $value }} shards that do not arrive"
+      - alert: PhoenixShardsUnavailable
+        expr: phoenix_placement_unavailable_shards > 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} reaches no copy of {{ $value }} shards"
       - alert: PhoenixPeerFenced
         expr: phoenix_node_fenced == 1
         annotations:

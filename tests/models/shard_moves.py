@@ -32,8 +32,8 @@ Limits of the rules:
   applies only while a node is removed for now.
 
 Simplifications, beyond those of the base model: a transfer is copied in one step and joined in another, and a disk is
-written in one step. Lost disks, backups, expiry, exclusions, quorums and retired incarnations are not modelled. Neither
-are stand-ins: here, a former replica stops serving at once.
+written in one step. Backups, expiry, exclusions and retired incarnations are not modelled. Lost disks and quorums are
+in holders.py; here, a former replica stops serving at once.
 """
 import collections
 import copy

@@ -55,6 +55,8 @@ def main(*_):
              case("all die", [DIES] * 3, 10, {"PhoenixPeerDown": 3, "PhoenixAllPeersGone": 1}),
              case("all vanish", [VANISHES] * 3, 10, {"PhoenixAllPeersGone": 1}),
              case("shards arrive", [RUNS] * 3, 20, {}, loading("0+100x30")),
+             case("shards have no copy", [RUNS] * 3, 20, {"PhoenixShardsUnavailable": 1},
+                  [("phoenix_placement_unavailable_shards", 'space="keys"', "2x30")]),
              case("shards stop arriving", [RUNS] * 3, 20, {"PhoenixShardsStuck": 1}, loading("0+100x5 500x25")),
              case("fenced", [RUNS] * 3, 10, {"PhoenixPeerFenced": 1}, [("phoenix_node_fenced", "", "0x4 1x25")])]
     with tempfile.TemporaryDirectory() as folder:
