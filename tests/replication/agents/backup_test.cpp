@@ -205,7 +205,7 @@ net::task<> restore_and_count(node* target, restore_options options, int* finish
 }
 
 BOOST_AUTO_TEST_CASE(two_restores_at_once_double_no_counter_and_no_log) {
-    // With fast links or consensus fields, one restore would stay ahead of the other even without the lock.
+    // Slow links and a single kind of field keep the restores in step, so that they would collide without the lock.
     net::sim::plan network;
     network.latency = 10ms;
     order_lab lab(network);
@@ -215,14 +215,17 @@ BOOST_AUTO_TEST_CASE(two_restores_at_once_double_no_counter_and_no_log) {
     for (int number = 0; number < order_count; ++number) {
         lab.apply(2, lab.open<order>(2, std::to_string(number)).remove());
     }
-    for (int round = 0; round < 2; ++round) {
-        int finished = 0;
-        for (node_id id = 1; id <= 2; ++id) {
-            lab.machine(id).here().spawn(
-                restore_and_count(&lab.node(id), {.prefix = "worker.hi", .overwrite = round > 0}, &finished));
+    for (const bool overwrite : {false, true}) {
+        for (const char* const prefix : {"worker.history", "worker.hits", ""}) {
+            lab.settle();
+            int finished = 0;
+            for (node_id id = 1; id <= 2; ++id) {
+                lab.machine(id).here().spawn(
+                    restore_and_count(&lab.node(id), {prefix, overwrite}, &finished));
+            }
+            lab.run_until([&] { return finished == 2; });
         }
-        lab.run_until([&] { return finished == 2; });
-        lab.restore();
+        lab.settle();
         lab.expect_filled();
     }
 }
