@@ -187,18 +187,19 @@ private:
         }
     }
 
-    /// Removes the buggy member, and the nodes that it has made up.
+    /// Removes the buggy member, and the nodes that it has made up. Its lies can keep the others from proving that they
+    /// have all shards, so the operator accepts a loss. The ledger shows that there is none.
     net::task<> remove_others(replication::node* node) {
         const replication::write_mark unreachable{node->self(), ~std::uint64_t{0}};
         const auto members = node->acknowledged(unreachable, replication::consistency_level::all);
         for (const node_id id : members.value.missing) {
             if (!ledger_.sound.contains(id) && is_agreed_) {
                 const auto outcome =
-                    co_await node->members()->remove(id, replication::departure::for_good, 1s);
+                    co_await node->members()->remove(id, replication::departure::with_loss, 1s);
                 world_.note("removing node " + std::to_string(id) + ": " + outcome.reason);
             } else if (!ledger_.sound.contains(id)) {
                 // The nodes that were made up may be a majority.
-                const auto outcome = co_await node->remove_member(id, replication::departure::for_good, 1s,
+                const auto outcome = co_await node->remove_member(id, replication::departure::with_loss, 1s,
                                                                   replication::removal_mode::forced);
                 world_.note("forgetting node " + std::to_string(id) + ": " + outcome.reason);
             }
