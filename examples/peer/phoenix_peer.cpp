@@ -290,7 +290,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     prefix_change prefixes(options.consensus_prefixes, options.placed, options.data);
     std::optional<placed_keys> placed;
     if (const std::optional<placed_layout> layout = prefixes.layout()) {
-        placed.emplace(here, node, *layout);
+        placed.emplace(here, node, *layout, options.placed.is_cache);
     }
     node_cluster around(here, node, consensus, placed ? &*placed : nullptr, prefixes);
     const node_clock clock(here, node);

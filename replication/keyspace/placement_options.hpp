@@ -11,7 +11,7 @@
 
 namespace phoenix::replication::placement {
 
-/// All fields must be equal on all nodes. To change `shards` or `factor`, add a keyspace with a new name.
+/// All fields but `is_cache` must be equal on all nodes. To change `shards` or `factor`, add a keyspace with a new name.
 struct space_options {
     /// 1 to 200 bytes.
     std::string name = {};

@@ -264,8 +264,8 @@ private:
         if (index < depots) {
             added = co_await own.placed->space.update(own.placed->add, name, number, level, 2s);
         } else {
-            const auto agent = own.peer->open_agent<courier>(name);
-            added = co_await agent->parcels.update(add, level, 2s);
+            auto agent = own.peer->open_agent<courier>(name);
+            added = co_await agent.parcels.update(add, level, 2s);
         }
         if (added) {
             confirmed_[index].insert(number);
@@ -281,8 +281,8 @@ private:
         if (index < depots) {
             found = co_await own.placed->space.read<number_set>(name, level, 2s);
         } else {
-            const auto agent = own.peer->open_agent<courier>(name);
-            found = co_await agent->parcels.read(level, 2s);
+            auto agent = own.peer->open_agent<courier>(name);
+            found = co_await agent.parcels.read(level, 2s);
         }
         if (found &&
             !std::ranges::all_of(due, [&](std::uint64_t each) { return found.value.contains(each); })) {

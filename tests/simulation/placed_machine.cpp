@@ -27,7 +27,8 @@ namespace {
         const std::string failure =
             co_await replication::failure_of(ensure_directory(self->options.directory));
         is_ready = failure.empty();
-        co_await net::sleep_for(std::chrono::milliseconds(is_ready ? 0 : 100));
+        const std::chrono::milliseconds pause(is_ready ? 0 : 100);
+        co_await net::sleep_for(pause);
     }
     replication::node peer(on->here(), self->types, self->options);
     self->placed.emplace(peer, self->layout);

@@ -204,7 +204,7 @@ void add_placement_flags(CLI::App& app, peer_options& made) {
         ->needs(prefix)
         ->capture_default_str();
     app.add_flag(
-           "--placed-cache", made.placed.layout.is_cache,
+           "--placed-cache", made.placed.is_cache,
            "Placed keys are a cache: a shard whose copies cannot be reached starts empty, instead of failing")
         ->needs(prefix);
     app.add_option("--zone", made.zone,

@@ -27,6 +27,8 @@ struct placed_settings {
     /// The prefixes of consensus keys take precedence over these.
     key_prefixes prefixes = {};
     placed_layout layout = {};
+    /// See placement::space_options. Peers may differ in this, so that it can be changed one peer at a time.
+    bool is_cache = false;
 
     [[nodiscard]] bool is_enabled() const noexcept { return !prefixes.empty(); }
 

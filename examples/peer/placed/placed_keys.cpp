@@ -52,8 +52,9 @@ private:
 
 } // namespace
 
-placed_keys::placed_keys(net::loop& here, replication::node& node, placed_layout layout)
-    : space_(node.open_keyspace({.name = "keys", .shards = layout.shards, .factor = layout.factor})),
+placed_keys::placed_keys(net::loop& here, replication::node& node, placed_layout layout, bool is_cache)
+    : space_(node.open_keyspace(
+          {.name = "keys", .shards = layout.shards, .factor = layout.factor, .is_cache = is_cache})),
       operation_(space_.define_raw(
           "resp.request", [this](const placement::operation_call& input) { return carry_out(input); })) {
     space_.set_companions(

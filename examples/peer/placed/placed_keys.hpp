@@ -25,7 +25,7 @@ namespace placement = replication::placement;
 class placed_keys {
 public:
     /// Opens the keyspace. This object must be alive while the node runs, and `here` must outlive the node.
-    placed_keys(net::loop& here, replication::node& node, placed_layout layout);
+    placed_keys(net::loop& here, replication::node& node, placed_layout layout, bool is_cache);
 
     placed_keys(const placed_keys&) = delete;
     placed_keys& operator=(const placed_keys&) = delete;

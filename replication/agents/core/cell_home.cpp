@@ -218,8 +218,11 @@ net::task<result<placement::operation_reply>> cell_home::call(std::uint64_t oper
             errc::level_not_met,
             fmt::format("level not met: the field's replication factor is only {}", factor));
     }
+    // A small cluster may once have been larger, so only the shard knows which copies a majority read must hear.
+    const bool is_majority_read =
+        kind == operation_kind::query && wanted.which() == consistency_level::kind::majority;
     if (const std::size_t copies = context_->at_most_members(factor);
-        wanted.depends_on_members() && copies < factor) {
+        wanted.depends_on_members() && copies < factor && !is_majority_read) {
         const consistency_level counted = consistency_level::nodes(
             wanted.which() == consistency_level::kind::all ? copies : copies / 2 + 1);
         wanted = wanted.is_durable() ? counted.durable() : counted;
