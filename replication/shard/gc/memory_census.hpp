@@ -107,7 +107,7 @@ public:
     /// The same, for all shards of the node that count pinned data. They share one bound.
     [[nodiscard]] std::size_t pinned_bytes_of_node() const noexcept;
 
-    /// The sum of unsent_changes::bytes() over the placed shards of the node.
+    /// The size of the changes that the placed shards of the node keep for other copies: logged batches and unsent ones.
     [[nodiscard]] std::size_t unsent_bytes_of_node() const noexcept;
 
     /// True if this is the census of a node that has copies of placed shards.
