@@ -702,6 +702,9 @@ BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
 
 BOOST_AUTO_TEST_CASE(a_node_that_opened_alone_loads_again_and_hands_over_its_writes) {
     placement_lab here(4, 3);
+    for (const node_id id : {1, 2, 3, 4}) {
+        here.peer(id).options.life.loading.is_lenient = true;
+    }
     here.world().isolate(here.machine(1));
     here.world().run_for(15s);
     for (const std::string& key : placement_lab::keys()) {
