@@ -82,7 +82,7 @@ public:
           size_(random_.between(4, 7)), layout_{.name = "placed",
                                                 .shards = draw_shards(),
                                                 .factor = static_cast<std::uint32_t>(random_.between(1, 3))},
-          losses_left_(random_.below(4)), has_short_logs_(random_.below(3) == 0),
+          losses_left_(random_.below(4)), has_short_logs_(random_.below(2) == 0 && list_ != list_kind::raft),
           has_zones_(random_.below(3) == 0), has_memory_limit_(random_.below(4) == 0),
           ledger_(options.seed, layout_.factor), world_(options.make_world(draw_plan(options.seed))) {
         while (machines_.size() < shards_founders) {
@@ -104,8 +104,10 @@ public:
         }
         is_healing_ = true;
         converge();
-        black_out();
-        converge();
+        if (ledger_.failure().empty()) {
+            black_out();
+            converge();
+        }
         std::ranges::for_each(machines_, [this](const shard_machine& each) { count_events(each); });
         net::sim::outcome found = net::sim::conclude(world_, ledger_.failure());
         found.about = fmt::format("{} nodes in a {} list, {} shards with factor {}", machines_.size(),
@@ -350,11 +352,14 @@ private:
     [[nodiscard]] bool can_lose_disk(const shard_machine& own) const {
         return losses_left_ > 0 && own.options.id > (list_ == list_kind::raft ? shards_founders : 1) &&
                own.running != nullptr &&
-               (list_ != list_kind::raft || own.running->members()->status().number != 0);
+               (list_ != list_kind::raft || own.running->members()->status().is_member);
     }
 
     void pass(net::nanoseconds time) {
         world_.run_for(time);
+        has_opened_ = has_opened_ || std::ranges::all_of(machines_, [](const shard_machine& each) {
+                          return each.running != nullptr && !each.running->is_loading();
+                      });
         for (const shard_machine& each : machines_) {
             if (each.running != nullptr && each.is_wanted()) {
                 ledger_.judge_copies(each.placed->space, each.emptied_at);
@@ -365,7 +370,7 @@ private:
     void disturb() {
         shard_machine& chosen = machines_[random_.below(machines_.size())];
         const bool is_member = chosen.stage == machine_stage::member;
-        const bool can_go = is_member && count(machine_stage::member) > 2;
+        const bool can_go = is_member && count(machine_stage::member) > 2 && has_opened_;
         const std::size_t gone = count(machine_stage::away) + count(machine_stage::lost);
         const std::uint64_t event = random_.below(16);
         if (chosen.stage == machine_stage::left) {
@@ -577,9 +582,12 @@ private:
     const std::size_t size_;
     const placement::space_options layout_;
     std::uint64_t losses_left_;
+    /// Raft needs frames of the usual size.
     const bool has_short_logs_;
     const bool has_zones_;
     const bool has_memory_limit_;
+    /// True once all nodes have been open together. Before that, each waits for all its peers, so none may go for good.
+    bool has_opened_ = false;
     /// True once nodes no longer go away.
     bool is_healing_ = false;
     shards_ledger ledger_;

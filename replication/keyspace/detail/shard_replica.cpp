@@ -461,7 +461,9 @@ void shard_replica::update_members(net::monotonic_time now) {
             continue;
         }
         const std::optional<departure> kind = find_departure(row);
-        if (!kind || (kind == departure::for_now && !copy_->members().is_listed(node))) {
+        // A copy that has itself been away may be stale. If it collected without a node that can return, both would be.
+        if (!kind || (kind == departure::for_now &&
+                      (!copy_->members().is_listed(node) || !copy_->data().absences().has_caught_up()))) {
             continue;
         }
         is_removal_due_ = !may_remove;

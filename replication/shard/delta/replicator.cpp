@@ -435,7 +435,7 @@ bool replicator::is_under_way(const batch_vector& batches) const {
         // The batch was never made, because all of its changes were too large for a member.
         return false;
     }
-    return links_.empty() || std::ranges::any_of(links_, [&](const auto& each) {
+    return (links_.empty() && !marks_.is_only_copy()) || std::ranges::any_of(links_, [&](const auto& each) {
                return !each.second.sender.is_peer_behind() && !batches.leq(each.second.peer.has);
            });
 }

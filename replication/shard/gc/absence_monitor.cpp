@@ -221,17 +221,31 @@ bool absence_monitor::confirm_exclusions() {
 
 // --- Placed shards.
 
-std::uint32_t absence_monitor::required_catch_up() const {
-    const member_list& cluster = context_.delta.acks().members().cluster();
-    const auto own = cluster.rows().find(cluster.self());
-    const std::uint64_t absences =
-        own != cluster.rows().end() ? own->second.listing + own->second.exclusion : 0;
-    return static_cast<std::uint32_t>(absences + 1);
+std::uint32_t absence_monitor::required_catch_up(node_id node) const {
+    const auto& rows = context_.delta.acks().members().cluster().rows();
+    const auto row = rows.find(node);
+    return static_cast<std::uint32_t>(1 +
+                                      (row != rows.end() ? row->second.listing + row->second.exclusion : 0));
 }
 
 bool absence_monitor::has_caught_up() const {
     const member_list& members = context_.delta.acks().members();
-    return members.rows().at(members.self()).caught_up >= required_catch_up();
+    return members.rows().at(members.self()).caught_up >= required_catch_up(members.self());
+}
+
+bool absence_monitor::has_heard_of_all_removals(std::uint64_t request) const {
+    const ack_exchange& acks = context_.delta.acks();
+    const auto& rows = acks.members().rows();
+    const auto passes_on = [&](const auto& each) {
+        const node_id node = each.second.peer.node;
+        return each.second.phase == codec::node_phase::open && context_.barrier.answer_of(node) >= request &&
+               rows.at(node).caught_up >= required_catch_up(node);
+    };
+    // A new copy inherits the standing of an open one. Otherwise, a shard that has moved beside a dead member could never
+    // go on without it. A majority of the cluster would know if that copy had been excluded.
+    return context_.barrier.has_passed(request) ||
+           (rows.at(acks.members().self()).caught_up == 0 && cluster_->has_majority() &&
+            std::ranges::any_of(acks.links(), passes_on));
 }
 
 void absence_monitor::catch_up() {
@@ -240,18 +254,18 @@ void absence_monitor::catch_up() {
         return;
     }
     const member_list& members = context_.delta.acks().members();
-    const std::uint32_t required = required_catch_up();
-    const bool has_passed = evidence_.subject == required && context_.barrier.has_passed(evidence_.request);
+    const std::uint32_t required = required_catch_up(members.self());
+    const bool has_passed = evidence_.subject == required && has_heard_of_all_removals(evidence_.request);
     // A new copy that has only its own writes cannot have data that another copy has removed.
     const auto is_own = [this](const auto& each) {
         return each.replica == context_.objects.self();
     };
-    const bool is_first = members.rows().at(members.self()).caught_up == 0 &&
-                          std::ranges::all_of(context_.delta.joined(), is_own);
-    if (is_first || (has_passed && evidence_.is_second)) {
+    const bool is_new = members.rows().at(members.self()).caught_up == 0;
+    if ((is_new && std::ranges::all_of(context_.delta.joined(), is_own)) ||
+        (has_passed && evidence_.is_second)) {
         evidence_ = {};
         context_.members.merge({.node = members.self(), .caught_up = required});
-    } else if (has_passed || (evidence_.subject != required && absent_.empty())) {
+    } else if (has_passed || (evidence_.subject != required && (is_new || absent_.empty()))) {
         // The second barrier puts the data that the first has brought on this node's disk.
         evidence_ = {required, context_.barrier.ask(), has_passed};
     }

@@ -55,6 +55,9 @@ public:
     /// a linked node, so above the bound, the shard goes on without these by itself.
     void set_nodes_without_data(std::vector<node_id> nodes) noexcept { without_data_ = std::move(nodes); }
 
+    /// True if this copy of a placed shard may go on without other copies (rule 2).
+    [[nodiscard]] bool has_caught_up() const;
+
     /// Makes the next serve() look for absent members.
     void recheck() noexcept { check_due_ = {}; }
 
@@ -103,9 +106,10 @@ private:
 
     // --- Only for a placed shard.
 
-    /// Returns the value of codec::member::caught_up that allows this copy to exclude members.
-    [[nodiscard]] std::uint32_t required_catch_up() const;
-    [[nodiscard]] bool has_caught_up() const;
+    /// Returns the value of codec::member::caught_up that allows a node's copy to exclude members.
+    [[nodiscard]] std::uint32_t required_catch_up(node_id node) const;
+    /// True if the answers to a barrier have brought all removals that any copy may have collected.
+    [[nodiscard]] bool has_heard_of_all_removals(std::uint64_t request) const;
     void catch_up();
     /// Excludes the absent members that this copy may go on without. Returns true if the others may follow soon.
     [[nodiscard]] bool follow_cluster(bool is_needed);

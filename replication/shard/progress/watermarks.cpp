@@ -187,8 +187,14 @@ watermarks::writers_to_hand_over(std::optional<link_id> link) const {
     return std::nullopt;
 }
 
+bool watermarks::is_only_copy() const {
+    const member_list& members = acks_.members();
+    return !members.is_cluster() && acks_.has_opened() && members.find_absent() == 0 &&
+           acks_.other_members().empty();
+}
+
 bool watermarks::probe_staleness() {
-    bool is_known = !acks_.links().empty();
+    bool is_known = !acks_.links().empty() || is_only_copy();
     for (const auto& [id, peer] : acks_.links()) {
         // A peer sends its watermarks before it answers an ack. Each of them consists of batches that the peer has.
         const bool is_caught_up = peer.has_acked && !peer.has_more && peer.has.leq(acks_.joined());

@@ -71,8 +71,11 @@ public:
     [[nodiscard]] std::optional<std::vector<crdt::replica_id>>
     writers_to_hand_over(std::optional<link_id> link = {}) const;
 
-    /// Returns true if this node has peers, and knows for each of them whether it is stale. Otherwise, asks the peers
-    /// in the next acks. Their answers cause a tick.
+    /// True for an open copy of a placed shard that has no other members, and expects none to return.
+    [[nodiscard]] bool is_only_copy() const;
+
+    /// Returns true if this node has peers, and knows for each of them whether it is stale; or if it has the only copy.
+    /// Otherwise, asks the peers in the next acks. Their answers cause a tick.
     [[nodiscard]] bool probe_staleness();
 
     /// Returns the peer from which this node must reload, or null. That peer is in the phase `open`. No reload is
