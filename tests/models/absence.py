@@ -135,8 +135,10 @@ class ShardWorld(World):
             copy.joined = set(joined)
         return all(each in linked or self.copies[index].exclusions[each] % 2 for each in self.copies)
 
-    def catch_up(self, index):
-        if self.pass_barrier(index):
+    def catch_up(self, index):  # with all copies, or with one that has caught up
+        has_passed, known = self.pass_barrier(index), self.nodes[index].exclusions
+        is_informed = 2 * len(self.side_of(index)) > len(ALL)
+        if has_passed or (is_informed and any(self.caught_up[each] == known[each] for each in self.linked_copies(index))):
             self.caught_up[index] = self.nodes[index].exclusions[index]
 
     def follow(self, index):

@@ -241,11 +241,10 @@ bool absence_monitor::has_heard_of_all_removals(std::uint64_t request) const {
         return each.second.phase == codec::node_phase::open && context_.barrier.answer_of(node) >= request &&
                rows.at(node).caught_up >= required_catch_up(node);
     };
-    // A new copy inherits the standing of an open one. Otherwise, a shard that has moved beside a dead member could never
-    // go on without it. A majority of the cluster would know if that copy had been excluded.
+    // One copy that has caught up is enough, or a shard that moves beside a dead member could never go on without it. A
+    // majority of the cluster would know if that copy had been excluded.
     return context_.barrier.has_passed(request) ||
-           (rows.at(acks.members().self()).caught_up == 0 && cluster_->has_majority() &&
-            std::ranges::any_of(acks.links(), passes_on));
+           (cluster_->has_majority() && std::ranges::any_of(acks.links(), passes_on));
 }
 
 void absence_monitor::catch_up() {
@@ -265,7 +264,7 @@ void absence_monitor::catch_up() {
         (has_passed && evidence_.is_second)) {
         evidence_ = {};
         context_.members.merge({.node = members.self(), .caught_up = required});
-    } else if (has_passed || (evidence_.subject != required && (is_new || absent_.empty()))) {
+    } else if (has_passed || evidence_.subject != required) {
         // The second barrier puts the data that the first has brought on this node's disk.
         evidence_ = {required, context_.barrier.ask(), has_passed};
     }
