@@ -26,7 +26,7 @@ constexpr std::size_t publication_window = 256UL * 1024;
 constexpr net::nanoseconds sending_pause = std::chrono::microseconds(100);
 constexpr net::nanoseconds blocked_pause = std::chrono::milliseconds(2);
 /// An inbox is forgotten once it has accepted nothing for this long. So a made-up number cannot mute an origin for good.
-constexpr net::nanoseconds inbox_lifetime = std::chrono::minutes(5);
+constexpr net::nanoseconds inbox_lifetime = std::chrono::minutes(1);
 
 static_assert(pubsub::payload_bytes_max + 2 * pubsub::name_bytes_max <= codec::publication::packet_bytes_max);
 

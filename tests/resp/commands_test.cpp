@@ -386,7 +386,7 @@ BOOST_AUTO_TEST_CASE(phoenix_link_accepts_only_ids_of_known_peers) {
     BOOST_TEST(run({"PHOENIX.LINK", "UP", "0"}) == "-ERR the id of a peer is at least 1\r\n");
     run({"HELLO", "3"});
     const std::string status = run({"PHOENIX.STATUS"});
-    BOOST_TEST(status.starts_with("%37\r\n$2\r\nid\r\n:1\r\n"));
+    BOOST_TEST(status.starts_with("%38\r\n$2\r\nid\r\n:1\r\n"));
     BOOST_TEST(status.find("$12\r\nhidden_slots\r\n:0\r\n") != std::string::npos);
 }
 

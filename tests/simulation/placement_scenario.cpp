@@ -112,7 +112,6 @@ private:
             made.options.placement.log_bytes_max = 0;
         }
         if (keeps_members_) {
-            made.options.placement.load_timeout = 1h;
             made.options.life.loading.links_max = made.options.life.loading.links_max_beside_open = 1h;
         }
         made.on_start = [this, &made](net::scope& children) {
@@ -275,7 +274,7 @@ private:
         if (each.running != nullptr && each.running->is_fenced()) {
             world_.kill(*each.node); // it started with a clock that was behind
         } else if (each.running != nullptr && leaver_ != nullptr) {
-            forgetters_[each.options.id].request(leaver_->options.id);
+            forgetters_[each.options.id].request(leaver_->options.id, replication::departure::with_loss);
         }
         world_.start(*each.node);
     }

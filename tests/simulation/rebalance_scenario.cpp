@@ -1,12 +1,14 @@
 // Five nodes hold a key space with factor 3, and a sixth joins while all five write. A single seed prints the figures.
 //
-// The *bytes that had to move* are the keys and encoded states of the objects that existed when the node started, in
-// the shards that it holds afterwards. The *traffic* is every byte on every connection from that start until shortly
+// The *bytes that had to move* are the keys and encoded states of the objects that existed when the node started,
+// once for each new replica of their shard. To keep the loads even, a few shards also move between the five.
+// The *traffic* is every byte on every connection from that start until shortly
 // after all nodes have settled, minus the bytes of a control run: the same seed, load and time, but no new node. So
 // handshakes, announcements, frame headers, duplicates and the additional forwarding of the load all count as traffic.
 // Links are not compressed.
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/keyspace/rendezvous.hpp>
 
 #include "placed_machine.hpp"
 #include "scenarios.hpp"
@@ -74,12 +76,27 @@ public:
         return false;
     }
 
-    /// Returns the size of those of the first `count` acknowledged objects that the last node has.
-    [[nodiscard]] std::size_t bytes_at_last_node(std::size_t count) const {
+    /// Returns the replicas of each shard.
+    [[nodiscard]] placement::shard_map replicas() const {
+        const placed_machine& first = machines_.front();
+        placement::shard_map map;
+        while (map.size() < first.layout.shards) {
+            map.push_back(first.placed->space.status(static_cast<std::uint32_t>(map.size())).replicas);
+        }
+        return map;
+    }
+
+    /// Returns the size of the first `count` acknowledged objects on the nodes that were no replicas `before`.
+    [[nodiscard]] std::size_t bytes_at_new_replicas(std::size_t count, const placement::shard_map& before) const {
         std::size_t bytes = 0;
-        for (const std::string& key : std::span(acknowledged_).first(count)) {
-            const auto* const found = machines_.back().placed->space.find_here<placed_text>(key);
-            bytes += found != nullptr ? key.size() + crdt::encode(*found).size() : 0;
+        for (const placed_machine& each : machines_) {
+            const placement::keyspace& space = each.placed->space;
+            for (const std::string& key : std::span(acknowledged_).first(count)) {
+                const auto* const found = space.find_here<placed_text>(key);
+                if (found != nullptr && !std::ranges::binary_search(before[space.shard_of(key)], each.options.id)) {
+                    bytes += key.size() + crdt::encode(*found).size();
+                }
+            }
         }
         return bytes;
     }
@@ -166,6 +183,7 @@ net::sim::outcome run_rebalance(const net::sim::run_options& options) {
     const net::nanoseconds began = world.elapsed();
     const std::uint64_t bytes_before = world.counted().bytes;
     const std::size_t existing = cluster.acknowledged();
+    const placement::shard_map before = cluster.replicas();
     cluster.add_machine();
     const bool has_settled = cluster.settle();
     const net::nanoseconds took = world.elapsed() - began;
@@ -174,7 +192,7 @@ net::sim::outcome run_rebalance(const net::sim::run_options& options) {
     const std::size_t written = cluster.acknowledged() - existing;
     const std::uint64_t control = measure_control_run(options, world.elapsed() - began);
     const std::size_t misplaced = cluster.count_misplaced();
-    const std::size_t moved = cluster.bytes_at_last_node(existing);
+    const std::size_t moved = cluster.bytes_at_new_replicas(existing, before);
     const double ratio =
         (static_cast<double>(total) - static_cast<double>(control)) / static_cast<double>(moved);
 

@@ -243,7 +243,9 @@ BOOST_AUTO_TEST_CASE(memory) {
 }
 
 BOOST_AUTO_TEST_CASE(disk) {
+    // Node 1 would pass its writes on to a replica that it takes for healthy.
     world.isolate(machine(1));
+    world.run_for(10s);
     world.stall_disk(machine(1), 2s);
     BOOST_TEST(
         says(text_of(1, on(1).on_disk.set("early", 1s)), {"unconfirmed", "worker.on_disk/7", "1 disk"}));

@@ -148,9 +148,12 @@ BOOST_FIXTURE_TEST_CASE(retirement_waits_for_an_absent_node_that_has_a_further_b
     invite(1, "late");
     all.run_for(1s);
     all.isolate(at(3).machine());
+    // The batch waits in this connection.
+    BOOST_TEST_REQUIRE(all.reset_connection(at(1).machine(), at(2).machine()));
     begin_restart(1);
     all.heal(at(1).machine(), at(2).machine());
     all.run_for(10s);
+    BOOST_TEST_REQUIRE(guests(2) == 0U);
     live(5);
     BOOST_TEST(entries(2) == 5U);
     BOOST_TEST(at(2).forget(3).is_ok());

@@ -280,7 +280,8 @@ BOOST_AUTO_TEST_CASE(a_zone_outlasts_the_absence_of_its_node_and_changes_with_it
     here.world().kill(here.machine(1));
     restart(3);
     here.world().run_for(15s);
-    BOOST_TEST(here[3].space.status().holding == 8U);
+    // The copies whose only other replica is the absent node stay closed.
+    BOOST_TEST(here[3].space.status().holding + here[3].space.status().loading == 8U);
 }
 
 BOOST_AUTO_TEST_CASE(a_newcomer_disturbs_no_replica_of_another_zone) {
@@ -573,7 +574,7 @@ BOOST_AUTO_TEST_CASE(a_shard_keeps_its_majority_while_most_of_its_replicas_move)
     }
 }
 
-BOOST_AUTO_TEST_CASE(former_replicas_form_no_majority_for_a_loading_copy) {
+BOOST_AUTO_TEST_CASE(a_former_replica_belongs_to_the_quorum_of_a_loading_copy_until_it_is_retired) {
     placement_lab here(4, 3);
     here.settle();
     here.fill();
@@ -582,13 +583,13 @@ BOOST_AUTO_TEST_CASE(former_replicas_form_no_majority_for_a_loading_copy) {
     const node_id former = here.replicas(key, {1, 2, 3, 4}).back();
     here.add();
     here.world().isolate(here.machine(2));
-    here.world().isolate(here.machine(node_id(7 - former)));
+    here.world().isolate(here.machine(former));
     here.world().run_for(10s);
-    BOOST_TEST((here[former].space.status(shard).role == shard_role::leaving));
     BOOST_TEST((here[5].space.status(shard).role == shard_role::loading));
 
-    here.world().rejoin(here.machine(2));
+    here.world().rejoin(here.machine(former));
     here.run_until([&] { return here[5].space.status(shard).role == shard_role::holding; });
+    BOOST_TEST(here.read(5, key) == 1);
 }
 
 BOOST_AUTO_TEST_CASE(a_move_survives_the_death_of_its_source) {
@@ -834,7 +835,10 @@ BOOST_AUTO_TEST_CASE(moves_keep_to_their_rate_and_show_their_progress) {
 
 BOOST_AUTO_TEST_CASE(members_without_the_same_key_space_count_as_unreachable) {
     placement_lab here(4, 3);
+    here.settle();
+    here.world().kill(here.machine(4));
     here.peer(4).own_protocol = nullptr;
+    here.world().start(here.machine(4));
     here.world().run_for(5s);
     here.fill();
     BOOST_TEST(here[1].space.status().awaited == ids{4});
@@ -858,7 +862,7 @@ BOOST_AUTO_TEST_CASE(a_request_that_no_holder_accepts_names_the_awaited_members)
     here.world().run_for(5s);
     const result<acknowledgements> refused = here.increment(1, here.key_held_by({1}, {1, 2}));
     BOOST_TEST(mentions(refused.reason, "replicas: 1; members that are unreachable"), refused.reason);
-    BOOST_TEST(refused.reason.ends_with(": 2"), refused.reason);
+    BOOST_TEST(mentions(refused.reason, "member list: 2; its data may be on node 2"), refused.reason);
 
     keyspace& unused = here[2].space;
     BOOST_CHECK_EXCEPTION((void)unused.remove<word_set>("k", consistency_level::local, 1s), std::system_error,

@@ -429,8 +429,17 @@ BOOST_AUTO_TEST_CASE(key_groups_do_not_move_back_while_a_member_saves_the_list_w
     here.factor = 1;
     here.bootstrap({disk, disk, disk});
     const host& slow = here[3];
+    // The moves need the slow disk, so it stalls only after them.
+    const auto has_handed_over = [&] {
+        const placement::space_status now = here[4].placed->space.status();
+        return now.holding + now.leaving == 0;
+    };
+    std::optional<result<std::uint64_t>> left;
+    here[4].machine->here().spawn(store_outcome(here[4].members->leave(), &left));
+    BOOST_TEST_REQUIRE(here.all.run_until(has_handed_over, 10s));
     here.all.stall_disk(*slow.machine, 2s);
-    BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_ok());
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return left.has_value(); }, 10s));
+    BOOST_TEST(left->is_ok());
     here.all.run_for(100ms);
     BOOST_TEST_REQUIRE(slow.listed() == (ids{1, 2, 3, 4}));
     std::size_t held = 0;

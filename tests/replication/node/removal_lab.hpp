@@ -84,8 +84,8 @@ struct removal_lab : lab {
         BOOST_TEST(which.self->is_banned());
         BOOST_TEST(which.self->is_loading());
         BOOST_TEST(which.has_logged("banned"));
-        BOOST_TEST(
-            to_string(readiness_probe(which.machine->here(), *which.self).check()).ends_with("banned"));
+        const std::string readiness = to_string(readiness_probe(which.machine->here(), *which.self).check());
+        BOOST_TEST(readiness.find("banned") != std::string::npos, readiness);
         BOOST_CHECK_EXCEPTION(which.write("late"), std::system_error,
                               [](const std::system_error& e) { return e.code() == errc::banned; });
         BOOST_TEST(which.links() == 0U);
