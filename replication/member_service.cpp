@@ -94,8 +94,8 @@ public:
 
 private:
     void changed();
-    [[nodiscard]] net::task<> restore();
-    [[nodiscard]] net::task<> save_lists();
+    [[nodiscard]] net::task<std::uint64_t> restore();
+    [[nodiscard]] net::task<> save_lists(std::uint64_t saved);
     [[nodiscard]] net::task<> keep_list();
 
     /// True if this node's directory was separated from its cluster, and the node is still alone and has no list.
@@ -124,7 +124,9 @@ private:
 
 void member_service::parts::changed() {
     // Without a disk, run() is not involved. A stopping node can then still join, and hand over its only copy.
-    if (options.directory.empty() && exchange.latest().number > exchange.current().number) {
+    // Lists that differ only in their holders need no disk. Otherwise, a hung one would keep this node out of all barriers.
+    if (exchange.latest().number > exchange.current().number &&
+        (options.directory.empty() || hash_members(exchange.latest()) == hash_members(exchange.current()))) {
         exchange.use(exchange.latest());
     }
     if (!exchange.is_leaving()) {
@@ -147,8 +149,8 @@ net::task<> member_service::parts::serve(net::scope& children, parts* self) {
     if (self->options.directory.empty()) {
         self->exchange.use(self->exchange.latest());
     } else {
-        co_await self->restore();
-        children.spawn(self->save_lists());
+        const std::uint64_t saved = co_await self->restore();
+        children.spawn(self->save_lists(saved));
     }
     if (self->keeper) {
         children.spawn(self->keep_list());
@@ -157,7 +159,7 @@ net::task<> member_service::parts::serve(net::scope& children, parts* self) {
     co_await cancelled.wait();
 }
 
-net::task<> member_service::parts::restore() {
+net::task<std::uint64_t> member_service::parts::restore() {
     codec::raft_member_list saved;
     try {
         saved = co_await read_list_file(path());
@@ -171,27 +173,33 @@ net::task<> member_service::parts::restore() {
     }
     exchange.offer(saved);
     // The Raft group may have supplied a list first. If that list has another bootstrapping, it replaces the saved one.
-    exchange.use(saved.cluster_id == exchange.latest().cluster_id ? saved : codec::raft_member_list());
+    if (saved.cluster_id != exchange.latest().cluster_id) {
+        saved = {};
+    }
+    exchange.use(saved);
+    co_return saved.number;
 }
 
-net::task<> member_service::parts::save_lists() {
-    // A node uses a list only once it is on disk. After a restart, it must not return to a list without a newcomer that
-    // it has fed.
-    for (std::uint64_t saved = 0;;) {
+net::task<> member_service::parts::save_lists(std::uint64_t saved) {
+    // A node uses other members only once they are on disk. After a restart, it must not return to a list without a
+    // newcomer that it has fed.
+    for (;;) {
         co_await saving_due_.wait();
         saving_due_.reset();
-        if (exchange.latest().number <= std::max(saved, exchange.current().number)) {
+        if (exchange.latest().number <= saved) {
             continue;
         }
         const codec::raft_member_list list = exchange.latest();
         const std::string failure = co_await failure_of(write_list_file(path(), codec::encode(list)));
         if (failure.empty()) {
             saved = list.number;
-            exchange.use(list);
+            if (saved > exchange.current().number) {
+                exchange.use(list);
+            }
             continue;
         }
         loop.log(net::log_level::error, detail::node_component, "member_list_unsaved",
-                 "this node cannot use the new member list until it is saved: " + failure,
+                 "this node cannot follow a change of the members until it has saved the list: " + failure,
                  {{"node", exchange.self()}, {"reason", failure}});
         co_await net::sleep_for(list_exchange::retry_interval);
         saving_due_.set();

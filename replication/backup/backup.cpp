@@ -373,6 +373,19 @@ using format_obstacles = std::map<std::string, std::string>;
     }
 }
 
+/// Unlike node::until_durable(), this gives up on a disk that hangs. The caller may hold the lock of all members.
+[[nodiscard]] net::task<> sync_restored_writes(node& target) {
+    const consistency_level own_disk = consistency_level::local.durable();
+    const result<acknowledgements> synced =
+        co_await target.until_acknowledged(target.mark(), own_disk, detail::backup_timeout);
+    if (!synced) {
+        throw_error(errc::not_durable,
+                    "restoring a backup: expected this node's disk to take the keys that were "
+                    "written; repeat the restore at another node. " +
+                        synced.reason);
+    }
+}
+
 [[nodiscard]] net::task<> spread_restored_writes(node& target, const shard_selection& selected,
                                                  detail::restore_run& run) {
     const consistency_level most = consistency_level::majority;
@@ -384,8 +397,7 @@ using format_obstacles = std::map<std::string, std::string>;
     }
     failed.expect_none("restoring a backup: expected a majority to confirm the keys that were written");
     if (!target.options().directory.empty()) {
-        const result<> synced = co_await target.until_durable();
-        synced.throw_if_failed();
+        co_await sync_restored_writes(target);
     }
 }
 
@@ -421,8 +433,7 @@ using format_obstacles = std::map<std::string, std::string>;
     co_await net::next_turn();
     co_await target.throttle();
     if (target.is_disk_behind()) {
-        const result<> synced = co_await target.until_durable();
-        synced.throw_if_failed();
+        co_await sync_restored_writes(target);
     }
 }
 

@@ -32,6 +32,16 @@ void expect_all_members(const result<>& asked) {
     }
 }
 
+/// Returns a node that is excluded or off the list, also off a fixed one, and is not banned; or 0.
+[[nodiscard]] node_id find_outsider(const member_list& members) {
+    for (const auto& [node, row] : members.rows()) {
+        if (!members.is_listed(node) && !row.is_dismissed) {
+            return node;
+        }
+    }
+    return members.find_absent();
+}
+
 } // namespace
 
 void restore_lock::attach(const node_context& node) {
@@ -117,7 +127,7 @@ result<> restore_lock::answer(node_id caller, const std::vector<node_id>& member
         return result<>::rejected(errc::unavailable, "it has another member list");
     }
     // The holder reads only from members and replicas. Other nodes and copies may bring their writes later.
-    if (const node_id absent = node_->members.members().find_absent(); absent != 0) {
+    if (const node_id absent = find_outsider(node_->members.members()); absent != 0) {
         return result<>::rejected(errc::unavailable, fmt::format("it expects node {} to return", absent));
     }
     if (has_leaving_copies_()) {

@@ -57,7 +57,9 @@ using shard_survey = std::map<surveyed_layout, std::vector<surveyed_shard>>;
     const auto is_silent = [&shard](node_id each) {
         return !shard.vouching.contains(each);
     };
-    return shard.counted.contains(node) && std::ranges::count_if(shard.counted, is_silent) > factor / 2;
+    // The record of a minority may be outdated, so then any holder may be counted.
+    return (shard.is_held || shard.counted.contains(node)) &&
+           std::ranges::count_if(shard.counted, is_silent) > factor / 2;
 }
 
 /// Appends a text such as "shards 3, 7 of 'carts'", unless there are no shards.

@@ -32,7 +32,8 @@ constexpr std::size_t preloaded_keys = 10'000;
 constexpr std::size_t rebalance_value_bytes = 1'000;
 /// The time between two writes of one node.
 constexpr net::nanoseconds load_interval = 5ms;
-constexpr double traffic_ratio_max = 1.3;
+/// The shards are small (170 KB), and the rounds that enrol a replica and retire another take about 50 KB for each.
+constexpr double traffic_ratio_max = 1.6;
 
 [[nodiscard]] net::sim::plan rebalance_plan() {
     net::sim::plan plan;
@@ -87,13 +88,15 @@ public:
     }
 
     /// Returns the size of the first `count` acknowledged objects on the nodes that were no replicas `before`.
-    [[nodiscard]] std::size_t bytes_at_new_replicas(std::size_t count, const placement::shard_map& before) const {
+    [[nodiscard]] std::size_t bytes_at_new_replicas(std::size_t count,
+                                                    const placement::shard_map& before) const {
         std::size_t bytes = 0;
         for (const placed_machine& each : machines_) {
             const placement::keyspace& space = each.placed->space;
             for (const std::string& key : std::span(acknowledged_).first(count)) {
                 const auto* const found = space.find_here<placed_text>(key);
-                if (found != nullptr && !std::ranges::binary_search(before[space.shard_of(key)], each.options.id)) {
+                if (found != nullptr &&
+                    !std::ranges::binary_search(before[space.shard_of(key)], each.options.id)) {
                     bytes += key.size() + crdt::encode(*found).size();
                 }
             }

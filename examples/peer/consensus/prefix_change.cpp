@@ -137,7 +137,11 @@ net::task<> prefix_change::check_placed(placement::keyspace& space) {
     // All shards are checked. Otherwise, a peer without a hidden key could create another key of the same name.
     constexpr std::size_t limit = 16'384;
     constexpr net::nanoseconds timeout = std::chrono::seconds(5);
-    const replication::consistency_level level = replication::consistency_level::local;
+    // Without placed prefixes, the peers that have passed the check no longer open the keyspace.
+    const bool is_closing = placed_.prefixes.empty();
+    const replication::consistency_level level = is_closing || space.options().is_cache
+                                                     ? replication::consistency_level::local
+                                                     : replication::consistency_level::majority;
     const std::string all;
     const auto is_hidden = [this](const std::string& key) {
         return wanted_.matches(key) || !placed_.prefixes.matches(key);
@@ -155,11 +159,11 @@ net::task<> prefix_change::check_placed(placement::keyspace& space) {
                 co_return;
             }
         } else if (const placement::space_status here = space.status();
-                   here.has_started && here.objects == 0) {
-            co_return; // the other peers may have passed the check, and no longer open the keyspace
+                   is_closing && here.has_started && here.objects == 0) {
+            co_return;
         } else {
             const std::string obstacle =
-                "a change of the prefixes needs a replica of each shard: " + page.reason;
+                "a change of the prefixes needs the shards of placed keys: " + page.reason;
             co_await wait_because(obstacle);
         }
     }

@@ -224,7 +224,7 @@ net::task<result<placement::operation_reply>> cell_home::call(std::uint64_t oper
     if (const std::size_t copies = context_->at_most_members(factor);
         wanted.depends_on_members() && copies < factor && !is_majority_read) {
         const consistency_level counted = consistency_level::nodes(
-            wanted.which() == consistency_level::kind::all ? copies : copies / 2 + 1);
+            wanted.which() == consistency_level::kind::all ? copies : std::min(copies, factor / 2 + 1));
         wanted = wanted.is_durable() ? counted.durable() : counted;
     }
     extras.shard = shard_;

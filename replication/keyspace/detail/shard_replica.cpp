@@ -77,8 +77,8 @@ void shard_replica::receive(net::monotonic_time now, link_id link, const codec::
     if (quorum_ && theirs.stage != before) {
         quorum_->restart();
     }
-    // A newcomer loads from this copy. A copy that is open already shows that this node has lost an earlier one.
-    if (has_opened_alone_ && before == copy_stage::absent && theirs.stage == copy_stage::loaded) {
+    // A newcomer begins empty, and loads from this copy. One with data shows that this node has lost an earlier copy.
+    if (has_opened_alone_ && before == copy_stage::absent && peers_.at(link).has_data()) {
         close(now);
     }
     if (theirs.serves) {

@@ -501,7 +501,8 @@ BOOST_AUTO_TEST_CASE(rights_and_shares_of_fields_survive_restarts_and_moves_of_t
     // Until it is forgotten, the dropped node may have writes that the other replica lacks.
     node& first = *lab.at(others[0]).running;
     BOOST_TEST(
-        await_removal(lab.world, lab.machine(others[0]), first.remove_member(user, departure::for_good)).is_ok());
+        await_removal(lab.world, lab.machine(others[0]), first.remove_member(user, departure::for_good))
+            .is_ok());
     lab.world.run_for(30s);
     lab.apply(others[0], lab[others[0]].placed.update(sell));
 }

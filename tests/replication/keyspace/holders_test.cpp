@@ -150,6 +150,30 @@ BOOST_AUTO_TEST_CASE(with_raft_an_empty_copy_waits_only_for_the_holders_of_its_s
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_seed_that_has_lost_its_disk_forms_no_majority_with_a_stale_copy) {
+    holders_lab here(3, 3, false);
+    here.switch_off({3});
+    BOOST_TEST_REQUIRE(here.write_all() == held_keys);
+    here.switch_off({1, 2});
+    here.start_empty(here[1]);
+    here.restart(here[3]);
+    here.all.run_for(20s);
+    BOOST_TEST(here.read_all(3, consistency_level::majority).missing == 0);
+    here.restart(here[2]);
+    here.all.run_for(20s);
+    BOOST_TEST(here.read_all(3, consistency_level::majority).found == held_keys);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_whose_disk_hangs_follows_the_lists_that_only_record_holders) {
+    holders_lab here(5, 2, true);
+    here.all.stall_disk(*here[5].machine, 10min);
+    const std::uint64_t before = here[1].members->status().number;
+    here.switch_off({4});
+    here.start_empty(here[4]);
+    BOOST_TEST_REQUIRE(here[1].members->status().number > before);
+    BOOST_TEST(here[5].members->status().number == here[1].members->status().number);
+}
+
 BOOST_AUTO_TEST_CASE(a_single_node_reads_at_a_majority_but_cannot_write_at_one) {
     holders_lab here(1, 3, false);
     BOOST_TEST(here.write_all() == 0);

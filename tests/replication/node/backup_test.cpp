@@ -51,7 +51,7 @@ constexpr const char* unfinished_backup = "/.backup-lab-1.new";
 /// Three nodes with directories, a keyspace of counters with two copies of each, and a raft::kv.
 class backup_lab {
 public:
-    backup_lab() {
+    explicit backup_lab(bool has_group = true) {
         for (std::uint64_t id = 1; id <= 3; ++id) {
             node_options options =
                 sim_lab::options(node_id(id), {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
@@ -77,7 +77,9 @@ public:
             spaces_.push_back(&space);
             add_ = space.define<counter, std::int64_t>(
                 "add", [](auto editor, std::int64_t amount) { editor.increment(amount); });
-            static_cast<void>((*each)->open_kv("settings"));
+            if (has_group) {
+                static_cast<void>((*each)->open_kv("settings"));
+            }
         }
         pass(20s);
     }
@@ -88,9 +90,15 @@ public:
 
     void pass(net::nanoseconds time) { lab_.all.run_for(time); }
 
+    [[nodiscard]] bool run_until(const std::function<bool()>& is_done) {
+        return lab_.all.run_until(is_done, 60s);
+    }
+
     void isolate(std::size_t id) { lab_.all.isolate(peers_.at(id - 1)->machine()); }
 
     void rejoin(std::size_t id) { lab_.all.rejoin(peers_.at(id - 1)->machine()); }
+
+    void stall_disk(std::size_t id) { lab_.all.stall_disk(peers_.at(id - 1)->machine(), 1h); }
 
     void lose(std::size_t id) {
         lab_.all.lose_power(peers_.at(id - 1)->machine());
@@ -372,6 +380,22 @@ BOOST_AUTO_TEST_CASE(counters_need_a_member_that_may_have_restored_them) {
     BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error, names_all({"all members", "Node 3"}));
     BOOST_TEST(lab.at(1).open<name_set>("guests")->empty());
     BOOST_TEST(lab.restore({.prefix = "guests"}).restored == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_restore_whose_disk_hangs_fails_and_frees_the_lock) {
+    backup_lab lab(false);
+    lab.at(1).open<counter>("hits").update([](auto hits) { hits.decrement(5); });
+    lab.save();
+    lab.at(1).open<counter>("hits").remove();
+    lab.pass(1s);
+    const backup_lab::running_restore& stuck = lab.start_restore(2);
+    BOOST_TEST_REQUIRE(lab.run_until([&] { return lab.at(2).open<counter>("hits")->value() != 0; }));
+    lab.stall_disk(2);
+    lab.pass(30s);
+    BOOST_TEST_REQUIRE(static_cast<bool>(stuck.failure));
+    BOOST_CHECK_EXCEPTION(std::rethrow_exception(stuck.failure), std::system_error, names_all({"disk"}));
+    BOOST_TEST(lab.restore().restored == 0U);
+    BOOST_TEST(lab.at(1).open<counter>("hits")->value() == -5);
 }
 
 BOOST_AUTO_TEST_CASE(two_restores_at_once_double_no_counter) {

@@ -65,6 +65,16 @@ BOOST_AUTO_TEST_CASE(missing_facts_count_as_a_loss) {
                           rejected, "node 1 has not opened"));
 }
 
+BOOST_AUTO_TEST_CASE(a_minority_of_a_shard_cannot_vouch_that_a_holder_has_confirmed_nothing) {
+    const auto judge = [](bool is_held) {
+        const shard_inventory stale{.is_held = is_held, .vouches = true, .counted = {1, 2, 3}};
+        return judge_copies({4, departure::for_good},
+                            {{3, {.has_objects = true, .spaces = {{"tea", 1, 3, {stale}}}}}});
+    };
+    BOOST_TEST(is_outcome(judge(true), rejected, "recent writes to shard 0"));
+    BOOST_TEST(judge(false).is_ok());
+}
+
 BOOST_AUTO_TEST_CASE(a_removal_applies_only_to_the_members_for_which_it_was_checked) {
     codec::raft_member_list list{.rows = {{.node = 1}, {.node = 2}, {.node = 3}}};
     codec::list_row first = removing_row(list.rows[0], departure::for_good);
