@@ -72,7 +72,7 @@ struct member {
     /// Only in the list of a placed shard: 1 plus the node's `listing` and `exclusion` in the cluster's list when its copy
     /// last caught up with the other copies; 0 if it never has. Never decreases.
     std::uint32_t caught_up = 0;
-    /// Used only in the list of a placed shard. Outlasts the node's copy.
+    /// Outlasts the node's copy. The cluster's list uses only `step`: see may_lack_writes().
     member_standing standing = {};
     /// The incarnation in which the node's data began: its first one after the directory was last empty. 0 if unknown.
     std::uint64_t first_incarnation = 0;
@@ -80,6 +80,9 @@ struct member {
     std::uint64_t ban = 0;
 
     [[nodiscard]] bool bans(std::uint64_t first) const noexcept { return ban != 0 && first <= ban; }
+
+    /// In the cluster's list: true if the node began without data, and has heard too few others since then.
+    [[nodiscard]] bool may_lack_writes() const noexcept { return standing.step % 2 != 0; }
 
     [[nodiscard]] bool is_banned() const noexcept { return bans(first_incarnation); }
 

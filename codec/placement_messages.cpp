@@ -18,6 +18,7 @@ namespace {
 /// The bits of wire::PlacementCopy::serves.
 constexpr std::uint8_t serves_bit = 1;
 constexpr std::uint8_t disk_trouble_bit = 2;
+constexpr std::uint8_t cut_off_bit = 4;
 
 void check_placement(const placement_copies& message) {
     for (const placement_copy& each : message.copies) {
@@ -50,7 +51,8 @@ frame encode(const placement_copies& message, const limits& bounds) {
     rows.reserve(message.copies.size());
     for (const placement_copy& each : message.copies) {
         const auto serves = static_cast<std::uint8_t>((each.serves ? serves_bit : 0) |
-                                                      (each.has_disk_trouble ? disk_trouble_bit : 0));
+                                                      (each.has_disk_trouble ? disk_trouble_bit : 0) |
+                                                      (each.is_cut_off ? cut_off_bit : 0));
         rows.emplace_back(each.incarnation, each.offer, each.group, static_cast<std::uint8_t>(each.stage),
                           each.is_holder ? 1 : 0, serves, each.equal_replicas);
     }
@@ -69,7 +71,8 @@ placement_copies placement_copies::read(std::span<const std::byte> payload, cons
         message.copies.push_back({row.group(),
                                   read_enum("placement_copies.stage", row.stage(), copy_stage::stopping),
                                   row.is_holder() != 0, (row.serves() & serves_bit) != 0, row.incarnation(),
-                                  row.offer(), row.equal_replicas(), (row.serves() & disk_trouble_bit) != 0});
+                                  row.offer(), row.equal_replicas(), (row.serves() & disk_trouble_bit) != 0,
+                                  (row.serves() & cut_off_bit) != 0});
     }
     check_placement(message);
     return message;

@@ -45,6 +45,8 @@ struct placement_copy {
     std::uint8_t equal_replicas = 0;
     /// True if the replica's disk is full, has failed, is behind or hangs. Requests then go to other replicas.
     bool has_disk_trouble = false;
+    /// True if the copy serves, but is linked to too few others for a majority.
+    bool is_cut_off = false;
 
     friend bool operator==(const placement_copy&, const placement_copy&) = default;
 };

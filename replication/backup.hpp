@@ -70,8 +70,7 @@ struct restore_result {
 
 /// Replaces the file `path` with a backup. It has all keyspaces and groups that are open on `source`, except the member
 /// list, with every write that a majority had confirmed before the call. Each object and each group is saved as of one
-/// moment, but these moments differ. Like a majority read, it can miss a write to an ordinary object if one of the nodes
-/// that confirmed it has lost its disk, and the others are down.
+/// moment, but these moments differ.
 ///
 /// Throws errc::unavailable if the node is loading, or if the backup would be incomplete: it needs a majority of the
 /// members, of each shard and of each group. The error names the shards and the missing nodes. Also throws the errors

@@ -24,6 +24,7 @@
 namespace phoenix::replication {
 
 class format_catalog;
+class member_list;
 
 /// Sees each write on the client's member, and rejects it by throwing std::system_error.
 using client_check = std::function<void(const codec::client_write&)>;
@@ -56,6 +57,7 @@ struct client_access {
     [[nodiscard]] static service_host& services(node& member) noexcept;
     [[nodiscard]] static change_feed& changes(node& member) noexcept;
     [[nodiscard]] static format_catalog& formats(node& member) noexcept;
+    [[nodiscard]] static const member_list& members(node& member) noexcept;
 };
 
 /// Replaces the timestamps of an operation, also within variants and the updates of maps.

@@ -6,6 +6,7 @@
 #include <phoenix/replication/backup/backup_catalog.hpp>
 #include <phoenix/replication/backup/backup_file.hpp>
 #include <phoenix/replication/client_writes.hpp>
+#include <phoenix/replication/cluster/member_list.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/detail/list_keeper.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
@@ -35,6 +36,10 @@ change_feed& detail::client_access::changes(node& member) noexcept {
 
 format_catalog& detail::client_access::formats(node& member) noexcept {
     return member.impl_->formats();
+}
+
+const member_list& detail::client_access::members(node& member) noexcept {
+    return member.impl_->others().members();
 }
 
 namespace {
@@ -69,6 +74,21 @@ void expect_loaded_node(const node& member) {
 [[nodiscard]] std::string describe_answers(const acknowledgements& members) {
     return fmt::format("only {} of {} members have answered; missing nodes: {}", members.nodes.size(),
                        members.nodes.size() + members.missing.size(), fmt::join(members.missing, ", "));
+}
+
+/// Says why the answers may lack a write to an ordinary object that has met the level. Empty if they cannot.
+[[nodiscard]] std::string describe_gap(node& member, const acknowledgements& members,
+                                       consistency_level level) {
+    if (!level.is_met_by(members)) {
+        return describe_answers(members);
+    }
+    const std::vector<node_id> silent =
+        detail::client_access::members(member).find_sole_holders(members.nodes);
+    return silent.empty()
+               ? ""
+               : fmt::format("the members that have answered and kept their data are no majority, if "
+                             "removed nodes count: start {}, or remove it for good",
+                             describe_nodes(silent));
 }
 
 // --- Shards.
@@ -150,7 +170,7 @@ void omit_shards(detail::backup_run& run, std::string_view data, const std::stri
 }
 
 /// Finds out which shards can be read, and returns those that have a majority.
-[[nodiscard]] net::task<shard_selection> survey_shards(node& source, const acknowledgements& members,
+[[nodiscard]] net::task<shard_selection> survey_shards(node& source, std::string gap,
                                                        detail::backup_run& run) {
     detail::backup_catalog& catalog = backup_catalog_of(source);
     shard_selection selected;
@@ -158,8 +178,8 @@ void omit_shards(detail::backup_run& run, std::string_view data, const std::stri
         selected.emplace(each.first, each.second->all());
     }
     shard_failures failed;
-    if (!consistency_level::majority.is_met_by(members)) {
-        failed.reasons.push_back(describe_answers(members));
+    if (!gap.empty()) {
+        failed.reasons.push_back(std::move(gap));
     }
     co_await step_in_all(source, &gather_writes, selected, consistency_level::majority, run.seen, failed);
     if (!run.options.allows_partial) {
@@ -275,9 +295,10 @@ void omit_shards(detail::backup_run& run, std::string_view data, const std::stri
 [[nodiscard]] net::task<> save_cluster(node& source, std::string path, backup_options options) {
     detail::backup_run run{options};
     const acknowledgements members = co_await hear_members(source, straggler_timeout);
-    const shard_selection selected = co_await survey_shards(source, members, run);
-    if (!consistency_level::majority.is_met_by(members)) {
-        run.omit("recent writes, since " + describe_answers(members));
+    const std::string gap = describe_gap(source, members, consistency_level::majority);
+    const shard_selection selected = co_await survey_shards(source, gap, run);
+    if (!gap.empty()) {
+        run.omit("recent writes, since " + gap);
     }
     net::file file = co_await net::file::open(path, write_truncated);
     detail::backup_writer out(file);
@@ -360,8 +381,8 @@ using format_obstacles = std::map<std::string, std::string>;
     const net::nanoseconds patience = run.needs_lock ? detail::backup_timeout : straggler_timeout;
     const acknowledgements members = co_await hear_members(target, patience);
     shard_failures failed;
-    if (!level.is_met_by(members)) {
-        failed.reasons.push_back(describe_answers(members));
+    if (std::string gap = describe_gap(target, members, level); !gap.empty()) {
+        failed.reasons.push_back(std::move(gap));
     }
     co_await step_in_all(target, &gather_writes, selected, level, run.seen, failed);
     failed.expect_none(

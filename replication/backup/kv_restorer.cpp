@@ -56,13 +56,17 @@ namespace {
                                      const restore_options& options, restore_result& counts) {
     constexpr std::size_t concurrent_keys = 64;
     raft::group group = target.group();
-    const std::vector<std::byte> raise = raft::kv_machine::raise_command(saved.revision_at(last));
-    const result<raft::receipt> raised = co_await group.propose(raise, backup_timeout);
-    raised.throw_if_failed();
+
     auto next = saved.records().lower_bound(options.prefix);
     const auto has_next = [&] {
         return next != saved.records().end() && next->first.starts_with(options.prefix);
     };
+    if (!options.prefix.empty() && !has_next()) {
+        co_return; // the other keys need no majority of the group
+    }
+    const std::vector<std::byte> raise = raft::kv_machine::raise_command(saved.revision_at(last));
+    const result<raft::receipt> raised = co_await group.propose(raise, backup_timeout);
+    raised.throw_if_failed();
     while (has_next()) {
         std::vector<net::task<>> writes;
         for (std::size_t visits = 0; visits < concurrent_keys && has_next(); ++visits, ++next) {

@@ -76,11 +76,13 @@ void list_shards(const std::vector<std::size_t>& numbers, const std::string& spa
 }
 
 /// Names the data that the removal of `node` for good may lose. Returns an empty string if there is none.
-[[nodiscard]] std::string describe_loss(node_id node, const inventories& answers) {
+[[nodiscard]] std::string describe_loss(node_id node, const inventories& answers, bool lacks_majority) {
     std::vector<std::string> whole;
     std::vector<std::string> recent;
     if (std::ranges::none_of(answers, [](const auto& each) { return each.second.has_objects; })) {
         whole.emplace_back("the ordinary objects");
+    } else if (lacks_majority) {
+        recent.emplace_back("the ordinary objects");
     }
     for (const auto& [layout, shards] : survey_shards(answers)) {
         std::vector<std::size_t> without_copy;
@@ -118,8 +120,8 @@ void list_shards(const std::vector<std::size_t>& numbers, const std::string& spa
 
 } // namespace
 
-result<> judge_copies(const departure_plan& plan, const inventories& answers) {
-    const std::string loss = describe_loss(plan.node, answers);
+result<> judge_copies(const departure_plan& plan, const inventories& answers, bool lacks_majority) {
+    const std::string loss = describe_loss(plan.node, answers, lacks_majority);
     if (loss.empty()) {
         return {};
     }

@@ -84,7 +84,9 @@ using inventories = std::map<node_id, inventory>;
 
 /// Rejects departure::for_good with errc::invalid_request if it may lose confirmed data. For the other kinds, the
 /// outcome is `ok`, and the reason names the data that depends on the node; it is empty if there is none.
-[[nodiscard]] result<> judge_copies(const departure_plan& plan, const inventories& answers);
+/// `lacks_majority` is true if the answers may lack a confirmed write to an ordinary object.
+[[nodiscard]] result<> judge_copies(const departure_plan& plan, const inventories& answers,
+                                    bool lacks_majority = false);
 
 /// Rejects with errc::memory_full if the shards' new assignment would take a node that stays over its limit.
 [[nodiscard]] result<> judge_room(const inventory_query& query, const inventories& answers);

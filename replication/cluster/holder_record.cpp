@@ -54,6 +54,19 @@ bool holder_record::is_up_to_date() const {
            row->holdings == own();
 }
 
+bool holder_record::was_holder(std::uint64_t space, std::uint32_t shard) const {
+    const auto found = former_.find(space);
+    return found != former_.end() && std::ranges::binary_search(found->second, shard);
+}
+
+void holder_record::adopt(const codec::raft_member_list& list) {
+    if (const codec::list_row* const row = find_row(list, members_.self());
+        row != nullptr && list_.number == 0) {
+        former_ = row->holdings;
+    }
+    list_ = list;
+}
+
 std::vector<node_id> holder_record::of(std::uint64_t space, std::uint32_t shard) const {
     std::vector<node_id> found;
     if (list_.number != 0) {

@@ -50,9 +50,12 @@ public:
     /// True if this node's row in the list needs no change.
     [[nodiscard]] bool is_up_to_date() const;
 
+    /// True if an earlier process of this node was a holder of the shard when it ended. Needs a Raft-managed list.
+    [[nodiscard]] bool was_holder(std::uint64_t space, std::uint32_t shard) const;
+
     // --- All nodes.
 
-    void adopt(const codec::raft_member_list& list) { list_ = list; }
+    void adopt(const codec::raft_member_list& list);
 
     /// Returns the holders of a shard, ascending. Without a Raft-managed list, configured members that this node has
     /// never heard of are included.
@@ -68,6 +71,8 @@ private:
     std::multiset<std::pair<std::uint64_t, std::uint16_t>> own_;
     std::uint64_t claim_ = first_claim;
     codec::raft_member_list list_;
+    /// This node's shards in the first list that this process has adopted.
+    codec::shard_sets former_;
 };
 
 } // namespace phoenix::replication

@@ -263,6 +263,24 @@ node_id member_list::find_absent() const noexcept {
     return (configured_.empty() || number_ != 0) && found != rows_.end() ? found->first : node_id();
 }
 
+std::vector<node_id> member_list::find_sole_holders(const std::vector<node_id>& heard,
+                                                    node_id doubted) const {
+    std::vector<node_id> all = configured_;
+    for (const auto& [node, row] : rows_) {
+        if (node == doubted || (configured_.empty() && !row.is_dismissed)) {
+            merge_into(all, {node});
+        }
+    }
+    std::vector<node_id> silent;
+    std::ranges::set_difference(all, heard, std::back_inserter(silent));
+    const auto vouches = [&](node_id node) {
+        const auto row = rows_.find(node);
+        return std::ranges::binary_search(heard, node) && node != doubted && row != rows_.end() &&
+               !row->second.may_lack_writes();
+    };
+    return 2 * std::ranges::count_if(all, vouches) < std::ssize(all) ? silent : std::vector<node_id>();
+}
+
 std::vector<crdt::replica_id> member_list::find_uncovered(const batch_vector& joined) const {
     std::vector<crdt::replica_id> found;
     for (const auto& [node, row] : rows_) {

@@ -100,6 +100,11 @@ public:
 
     /// Returns a node that is excluded, or that was removed, but not for good; 0 if there is none.
     [[nodiscard]] node_id find_absent() const noexcept;
+    /// Returns the nodes outside `heard` (ascending) if they may be the only ones with a write that a majority has
+    /// confirmed; otherwise none. The majority may have included removed nodes, and nodes that have lost the write
+    /// since: those that codec::member::may_lack_writes(), and `doubted`, which need not be a member.
+    [[nodiscard]] std::vector<node_id> find_sole_holders(const std::vector<node_id>& heard,
+                                                         node_id doubted = {}) const;
 
     /// Returns the replicas, sorted, for which any node has called add_uncovered() with a batch beyond `joined`.
     [[nodiscard]] std::vector<crdt::replica_id> find_uncovered(const batch_vector& joined) const;

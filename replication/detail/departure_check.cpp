@@ -185,7 +185,13 @@ result<> departure_check::judge(const departure_plan& plan, const inventory_quer
                         "are down, and not just cut off, add FORCE (removal_mode::forced)",
                         fmt::join(silent, ", ")));
     }
-    result<> copies = judge_copies(plan, answers);
+    std::vector<node_id> loaded;
+    for (const auto& [node, found] : answers) {
+        if (found.has_objects) {
+            loaded.push_back(node);
+        }
+    }
+    result<> copies = judge_copies(plan, answers, !members.find_sole_holders(loaded, plan.node).empty());
     result<> room = copies && is_checked ? judge_room(query, answers) : result<>();
     if (room) {
         return copies;

@@ -331,6 +331,7 @@ void node_impl::tick() {
     if (std::exchange(have_targets_changed_, false)) {
         mark_named_members();
         enforce_bans();
+        is_review_due_ = is_review_due_ || list_.rows().at(self().node).may_lack_writes();
     }
     if (log_) {
         log_->tick();
@@ -339,6 +340,9 @@ void node_impl::tick() {
     shard_.notify(protocols_.tick(loop_.now(), close));
     renew_if_due();
     shard_.advance();
+    if (is_review_due_ && !shard_.is_loading()) [[unlikely]] {
+        review_own_copy();
+    }
     const net::monotonic_time packing_due = shard_.objects().pack(loop_.now());
     next_tick_.set(std::min({protocols_.next_tick(), shard_.life().next(), renewal_due(), packing_due}));
 }
@@ -810,7 +814,23 @@ void node_impl::exchange_bans(const session_peer& peer) {
     }
 }
 
+bool node_impl::relies_on_banned_peer() const {
+    const auto is_banned = [this](const session* each) {
+        const auto row = list_.rows().find(each->peer().replica.node);
+        return row != list_.rows().end() && row->second.bans(each->peer().first_incarnation);
+    };
+    return list_.rows().at(self().node).may_lack_writes() && std::ranges::any_of(mesh_.all(), is_banned);
+}
+
 void node_impl::enforce_bans() {
+    // An emptied node knows no bans. If it has loaded from a banned one, it must not pass that data on.
+    if (!is_banned_ && relies_on_banned_peer()) {
+        loop_.log(
+            net::log_level::error, node_component, "loaded_from_banned_node",
+            "this node has loaded its data from a node that was removed for good, so it shares that ban",
+            {{"node", self().node}});
+        members_.merge({.node = self().node, .ban = self().incarnation});
+    }
     if (!is_banned_ && list_.is_banned(self().node) && !shard_.is_stopping()) {
         const std::uint64_t ban = list_.rows().at(self().node).ban;
         if (!has_past_ && others().known_nodes() == 0 && shard_.guard().is_valid_incarnation(ban)) {
@@ -835,6 +855,31 @@ void node_impl::enforce_bans() {
         } else if (is_banned_ && !peer.is_admin_client()) {
             mesh_.close(*each, close_reason::banned, describe_ban(self().node));
         }
+    }
+}
+
+void node_impl::review_own_copy() {
+    const codec::member& own = list_.rows().at(self().node);
+    const bool is_first = opened_us_ == 0;
+    opened_us_ = is_first ? cluster_time() : opened_us_;
+    const ack_exchange& acks = shard_.progress();
+    std::vector<node_id> heard;
+    for (const auto& [node, row] : list_.rows()) {
+        // Loading has fetched everything from the linked peers. Earlier reports of the others may have been relayed.
+        const known_peer* const peer = acks.peers().find(node);
+        if (is_first && acks.neighbours().is_linked(node)) {
+            loaded_from_.insert(node);
+        }
+        if (node == self().node || loaded_from_.contains(node) ||
+            (peer != nullptr && peer->joined_us > opened_us_)) {
+            heard.push_back(node);
+        }
+    }
+    const bool is_in_doubt = (is_first && !has_past_) || own.may_lack_writes();
+    is_review_due_ = is_in_doubt && !list_.find_sole_holders(heard, self().node).empty();
+    if (is_review_due_ != own.may_lack_writes()) {
+        members_.merge({.node = self().node, .standing = {.step = own.standing.step + 1}});
+        work_.set();
     }
 }
 

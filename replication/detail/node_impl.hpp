@@ -200,6 +200,9 @@ private:
     void exchange_bans(const session_peer& peer);
     /// Closes the links of banned nodes. If this node is banned, it stops working.
     void enforce_bans();
+    [[nodiscard]] bool relies_on_banned_peer() const;
+    /// Keeps codec::member::may_lack_writes() of this node up to date. Precondition: the node has loaded.
+    void review_own_copy();
 
     // --- member_host
     [[nodiscard]] result<> expect_no_ban() const override;
@@ -325,6 +328,11 @@ private:
     upgrade_coordinator upgrades_;
     /// True if the disk had members or changes of an earlier process.
     bool has_past_ = false;
+    /// The cluster time at which this process first opened, or 0; and the nodes to which it was linked then.
+    std::uint64_t opened_us_ = 0;
+    std::set<node_id> loaded_from_;
+    /// True while each tick must call review_own_copy().
+    bool is_review_due_ = true;
     departure_check departures_{
         {loop_, shard_, placed_, protocols_, *rpc_.service(), memory_.limit, has_past_}};
     /// Null unless the member list is Raft-managed.

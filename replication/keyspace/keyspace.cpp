@@ -179,8 +179,11 @@ submit_request(detail::space_machine& space, detail::request_client& client, cod
             first = first ? result<>(replies[index]) : first;
             failed.push_back(shards[index]);
             const acknowledgements& found = replies[index].value.acknowledged;
-            const std::vector<node_id> silent =
-                found.nodes.empty() ? space->shard(shards[index]).replicas() : found.missing;
+            const detail::shard_replica& shard = space->shard(shards[index]);
+            const std::vector<node_id> absent = shard.absent_holders();
+            const std::vector<node_id> silent = !found.nodes.empty() ? found.missing
+                                                : !absent.empty()    ? absent
+                                                                     : shard.replicas();
             missing.insert(silent.begin(), silent.end());
         }
     }

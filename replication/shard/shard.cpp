@@ -275,7 +275,8 @@ std::string shard::loading_obstacle() const {
         return found;
     }
     return fmt::format("it has no data of its own, and waits for {}. If a peer will never come, drop it "
-                       "(PHOENIX.PEER REMOVE, node::stop_dialling), or restart one node with --lenient-start "
+                       "(PHOENIX.PEER REMOVE, node::stop_dialling; also from a fixed member list), or "
+                       "restart one node with --lenient-start "
                        "(loading_options::is_lenient)",
                        life_.awaited());
 }

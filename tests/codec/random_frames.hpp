@@ -342,6 +342,7 @@ inline placement_copies some(random_frames& from) {
                                static_cast<copy_stage>(from.below(4)), from.coin(), from.coin(),
                                from.number(), from.number()});
         made.copies.back().has_disk_trouble = made.copies.back().offer % 2 != 0;
+        made.copies.back().is_cut_off = made.copies.back().offer % 3 == 1;
     }
     return made;
 }

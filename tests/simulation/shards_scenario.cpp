@@ -55,6 +55,13 @@ struct shard_machine : placed_machine {
         return stage != machine_stage::left && stage != machine_stage::lost && stage != machine_stage::banned;
     }
 
+    /// True if the present process has a copy of the shard, or else if the last one had one when it ended.
+    [[nodiscard]] bool had_copy(std::uint32_t shard) const {
+        return running != nullptr ? placed->space.status(shard).role != placement::shard_role::none
+                                  : last_copies.contains(shard);
+    }
+
+    std::set<std::uint32_t> last_copies;
     machine_stage stage = machine_stage::member;
     net::nanoseconds returns_at{0};
     /// These three apply while the machine is away.
@@ -164,6 +171,12 @@ private:
         made.on_end = [this, &made] {
             count_events(made);
             ledger_.disconnect(made);
+            made.last_copies.clear();
+            for (std::uint32_t shard = 0; shard < layout_.shards; ++shard) {
+                if (made.placed->space.status(shard).role != placement::shard_role::none) {
+                    made.last_copies.insert(shard);
+                }
+            }
         };
         made.emptied_at = ledger_.now();
         net::loop_options loop;
@@ -493,7 +506,7 @@ private:
             }
         }
         // Without a majority of the cluster, a node refuses writes once the absent members pin too much memory.
-        if (present.empty() || (has_memory_limit_ && 2 * present.size() <= machines_.size())) {
+        if (present.empty() || (has_memory_limit_ && !is_majority(present))) {
             return;
         }
         for (int left = 4; left > 0; --left) {
@@ -511,6 +524,20 @@ private:
         }
     }
 
+    /// In a gossiped list, only the nodes that others dial count, and each node dials the older ones.
+    [[nodiscard]] bool is_majority(const std::vector<shard_machine*>& present) const {
+        for (std::size_t size = list_ == list_kind::gossiped ? shards_founders : machines_.size();
+             size <= machines_.size(); ++size) {
+            const auto counts = [size](const shard_machine* each) {
+                return each->options.id <= size;
+            };
+            if (2 * static_cast<std::size_t>(std::ranges::count_if(present, counts)) <= size) {
+                return false;
+            }
+        }
+        return true;
+    }
+
     [[nodiscard]] bool has_open_majority(const std::vector<shard_machine*>& present,
                                          std::uint32_t shard) const {
         std::set<node_id> copies;
@@ -523,7 +550,14 @@ private:
                 copies.insert(status.missing.begin(), status.missing.end());
             }
         }
-        return 2 * open > std::max<std::size_t>(copies.size(), layout_.factor);
+        // Removed nodes that can return keep their copies, and these can pin memory, too.
+        for (const shard_machine& each : machines_) {
+            if (has_memory_limit_ && each.stage == machine_stage::away && each.had_copy(shard)) {
+                copies.insert(each.options.id);
+            }
+        }
+        // As in a joint consensus, the former replicas need a majority, too, until they are retired.
+        return open > layout_.factor / 2 && copies.size() - open <= layout_.factor / 2;
     }
 
     /// Waits until all work is done, and judges the copies.

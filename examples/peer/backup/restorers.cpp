@@ -148,12 +148,16 @@ struct consensus_restore {
     constexpr std::size_t concurrent_keys = 64;
     const std::size_t used = to.peers.used_memory();
     const std::size_t saved_bytes = used - std::min(used, *to.used_before);
-    const raft_request raise = raft_keys::raise_request(saved.revision_at(last));
-    [[maybe_unused]] const std::string raised = co_await propose_request(to.group, raise);
+
     auto next = saved.records().lower_bound(options.prefix);
     const auto has_next = [&] {
         return next != saved.records().end() && next->first.starts_with(options.prefix);
     };
+    if (!options.prefix.empty() && !has_next()) {
+        co_return; // the other keys need no majority of the group
+    }
+    const raft_request raise = raft_keys::raise_request(saved.revision_at(last));
+    [[maybe_unused]] const std::string raised = co_await propose_request(to.group, raise);
     while (has_next()) {
         expect_free_memory(to.run, to.peers, saved_bytes);
         std::vector<phoenix::net::task<>> writes;

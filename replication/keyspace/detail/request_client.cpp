@@ -153,18 +153,19 @@ net::task<codec::placement_reply> request_client::call(space_machine& space,
 std::optional<link_id> request_client::choose(const space_machine& space, std::uint32_t shard,
                                               std::size_t attempts, node_id preferred) const {
     // All nodes prefer the same replica, so that successive writes of a key usually see each other. Reads avoid a
-    // replica with disk trouble, too, since they would miss the latest writes there.
+    // replica with disk trouble, too, since they would miss the latest writes there. So they would at one that is cut off.
     std::vector<std::tuple<bool, bool, bool, std::uint64_t, link_id>> ranked;
     for (const link_id link : space.shard(shard).servers()) {
         const shard_peer& peer = space.shard(shard).peers().at(link);
-        if (peer.node == preferred && attempts == 0 && peer.theirs.serves && !peer.theirs.has_disk_trouble &&
+        const bool is_healthy = !peer.theirs.has_disk_trouble && !peer.theirs.is_cut_off;
+        if (peer.node == preferred && attempts == 0 && peer.theirs.serves && is_healthy &&
             !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node)) {
             return shared_.calls->has_room(link, shared_.method()) ? std::optional(link) : std::nullopt;
         }
         if (peer.theirs.serves && shared_.calls->has_room(link, shared_.method())) {
             const bool is_responsive = !shared_.calls->is_overdue(link) &&
                                        !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node);
-            ranked.emplace_back(is_responsive, !peer.theirs.has_disk_trouble, peer.theirs.is_holder,
+            ranked.emplace_back(is_responsive, is_healthy, peer.theirs.is_holder,
                                 score_of(space.id(), shard, peer.node), link);
         }
     }

@@ -181,6 +181,7 @@ void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
 
 void shard_replica::create_copy(net::monotonic_time now) {
     const service_state& shared = space_.shared;
+    has_lost_copy_ = incarnation_ == 0 && shared.node.placed->holders().was_holder(space_.id, number_);
     shared.node.placed->holders().add(space_.id, number_);
     host(now, shared.node.placed->create({space_.id, space_.options.shards, number_}, space_.name_of(number_),
                                          shared.options.log_bytes_max, incarnation_));
@@ -366,6 +367,10 @@ void shard_replica::end_loading() {
             ++space_.counters.opened_without_evidence;
             log(net::log_level::warning, "shard_opened_without_evidence",
                 "this cache goes on without holders that may have more data");
+        } else if (std::exchange(has_lost_copy_, false) && copy_->data().delta().joined().empty() &&
+                   !has_loaded_peer()) {
+            log(net::log_level::warning, "shard_lost",
+                "this node has lost its copy, and no holder has any data, so the shard starts empty");
         }
     }
     intact_with_.emplace();
@@ -396,10 +401,18 @@ bool shard_replica::is_handed_over() {
         departure_.emplace();
     }
     const std::vector<node_id> confirmed = data.depart(*departure_).nodes;
-    return !replicas_.empty() && std::ranges::all_of(replicas_, [&](node_id node) {
-        const shard_peer* const peer = quorum_->find_peer(node);
-        return peer != nullptr && peer->is_loaded_replica() && std::ranges::binary_search(confirmed, node);
-    });
+    // While a member is away, a replica can catch up only with a copy that has caught up, and this may be the last one.
+    const absence_monitor& absences = data.absences();
+    const bool is_relied_on = !space_.awaited.empty() && absences.has_caught_up();
+    const auto has_caught_up = [&absences](node_id node) {
+        return absences.has_caught_up(node);
+    };
+    return !replicas_.empty() && (!is_relied_on || std::ranges::any_of(replicas_, has_caught_up)) &&
+           std::ranges::all_of(replicas_, [&](node_id node) {
+               const shard_peer* const peer = quorum_->find_peer(node);
+               return peer != nullptr && peer->is_loaded_replica() &&
+                      std::ranges::binary_search(confirmed, node);
+           });
 }
 
 void shard_replica::drop_copy(net::monotonic_time now) {
@@ -444,7 +457,9 @@ void shard_replica::update_members(net::monotonic_time now) {
         if (peer.has_copy()) {
             copy_->add_member(peer.node);
         }
-        if (!peer.has_data() && copy_->members().rows().contains(peer.node)) {
+        // A peer that has announced nothing yet may have data.
+        if (!peer.has_data() && space_.links.at(link).view != 0 &&
+            copy_->members().rows().contains(peer.node)) {
             without_data.push_back(peer.node);
         }
     }
@@ -611,7 +626,8 @@ codec::placement_copy shard_replica::describe() const noexcept {
             .serves = serves(),
             .incarnation = incarnation_,
             .equal_replicas = static_cast<std::uint8_t>(equal),
-            .has_disk_trouble = has_disk_trouble()};
+            .has_disk_trouble = has_disk_trouble(),
+            .is_cut_off = serves() && servers_.size() + 1 < std::min(space_.majority(), replicas_.size())};
 }
 
 bool shard_replica::is_equal_to(node_id node) const noexcept {

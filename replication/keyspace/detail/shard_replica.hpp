@@ -219,6 +219,8 @@ private:
     bool has_opened_alone_ = false;
     /// True once the log has said that the copy waits for absent holders.
     bool has_warned_ = false;
+    /// True if an earlier process was a holder, but has left no copy on the disk.
+    bool has_lost_copy_ = false;
     /// The latest incarnation of any copy of this process.
     std::uint64_t incarnation_ = 0;
     identity_watch identity_{ack_options().repeat_interval};

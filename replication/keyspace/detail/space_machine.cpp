@@ -60,9 +60,13 @@ void space_machine::reassign(net::monotonic_time now) {
     members_ = shared().members;
     const std::vector<node_id> former_candidates = std::exchange(space_.candidates, find_candidates());
     const std::vector<std::uint64_t> former_zones = std::exchange(space_.zones, find_zones());
-    if (space_.assigned.empty() || space_.candidates != former_candidates || space_.zones != former_zones) {
+    if (space_.assigned.empty() || options().is_cache || space_.candidates != former_candidates ||
+        space_.zones != former_zones) {
         space_.assigned =
             assign_shards(id(), options().shards, space_.candidates, options().factor, space_.zones);
+    }
+    if (options().is_cache && !space_.unreachable.empty()) {
+        replace_unreachable_shards();
     }
     const std::uint64_t zones = space_.zones.empty() ? 0 : crdt::bytes_hash(space_.zones);
     space_.view = (crdt::bytes_hash(space_.candidates) ^ zones) | 1U;
@@ -73,6 +77,28 @@ void space_machine::reassign(net::monotonic_time now) {
     for (slot& each : slots_) {
         each.shard.reassign(now);
     }
+}
+
+void space_machine::replace_unreachable_shards() {
+    // Shards with a replica left stay in place, so that an absent member does not fill the others.
+    const shard_map substitutes = assign_without(space_.unreachable);
+    for (std::uint32_t shard = 0; shard < slots_.size(); ++shard) {
+        if (std::ranges::includes(space_.unreachable, space_.assigned[shard])) {
+            space_.assigned[shard] = substitutes[shard];
+        }
+    }
+}
+
+shard_map space_machine::assign_without(const std::vector<node_id>& absent) const {
+    std::vector<node_id> staying;
+    std::vector<std::uint64_t> zones;
+    for (const node_id node : space_.candidates) {
+        if (!std::ranges::binary_search(absent, node)) {
+            staying.push_back(node);
+            zones.push_back(zone_of(node));
+        }
+    }
+    return assign_shards(id(), options().shards, staying, options().factor, zones);
 }
 
 std::vector<node_id> space_machine::find_candidates() const {
@@ -284,7 +310,12 @@ void space_machine::tick(net::monotonic_time now, protocol_output& out) {
         if (space_.view == 0 || find_candidates() != space_.candidates) {
             reassign(now);
         }
+        const std::vector<node_id> were_unreachable = space_.unreachable;
         take_census();
+        if (options().is_cache && space_.unreachable != were_unreachable) {
+            reassign(now);
+            take_census();
+        }
     }
     std::vector<std::uint32_t> due;
     for (auto each = timers_.begin(); each != timers_.end() && each->first <= now; ++each) {
@@ -394,15 +425,7 @@ std::string space_machine::leaving_obstacle() const {
 }
 
 space_inventory space_machine::take_inventory(const inventory_query& query) const {
-    std::vector<node_id> staying;
-    std::vector<std::uint64_t> zones;
-    for (const node_id node : space_.candidates) {
-        if (!std::ranges::binary_search(query.departing, node)) {
-            staying.push_back(node);
-            zones.push_back(zone_of(node));
-        }
-    }
-    const shard_map assigned = assign_shards(id(), options().shards, staying, options().factor, zones);
+    const shard_map assigned = assign_without(query.departing);
     space_inventory found{options().name, id(), options().factor};
     for (std::uint32_t number = 0; number < slots_.size(); ++number) {
         const shard_replica& own = shard(number);

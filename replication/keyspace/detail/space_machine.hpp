@@ -7,6 +7,7 @@
 #include <phoenix/replication/keyspace/detail/request_server.hpp>
 #include <phoenix/replication/keyspace/detail/service_state.hpp>
 #include <phoenix/replication/keyspace/detail/shard_replica.hpp>
+#include <phoenix/replication/keyspace/rendezvous.hpp>
 
 #include <cstdint>
 #include <deque>
@@ -96,6 +97,10 @@ private:
     /// Returns the replicas of a shard and the awaited members, as the end of an error message.
     [[nodiscard]] std::string describe_replicas(std::uint32_t number) const;
     /// Recounts the awaited members, and makes all shards due.
+    /// Gives each shard of a cache whose replicas are all unreachable to other members, where it starts empty.
+    void replace_unreachable_shards();
+    /// `absent` is ascending.
+    [[nodiscard]] shard_map assign_without(const std::vector<node_id>& absent) const;
     void take_census();
     void tick_shard(net::monotonic_time now, std::uint32_t shard);
     void send_announcements(protocol_output& out);

@@ -229,17 +229,21 @@ std::uint32_t absence_monitor::required_catch_up(node_id node) const {
 }
 
 bool absence_monitor::has_caught_up() const {
-    const member_list& members = context_.delta.acks().members();
-    return members.rows().at(members.self()).caught_up >= required_catch_up(members.self());
+    return has_caught_up(context_.delta.acks().members().self());
+}
+
+bool absence_monitor::has_caught_up(node_id node) const {
+    const auto& rows = context_.delta.acks().members().rows();
+    const auto row = rows.find(node);
+    return row != rows.end() && row->second.caught_up >= required_catch_up(node);
 }
 
 bool absence_monitor::has_heard_of_all_removals(std::uint64_t request) const {
     const ack_exchange& acks = context_.delta.acks();
-    const auto& rows = acks.members().rows();
     const auto passes_on = [&](const auto& each) {
         const node_id node = each.second.peer.node;
         return each.second.phase == codec::node_phase::open && context_.barrier.answer_of(node) >= request &&
-               rows.at(node).caught_up >= required_catch_up(node);
+               has_caught_up(node);
     };
     // One copy that has caught up is enough, or a shard that moves beside a dead member could never go on without it. A
     // majority of the cluster would know if that copy had been excluded.

@@ -57,6 +57,8 @@ public:
 
     /// True if this copy of a placed shard may go on without other copies (rule 2).
     [[nodiscard]] bool has_caught_up() const;
+    /// The same for the copy on another node, as far as this one knows.
+    [[nodiscard]] bool has_caught_up(node_id node) const;
 
     /// Makes the next serve() look for absent members.
     void recheck() noexcept { check_due_ = {}; }

@@ -111,6 +111,27 @@ BOOST_AUTO_TEST_CASE(a_cache_prefers_misses_and_counts_them) {
     BOOST_TEST(here[4].has_logged("shard_opened_without_evidence"));
 }
 
+BOOST_AUTO_TEST_CASE(a_cache_serves_shards_whose_replicas_are_all_down_and_gives_them_back) {
+    for (const bool uses_raft : {true, false}) {
+        BOOST_TEST_INFO_SCOPE("uses_raft " << uses_raft);
+        holders_lab here(5, 2, uses_raft, true);
+        BOOST_TEST_REQUIRE(here.write_all() == held_keys);
+        const std::size_t held = here.status(1).holding;
+        here.switch_off({4, 5});
+        here.all.run_for(15s);
+        const held_answers during = here.read_all(1, consistency_level::local);
+        BOOST_TEST(during.failed == 0, during.error);
+        BOOST_TEST(during.missing > 0);
+
+        here.restart(here[4]);
+        here.restart(here[5]);
+        here.all.run_for(20s);
+        BOOST_TEST(here.read_all(1, consistency_level::local).found == held_keys);
+        BOOST_TEST(here.status(1).is_settled());
+        BOOST_TEST(here.status(1).holding == held);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(removed_nodes_stay_holders_until_their_loss_is_accepted) {
     for (const bool uses_raft : {true, false}) {
         BOOST_TEST_INFO_SCOPE("uses_raft " << uses_raft);
@@ -143,6 +164,8 @@ BOOST_AUTO_TEST_CASE(with_raft_an_empty_copy_waits_only_for_the_holders_of_its_s
     here.switch_off({4, 5});
     here.start_empty(here[4]);
     BOOST_TEST(here.status(4).holding > 0U);
+    BOOST_TEST(here[4].has_logged("shard_lost"));
+    BOOST_TEST(!here[1].has_logged("shard_lost"));
     BOOST_TEST(here.status(4).loading == 0U);
     for (std::uint32_t shard = 0; shard < 16; ++shard) {
         const placement::shard_status status = here[1].placed->space.status(shard);

@@ -100,6 +100,13 @@ public:
 
     void stall_disk(std::size_t id) { lab_.all.stall_disk(peers_.at(id - 1)->machine(), 1h); }
 
+    void empty(std::size_t id) {
+        peers_.at(id - 1)->options.directory.clear();
+        lab_.all.kill(peers_.at(id - 1)->machine());
+        lab_.all.start(peers_.at(id - 1)->machine());
+        pass(20s);
+    }
+
     void lose(std::size_t id) {
         lab_.all.lose_power(peers_.at(id - 1)->machine());
         pass(10s);
@@ -480,6 +487,16 @@ BOOST_AUTO_TEST_CASE(the_last_survivor_saves_what_it_has_if_it_may) {
     BOOST_TEST(saved.omitted[1].starts_with("all objects in these shards"));
     BOOST_TEST(saved.omitted[2].ends_with("missing nodes: 2, 3"));
     BOOST_TEST(saved.omitted[3].starts_with("the end of the log of group settings"));
+}
+
+BOOST_AUTO_TEST_CASE(an_emptied_member_completes_no_majority) {
+    backup_lab lab(false);
+    lab.at(1).open<name_set>("guests").update([](auto guests) { guests.add("ann"); });
+    lab.save();
+    lab.lose(3);
+    lab.empty(2);
+    BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error, names_all({"kept their data", "node 3"}));
+    BOOST_CHECK_EXCEPTION(lab.save(), std::system_error, names_all({"kept their data", "node 3"}));
 }
 
 BOOST_AUTO_TEST_CASE(a_minority_restores_nothing) {

@@ -57,6 +57,47 @@ BOOST_AUTO_TEST_CASE(one_replica_of_three_can_be_removed_for_good_but_not_while_
     BOOST_TEST(to_string(here.remove(1, 5, departure::for_good)) == "ok");
 }
 
+BOOST_AUTO_TEST_CASE(an_emptied_member_vouches_for_ordinary_objects_only_after_it_has_heard_enough_others) {
+    removal_lab here;
+    here.start(3, false);
+    here.switch_off({2, 3});
+    const auto remove_third = [&] {
+        return here.remove(1, 3, departure::for_good, removal_mode::forced);
+    };
+    BOOST_TEST(is_outcome(remove_third(), rejected, "recent writes to the ordinary objects"));
+    here.start_empty(here[2]);
+    BOOST_TEST(is_outcome(remove_third(), rejected, "recent writes to the ordinary objects"));
+    here.restart(here[3]);
+    here.all.run_for(10s);
+    here.switch_off({3});
+    BOOST_TEST(to_string(remove_third()) == "ok");
+}
+
+BOOST_AUTO_TEST_CASE(an_emptied_node_that_loads_from_a_banned_one_passes_nothing_on) {
+    removal_lab here;
+    here.start(4, false);
+    here[1].peers = {here[2].address(), here[3].address(), here[4].address()};
+    here.all.isolate(*here[4].machine);
+    here[4].write("unsent");
+    here.all.run_for(10s);
+    here.switch_off({4});
+    here.all.rejoin(*here[4].machine);
+    BOOST_TEST_REQUIRE(here.remove(1, 4, departure::with_loss).is_ok());
+    here.all.run_for(2s);
+    here.switch_off({1, 2, 3});
+    here.restart(here[4]);
+    here.start_empty(here[1]);
+    here.all.run_for(15s);
+    BOOST_TEST_REQUIRE(here[1].holds("unsent"));
+
+    here.restart(here[2]);
+    here.restart(here[3]);
+    here.all.run_for(20s);
+    BOOST_TEST(here[1].self->is_banned());
+    BOOST_TEST(!here[2].holds("unsent"));
+    BOOST_TEST(!here[3].holds("unsent"));
+}
+
 BOOST_AUTO_TEST_CASE(missing_facts_count_as_a_loss) {
     const departure_plan plan{3, departure::for_good};
     BOOST_TEST(judge_copies(plan, {{1, {.has_objects = true}}}).is_ok());
@@ -144,7 +185,7 @@ BOOST_AUTO_TEST_CASE(only_a_majority_forgets_a_node_without_force) {
 
     // Sides that have banned each other stay apart, and neither gives up.
     for (const node_id gone : {1, 2}) {
-        BOOST_TEST(here.remove(3, gone, departure::for_good, removal_mode::forced).is_ok());
+        BOOST_TEST(here.remove(3, gone, departure::with_loss, removal_mode::forced).is_ok());
     }
     here.all.rejoin(*here[3].machine);
     here.all.run_for(15s);
