@@ -815,11 +815,14 @@ void node_impl::exchange_bans(const session_peer& peer) {
 }
 
 bool node_impl::relies_on_banned_peer() const {
-    const auto is_banned = [this](const session* each) {
-        const auto row = list_.rows().find(each->peer().replica.node);
-        return row != list_.rows().end() && row->second.bans(each->peer().first_incarnation);
+    // A ban that this node has taken part in covers the process that it has met, and finds no link to it.
+    const auto was_banned_before = [this](const auto& source) {
+        const codec::member& row = list_.rows().at(source.first);
+        return row.is_banned() &&
+               (row.ban < source.second || shard_.progress().neighbours().is_linked(source.first));
     };
-    return list_.rows().at(self().node).may_lack_writes() && std::ranges::any_of(mesh_.all(), is_banned);
+    return list_.rows().at(self().node).may_lack_writes() &&
+           std::ranges::any_of(loaded_from_, was_banned_before);
 }
 
 void node_impl::enforce_bans() {
@@ -868,7 +871,7 @@ void node_impl::review_own_copy() {
         // Loading has fetched everything from the linked peers. Earlier reports of the others may have been relayed.
         const known_peer* const peer = acks.peers().find(node);
         if (is_first && acks.neighbours().is_linked(node)) {
-            loaded_from_.insert(node);
+            loaded_from_[node] = row.incarnation;
         }
         if (node == self().node || loaded_from_.contains(node) ||
             (peer != nullptr && peer->joined_us > opened_us_)) {

@@ -328,9 +328,9 @@ private:
     upgrade_coordinator upgrades_;
     /// True if the disk had members or changes of an earlier process.
     bool has_past_ = false;
-    /// The cluster time at which this process first opened, or 0; and the nodes to which it was linked then.
+    /// The cluster time at which this process first opened, or 0; and the incarnations to which it was linked then.
     std::uint64_t opened_us_ = 0;
-    std::set<node_id> loaded_from_;
+    std::map<node_id, std::uint64_t> loaded_from_;
     /// True while each tick must call review_own_copy().
     bool is_review_due_ = true;
     departure_check departures_{

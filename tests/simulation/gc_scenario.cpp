@@ -125,7 +125,8 @@ public:
         while (!wrong.empty() && world_.elapsed() < late) {
             for (machine& each : machines_) {
                 if (each.has_left) {
-                    remove_member(each, departure::for_good);
+                    remove_member(each, departure::with_loss);
+                    stop_dialling(each);
                 } else if (!each.runs_on->is_up()) {
                     world_.start(*each.runs_on);
                 }
@@ -323,7 +324,7 @@ private:
         world_.isolate(*own.runs_on);
         if (is_for_good || random_.below(5) > 0) {
             world_.after(1700ms, [this, &own] {
-                remove_member(own, own.has_left ? departure::for_good : departure::for_now);
+                remove_member(own, own.has_left ? departure::with_loss : departure::for_now);
             });
         }
         if (!is_for_good) {
@@ -331,6 +332,16 @@ private:
                 own.is_away = false;
                 world_.rejoin(*own.runs_on);
             });
+        }
+    }
+
+    /// If no node has loaded, all wait for every peer that they dial.
+    void stop_dialling(const machine& gone) {
+        const std::string address = "10.0.0." + std::to_string(gone.index + 1) + ":7000";
+        for (machine& each : machines_) {
+            if (each.peer && each.peer->is_loading()) {
+                run_inside(each, [&] { each.peer->stop_dialling(address); });
+            }
         }
     }
 

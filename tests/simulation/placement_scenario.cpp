@@ -275,6 +275,7 @@ private:
             world_.kill(*each.node); // it started with a clock that was behind
         } else if (each.running != nullptr && leaver_ != nullptr) {
             forgetters_[each.options.id].request(leaver_->options.id, replication::departure::with_loss);
+            each.running->stop_dialling("10.0.0." + std::to_string(leaver_->options.id) + ":7000");
         }
         world_.start(*each.node);
     }
@@ -313,7 +314,7 @@ private:
 
     net::sim::random_source random_;
     const std::size_t initial_members_;
-    /// If true, no process ends, no member is removed, and nothing loads after a timeout. Majority reads are judged
+    /// If true, no process ends, no member is removed, and no node loads after a timeout. Majority reads are judged
     /// then.
     const bool keeps_members_;
     const std::size_t size_;

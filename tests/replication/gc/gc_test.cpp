@@ -391,7 +391,7 @@ BOOST_AUTO_TEST_CASE(missing_batches_pin_only_their_objects_and_only_until_the_a
     BOOST_TEST(here[3]->status().gc.removed_objects == 2U);
     BOOST_TEST(here[3]->status().gc.blocked_by == 1U);
     BOOST_TEST((here[3]->status().gc.waiting > 20s));
-    BOOST_TEST(here[2].forget(1, departure::for_good).is_ok());
+    BOOST_TEST(here[2].forget(1, departure::with_loss).is_ok());
     here.all.run_for(5s);
     BOOST_TEST(here[3]->status().gc.removed_objects == 0U);
     BOOST_TEST(here[3]->status().gc.blocked_by == 0U);

@@ -89,6 +89,7 @@ BOOST_AUTO_TEST_CASE(an_emptied_node_that_loads_from_a_banned_one_passes_nothing
     here.start_empty(here[1]);
     here.all.run_for(15s);
     BOOST_TEST_REQUIRE(here[1].holds("unsent"));
+    here.switch_off({4});
 
     here.restart(here[2]);
     here.restart(here[3]);
