@@ -4,7 +4,7 @@
     gdb -batch -x phoenix-gdb.py -ex phoenix-tasks PROGRAM CORE
 
 It only reads memory, and needs the program's symbol table, but no debug information. The layouts and the format are
-those of net/core/strand_list.cpp.
+those of net/src/strand_list.cpp.
 """
 
 import struct

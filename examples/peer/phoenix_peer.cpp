@@ -9,10 +9,10 @@
 #include <phoenix/net/until_free.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 #include <phoenix/replication/health.hpp>
+#include <phoenix/replication/json_log.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/telemetry/json_log.hpp>
 
 #include <peer/backup/restorers.hpp>
 #include <peer/commands/command.hpp>

@@ -14,8 +14,9 @@
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/agents/schema.hpp>
-#include <phoenix/replication/keyspace/rendezvous.hpp>
 #include <phoenix/replication/node.hpp>
+
+#include "keyspace/rendezvous.hpp"
 
 #include <chrono>
 #include <cstdint>

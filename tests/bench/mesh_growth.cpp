@@ -7,7 +7,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "crdt/measure.hpp"
 #include "program_options.hpp"

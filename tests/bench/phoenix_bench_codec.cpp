@@ -5,7 +5,7 @@
 //
 // Keys have 8 bytes, and deltas 56. Writing computes the checksum. Reading verifies it and visits all entries.
 #include <phoenix/codec/crc32c.hpp>
-#include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 
 #include "crdt/measure.hpp"
 #include "program_options.hpp"

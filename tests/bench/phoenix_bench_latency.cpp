@@ -9,7 +9,7 @@
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "crdt/measure.hpp"

@@ -9,7 +9,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
-#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "crdt/measure.hpp"

@@ -6,7 +6,7 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "crdt/measure.hpp"
 #include "meshes/rivals.hpp"

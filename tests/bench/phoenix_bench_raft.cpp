@@ -10,12 +10,12 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/core/consensus.hpp>
-#include <phoenix/replication/raft/group/snapshot_map.hpp>
+#include <phoenix/replication/raft/snapshot_map.hpp>
 
 #include "crdt/measure.hpp"
 #include "far_process.hpp"
 #include "program_options.hpp"
+#include "raft/consensus/consensus.hpp"
 #include "scratch_folder.hpp"
 #include <tools/bench/workloads/raft.hpp>
 #include <tools/bench/workloads/random_values.hpp>

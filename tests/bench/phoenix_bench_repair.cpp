@@ -7,14 +7,14 @@
 // built before the measurement. Byte counts include frame headers, but not TCP headers. Range-based reconciliation
 // finds only hashes of keys and values. The nodes would then have to exchange the keys, which is not measured.
 #include <phoenix/crdt/lww_register.hpp>
-#include <phoenix/replication/shard/delta/replicator.hpp>
-#include <phoenix/replication/shard/repair/difference_search.hpp>
-#include <phoenix/replication/shard/repair/difference_server.hpp>
-#include <phoenix/replication/shard/repair/state_index.hpp>
 
 #include "crdt/measure.hpp"
 #include "program_options.hpp"
 #include "range_reconciliation.hpp"
+#include "shard/delta/replicator.hpp"
+#include "shard/repair/difference_search.hpp"
+#include "shard/repair/difference_server.hpp"
+#include "shard/repair/state_index.hpp"
 
 #include <array>
 #include <chrono>

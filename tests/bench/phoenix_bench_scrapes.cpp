@@ -7,7 +7,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "crdt/measure.hpp"
 #include "program_options.hpp"

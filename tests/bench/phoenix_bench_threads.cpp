@@ -3,7 +3,7 @@
 //   phoenix_bench_threads [--seconds S]
 //   phoenix_bench_threads --map-keys N      changes single keys of a viewed map, between two lines of standard input
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/threads/node_thread.hpp>
+#include <phoenix/replication/node_thread.hpp>
 
 #include "crdt/measure.hpp"
 #include "program_options.hpp"

@@ -12,10 +12,10 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/agents/cache/cache_service.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/node.hpp>
 
+#include "agents/cache/cache_service.hpp"
 #include "crdt/measure.hpp"
 #include "scratch_folder.hpp"
 

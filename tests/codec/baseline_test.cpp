@@ -1,5 +1,5 @@
 // The decoders accept the frames of all releases. tests/peers/baseline.py records these frames, and checks their meaning.
-#include <phoenix/codec/recording.hpp>
+#include <phoenix/codec/detail/recording.hpp>
 
 #include "read_again.hpp"
 

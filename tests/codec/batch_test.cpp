@@ -1,4 +1,4 @@
-#include <phoenix/codec/batch.hpp>
+#include <phoenix/codec/detail/batch.hpp>
 
 #include "../net/death.hpp"
 #include "allocation_count.hpp"

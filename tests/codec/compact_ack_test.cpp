@@ -1,5 +1,5 @@
 // A `compact_ack` restores every report exactly, and refuses everything that a `ack` refuses.
-#include <phoenix/codec/compact_ack.hpp>
+#include <phoenix/codec/detail/compact_ack.hpp>
 #include <phoenix/codec/error.hpp>
 
 #include "random_frames.hpp"

@@ -1,6 +1,6 @@
 #include <phoenix/codec/crc32c.hpp>
-#include <phoenix/codec/detail/crc32c_ways.hpp>
 
+#include "crc32c_ways.hpp"
 #include "random_source.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -1,7 +1,7 @@
 // Tests compressors, and frames that are packed with them. Hostile input must be refused before it makes the receiver
 // allocate much memory.
-#include <phoenix/codec/batch.hpp>
-#include <phoenix/codec/frame_compression.hpp>
+#include <phoenix/codec/detail/batch.hpp>
+#include <phoenix/codec/detail/frame_compression.hpp>
 
 #include "allocation_count.hpp"
 #include "random_source.hpp"

@@ -1,4 +1,4 @@
-#include <phoenix/codec/frame_reader.hpp>
+#include <phoenix/codec/detail/frame_reader.hpp>
 
 #include "allocation_count.hpp"
 #include "random_source.hpp"

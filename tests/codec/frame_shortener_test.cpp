@@ -1,6 +1,6 @@
 // The short forms of a connection restore every frame byte for byte.
-#include <phoenix/codec/frame_shortener.hpp>
-#include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/detail/frame_shortener.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 
 #include "random_frames.hpp"
 #include "refusal.hpp"

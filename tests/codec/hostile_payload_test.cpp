@@ -1,4 +1,4 @@
-#include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 
 #include "hand_made.hpp"
 #include "random_source.hpp"

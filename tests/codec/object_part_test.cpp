@@ -1,4 +1,4 @@
-#include <phoenix/codec/object_part.hpp>
+#include <phoenix/codec/detail/object_part.hpp>
 
 #include "random_source.hpp"
 #include "refusal.hpp"

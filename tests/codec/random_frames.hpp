@@ -1,7 +1,7 @@
 // Random numbers, bytes and messages, reproducible from a seed.
 #pragma once
 
-#include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 
 #include <algorithm>
 #include <array>

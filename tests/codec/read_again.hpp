@@ -1,7 +1,7 @@
 // Decodes a payload of any kind and encodes the message again.
 #pragma once
 
-#include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 
 #include <cstddef>
 #include <span>

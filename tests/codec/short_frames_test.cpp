@@ -1,5 +1,5 @@
-#include <phoenix/codec/messages.hpp>
-#include <phoenix/codec/short_frames.hpp>
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/codec/detail/short_frames.hpp>
 
 #include "random_source.hpp"
 #include "refusal.hpp"

@@ -1,5 +1,5 @@
-#include <phoenix/crdt/boxed_store.hpp>
 #include <phoenix/crdt/composite.hpp>
+#include <phoenix/crdt/detail/boxed_store.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/register.hpp>

@@ -1,7 +1,7 @@
 // Compacts a state, and returns the effect as a delta that other replicas can join.
 #pragma once
 
-#include <phoenix/crdt/causal_context.hpp>
+#include <phoenix/crdt/detail/causal_context.hpp>
 
 namespace phoenix::crdt::testing {
 

@@ -1,4 +1,4 @@
-#include <phoenix/crdt/core/dot_intervals.hpp>
+#include <phoenix/crdt/detail/dot_intervals.hpp>
 
 #include "test_memory.hpp"
 

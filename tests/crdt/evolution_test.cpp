@@ -1,11 +1,11 @@
 // Two releases of a program share states: appended members and fields, encoded messages, and conversions.
 #include <phoenix/crdt/append_log.hpp>
-#include <phoenix/crdt/boxed_store.hpp>
 #include <phoenix/crdt/composite.hpp>
 #include <phoenix/crdt/conflict/in_register.hpp>
 #include <phoenix/crdt/conflict/versioned.hpp>
 #include <phoenix/crdt/conflict/writer_order.hpp>
 #include <phoenix/crdt/convert.hpp>
+#include <phoenix/crdt/detail/boxed_store.hpp>
 #include <phoenix/crdt/encoded.hpp>
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/lww_map.hpp>

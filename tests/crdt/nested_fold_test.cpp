@@ -1,6 +1,6 @@
 // Folds of counters inside maps, composites and records.
-#include <phoenix/crdt/boxed_store.hpp>
 #include <phoenix/crdt/composite.hpp>
+#include <phoenix/crdt/detail/boxed_store.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/or_map.hpp>

@@ -1,5 +1,5 @@
-#include <phoenix/crdt/core/key_hash.hpp>
-#include <phoenix/crdt/core/position_index.hpp>
+#include <phoenix/crdt/detail/key_hash.hpp>
+#include <phoenix/crdt/detail/position_index.hpp>
 #include <phoenix/crdt/laws.hpp>
 
 #include "laws_hold.hpp"

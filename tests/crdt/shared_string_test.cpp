@@ -1,6 +1,6 @@
 // Large strings are shared by states, deltas and encodings, and their memory is taken and freed in steps.
-#include <phoenix/crdt/buffer_builder.hpp>
-#include <phoenix/crdt/keyed_hash.hpp>
+#include <phoenix/crdt/detail/buffer_builder.hpp>
+#include <phoenix/crdt/detail/keyed_hash.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/crdt/shared_string.hpp>
 

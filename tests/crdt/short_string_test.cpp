@@ -1,5 +1,5 @@
 #include <phoenix/crdt/or_set.hpp>
-#include <phoenix/crdt/short_string.hpp>
+#include <phoenix/crdt/strings.hpp>
 
 #include "replicas.hpp"
 

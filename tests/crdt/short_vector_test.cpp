@@ -1,4 +1,4 @@
-#include <phoenix/crdt/core/short_vector.hpp>
+#include <phoenix/crdt/detail/short_vector.hpp>
 #include <phoenix/crdt/laws.hpp>
 
 #include "laws_hold.hpp"

@@ -1,4 +1,4 @@
-#include <phoenix/crdt/core/sorted_keys.hpp>
+#include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/laws.hpp>
 
 #include "laws_hold.hpp"

@@ -3,8 +3,8 @@
 // After changing a payload, the mutator usually corrects the frame's header, so that the checksum matches. At exit, the
 // target prints how many payloads of each kind were accepted and refused.
 #include <phoenix/codec/crc32c.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/codec/error.hpp>
-#include <phoenix/codec/messages.hpp>
 
 #include "../codec/random_frames.hpp"
 #include "../codec/read_again.hpp"

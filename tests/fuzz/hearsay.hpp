@@ -7,13 +7,14 @@
 // node gets the recorded data. believed() returns such data, so that the test can allow for the difference.
 #pragma once
 
-#include <phoenix/codec/batch.hpp>
+#include <phoenix/codec/detail/batch.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/codec/limits.hpp>
-#include <phoenix/codec/messages.hpp>
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/version_vector.hpp>
-#include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/shard/delta/part_assembly.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+
+#include "shard/delta/part_assembly.hpp"
 
 #include <cstddef>
 #include <cstdint>

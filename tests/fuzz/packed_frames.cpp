@@ -4,8 +4,8 @@
 // It corrects the checksums, so that the changed frames reach the decompressors. At exit, the target prints the numbers
 // of unpacked and refused frames for each method.
 #include <phoenix/codec/crc32c.hpp>
+#include <phoenix/codec/detail/frame_compression.hpp>
 #include <phoenix/codec/error.hpp>
-#include <phoenix/codec/frame_compression.hpp>
 
 #include "../codec/random_frames.hpp"
 

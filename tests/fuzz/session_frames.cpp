@@ -10,19 +10,19 @@
 // differences that a node cannot detect (see hearsay.hpp and is_alike()). A node cannot detect impersonation either, so
 // the test skips frames in which the stranger poses as an honest node. At exit, the target prints how many frames of
 // each kind were accepted and refused.
+#include <phoenix/codec/detail/frame_reader.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/codec/error.hpp>
-#include <phoenix/codec/frame_reader.hpp>
-#include <phoenix/codec/messages.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/register.hpp>
-#include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/shard/delta/replicator.hpp>
-#include <phoenix/replication/transport/handshake.hpp>
+#include <phoenix/replication/detail/identity.hpp>
 
 #include "../codec/random_frames.hpp"
 #include "../codec/read_again.hpp"
 #include "hearsay.hpp"
+#include "shard/delta/replicator.hpp"
+#include "transport/handshake.hpp"
 
 #include <algorithm>
 #include <array>

@@ -3,8 +3,8 @@
 // The input is a series of payloads. Two bytes before each payload give its kind and lane, and its size. The target adds
 // the correct checksum to each `short_batch`.
 #include <phoenix/codec/crc32c.hpp>
+#include <phoenix/codec/detail/frame_shortener.hpp>
 #include <phoenix/codec/error.hpp>
-#include <phoenix/codec/frame_shortener.hpp>
 
 #include <algorithm>
 #include <array>

@@ -1,5 +1,5 @@
 // Compares the timer queue with a map of deadlines. Timers are armed and disarmed in any order, even in callbacks.
-#include <phoenix/net/core/timer_queue.hpp>
+#include <phoenix/net/detail/timer_queue.hpp>
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/time.hpp>

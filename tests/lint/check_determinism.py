@@ -42,7 +42,7 @@ ALLOWED = {
     "net/uring/*": ("clock", "random"),
     "net/asio/*": ("clock", "random"),
     "net/detail/machine.*": ("clock", "random"),
-    "net/detail/worker_pool.cpp": ("thread",),
+    "net/src/kernel/worker_pool.cpp": ("thread",),
     "replication/threads/*": ("clock", "thread"),
 }
 

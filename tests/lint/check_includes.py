@@ -3,7 +3,7 @@
 net/, crdt/ and codec/ do not include each other. replication/ includes all three, and has its own layers. Examples
 include only public headers. A detail/ folder is private to its parent folder and the parent's tests. Its files are not
 installed, so no public header may include them. In the libraries, only net/uring includes liburing, only net/asio
-includes Asio, and a driver's headers are private to that driver and net/default_driver.cpp. Cycles are errors. Includes
+includes Asio, and a driver's headers are private to that driver and net/src/default_driver.cpp. Cycles are errors. Includes
 have the form <phoenix/...>, but tests may use relative paths, and so may a multi-file example within its own folder.
 """
 
@@ -39,12 +39,12 @@ VOCABULARY = {"result": "core", "consistency_level": "core", "causal_token": "co
               "rpc": "transport", "change": "shard/store", "types": "shard/store", "object": "shard/store",
               "pubsub": "pubsub", "update_log": "shard", "node_status": "shard", "lag_status": "shard"}
 # Files that define members of `node`, or parts of its backups, in the optional libraries. They are above all layers, like node.cpp.
-NODE_MEMBERS = ("replication/agents/agent_service.cpp", "replication/causal/open_causal.cpp",
-                "replication/keyspace/open_keyspace.cpp", "replication/keyspace/detail/keyspace_backup.hpp",
-                "replication/keyspace/detail/keyspace_backup.cpp", "replication/agents/field_backup.hpp",
-                "replication/agents/field_backup.cpp")
+NODE_MEMBERS = ("replication/src/node/agents/agent_service.cpp", "replication/src/node/causal/open_causal.cpp",
+                "replication/src/node/keyspace/open_keyspace.cpp", "replication/src/node/keyspace/keyspace_backup.hpp",
+                "replication/src/node/keyspace/keyspace_backup.cpp", "replication/src/node/agents/field_backup.hpp",
+                "replication/src/node/agents/field_backup.cpp")
 DRIVERS = ("uring", "asio", "sim")
-DRIVER_FACTORY = "net/default_driver.cpp"
+DRIVER_FACTORY = "net/src/default_driver.cpp"
 # Headers of other libraries, each with the only folder that may include them.
 SYSTEM = (
     (re.compile(r"(boost/)?asio(\.hpp|/.*)"), "net/asio"),

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A model of the rules by which a majority goes on without an absent member. Usage: absence.py [SCHEDULES]
 
-The modelled code is in replication/shard/gc/absence_monitor.hpp and replication/shard/delta/unsent_changes.hpp. Five nodes
+The modelled code is in replication/src/shard/gc/absence_monitor.hpp and replication/src/shard/rejoin/unsent_changes.hpp. Five nodes
 with disks replicate an add-wins set, and one session whose deadline passes unless a node renews it. The network splits
 into two sides again and again. In the end, no removed element may have returned and no other may be lost. A renewal
 may be lost only if no majority had it, and if a majority has excluded its author. The run passes if no random schedule

@@ -2,7 +2,7 @@
 """A model of the rules by which nodes agree on the cluster time.
 Usage: cluster_time.py [SCHEDULES [FIRST_SEED]]
 
-The modelled code is in replication/cluster/clock_rules.cpp and clock_exchange.cpp. Two to five nodes have agreed on
+The modelled code is in replication/src/cluster/clock_rules.cpp and clock_exchange.cpp. Two to five nodes have agreed on
 a time. They stop, start, lose links, and have their wall clocks set while they run. One node is faulty: it boots with
 a wrong clock, loses its disk, is suspended, or reports a wrong time. Each time is kept as its distance from the true
 time, in seconds. These properties are checked:

@@ -2,7 +2,7 @@
 """A model of the rules by which nodes forget removals and fold the counter shares of former incarnations.
 Usage: garbage_collection.py [SCHEDULES [FIRST_SEED]]
 
-The modelled code is in crdt/core/share_table.hpp, replication/shard/gc and replication/cluster. Three or four
+The modelled code is in crdt/include/phoenix/crdt/detail/share_table.hpp, replication/shard/gc and replication/cluster. Three or four
 nodes replicate one add-wins set and one counter. A node can restart empty. It can also be cut off and taken off the
 member list, go on writing, and return. A batch of a dead process can arrive at any later time. A ghost state, which
 never forgets, gives the values that all nodes must read in the end. Increment number `i` adds `10**i`, so each digit of
@@ -19,7 +19,7 @@ Known gaps of the implementation. The model has rules that prevent the following
     UNEVEN, fold 0, send_own 0 2, reset 2, restart 2, PASS 0, poll 0, fold 0
 
 Simplifications:
-- The library's pinned objects (replication/shard/gc/tombstone_collector.hpp) are not modelled. They are unrelated to the gap `pin`.
+- The library's pinned objects (replication/src/shard/gc/tombstone_collector.hpp) are not modelled. They are unrelated to the gap `pin`.
 - Logs are unbounded, all nodes see the same list, nodes have no disks, and a counter has one lane.
   shard_moves.py adds disks, and lists that nodes learn late.
 - Two nodes that lack each other's watermarks exchange batches here. In the library, they use state transfers.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A model of the rules by which a shard knows its holders. Usage: holders.py [SCHEDULES [RULE]]
 
-The modelled code is in replication/keyspace/detail/quorum_rules.hpp and shard_quorum.hpp. One shard of factor 1 to 3
+The modelled code is in replication/src/keyspace/quorum_rules.hpp and shard_quorum.hpp. One shard of factor 1 to 3
 moves among 3 to 6 nodes, some without a disk. Nodes crash, return with their disk or with an empty one, are cut off, join,
 leave, are removed, return, and learn of lists late. Raft records the *holders*, which may store data; or else every node
 is one. The copies keep a record of the *counted* ones. Loading, a majority read, enrolling and retiring are all *rounds*

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A model of the rules by which one vector entry replaces those of former incarnations. Usage: retirement.py [SCHEDULES]
 
-The modelled code is in replication/shard/gc/incarnation_pruner.hpp and replication/shard/delta/retired_origins.hpp. Node 0
+The modelled code is in replication/src/shard/gc/incarnation_pruner.hpp and replication/src/shard/rejoin/retired_origins.hpp. Node 0
 of three writes and restarts, sometimes with a clock that was set back. Nodes lose their state, return with old disks,
 and are taken off the member list. Beside its vector, each node keeps the set of the writes that it really has.
 

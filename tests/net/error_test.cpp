@@ -38,7 +38,7 @@ BOOST_AUTO_TEST_CASE(an_errno_keeps_its_number_and_equals_the_portable_condition
     BOOST_TEST((refused == std::errc::connection_refused));
     BOOST_TEST((refused != std::errc::connection_reset));
     BOOST_TEST((refused != errc::closed));
-    // EDOM is not in the table of messages in net/error.cpp, but make_error(EDOM) must still match its std::errc.
+    // EDOM is not in the table of messages in net/src/error.cpp, but make_error(EDOM) must still match its std::errc.
     BOOST_TEST((make_error(EDOM) == std::errc::argument_out_of_domain));
 }
 

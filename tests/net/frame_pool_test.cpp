@@ -1,5 +1,5 @@
 #include <phoenix/config.hpp>
-#include <phoenix/net/core/frame_pool.hpp>
+#include <phoenix/net/detail/frame_pool.hpp>
 #include <phoenix/net/loop.hpp>
 
 #include "heap_in_use.hpp"

@@ -1,11 +1,11 @@
 #include <phoenix/net/connect.hpp>
+#include <phoenix/net/detail/strand.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/net/strand.hpp>
 #include <phoenix/net/task.hpp>
 
 #include "conformance/child.hpp"

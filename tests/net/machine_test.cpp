@@ -1,7 +1,7 @@
-#include <phoenix/net/detail/machine.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/time.hpp>
 
+#include "kernel/machine.hpp"
 #include "on_each_driver.hpp"
 
 #include <boost/test/unit_test.hpp>

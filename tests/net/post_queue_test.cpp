@@ -1,4 +1,4 @@
-#include <phoenix/net/core/post_queue.hpp>
+#include <phoenix/net/detail/post_queue.hpp>
 
 #include <boost/test/unit_test.hpp>
 

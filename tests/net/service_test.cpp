@@ -1,9 +1,10 @@
 // SRV records: the C library's resolver against a small name server on loopback, and the order of simulated records.
 #include <phoenix/net/connect.hpp>
-#include <phoenix/net/detail/look_up.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/service.hpp>
 #include <phoenix/net/sim/world.hpp>
+
+#include "kernel/look_up.hpp"
 
 #include <boost/test/unit_test.hpp>
 

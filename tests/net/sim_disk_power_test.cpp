@@ -1,6 +1,6 @@
-#include <phoenix/net/sim/detail/disk.hpp>
 #include <phoenix/net/sim/random.hpp>
 
+#include "sim/disk.hpp"
 #include "sim_disk_steps.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -2,7 +2,8 @@
 #pragma once
 
 #include <phoenix/net/file_options.hpp>
-#include <phoenix/net/sim/detail/disk.hpp>
+
+#include "sim/disk.hpp"
 
 #include <boost/test/unit_test.hpp>
 

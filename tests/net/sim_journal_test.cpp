@@ -1,9 +1,9 @@
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/sim/detail/disk.hpp>
 #include <phoenix/net/sim/diagram.hpp>
 #include <phoenix/net/sim/world.hpp>
 
+#include "sim/disk.hpp"
 #include "sim_talkers.hpp"
 
 #include <boost/test/unit_test.hpp>

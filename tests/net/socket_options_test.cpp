@@ -1,8 +1,8 @@
-#include <phoenix/net/detail/socket.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/socket_options.hpp>
 
 #include "conformance/child.hpp"
+#include "kernel/socket.hpp"
 #include "temporary_folder.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -6,7 +6,8 @@
 
 #include <phoenix/net/time.hpp>
 #include <phoenix/net/tls/credentials.hpp>
-#include <phoenix/net/tls/detail/openssl.hpp>
+
+#include "tls/openssl.hpp"
 
 #include <chrono>
 #include <string>

@@ -1,4 +1,4 @@
-#include <phoenix/net/core/timer_queue.hpp>
+#include <phoenix/net/detail/timer_queue.hpp>
 #include <phoenix/net/time.hpp>
 
 #include "random_seed.hpp"

@@ -2,7 +2,6 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/net/tls/detail/setup.hpp>
 #include <phoenix/net/when_any.hpp>
 
 #include "conformance/driver_table.hpp"
@@ -10,6 +9,7 @@
 #include "heap_in_use.hpp"
 #include "on_each_driver.hpp"
 #include "random_seed.hpp"
+#include "tls/setup.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,9 +1,8 @@
 // One side of a TLS connection in memory, for the fuzz targets of TLS.
 #pragma once
 
-#include <phoenix/net/tls/detail/engine.hpp>
-
 #include "test_authority.hpp"
+#include "tls/engine.hpp"
 
 #include <chrono>
 #include <memory>

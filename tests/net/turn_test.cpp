@@ -1,9 +1,9 @@
 // The work of one turn of the loop can be limited and measured.
-#include <phoenix/net/detail/machine.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/metrics.hpp>
 #include <phoenix/net/turn_budget.hpp>
 
+#include "kernel/machine.hpp"
 #include "on_each_driver.hpp"
 
 #include <boost/test/unit_test.hpp>

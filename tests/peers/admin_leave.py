@@ -34,7 +34,7 @@ def check(admin, replies, status):
 
 def main(given, _):
     admin = judge.program_beside(given.program, "admin")
-    expect(VOTE_NEEDED in (ROOT / "replication/raft/group/raft_service.cpp").read_text(), f"expected a peer to say '{VOTE_NEEDED}'")
+    expect(VOTE_NEEDED in (ROOT / "replication/src/raft/group/raft_service.cpp").read_text(), f"expected a peer to say '{VOTE_NEEDED}'")
     check(admin, [f"-ERR the Raft group keys {VOTE_NEEDED}", "-UNKNOWN no link to node 2", "+OK"], 0)
     check(admin, ["-ERR no other member can vote"], 1)
 

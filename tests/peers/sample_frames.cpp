@@ -1,6 +1,6 @@
 // Writes a recording of random valid frames to standard output. baseline.py takes from it the kinds that its peers do
 // not send.
-#include <phoenix/codec/recording.hpp>
+#include <phoenix/codec/detail/recording.hpp>
 
 #include "../codec/random_frames.hpp"
 

@@ -5,7 +5,7 @@
 //   BOOST_TEST(log.take() == "added +ann; expired -ann");
 #pragma once
 
-#include <phoenix/replication/change.hpp>
+#include <phoenix/replication/events.hpp>
 
 #include <array>
 #include <sstream>

@@ -1,6 +1,6 @@
 // Tests of key expiry as clients see it, with one peer and with two peers.
-#include <phoenix/crdt/laws/history.hpp>
-#include <phoenix/replication/shard/store/typed_object.hpp>
+#include <phoenix/crdt/history.hpp>
+#include <phoenix/replication/detail/store/typed_object.hpp>
 
 #include "command_bench.hpp"
 

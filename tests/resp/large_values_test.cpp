@@ -1,5 +1,5 @@
 // Large arguments are collected in buffers of their own, and replies share large values instead of copying them.
-#include <phoenix/crdt/buffer_builder.hpp>
+#include <phoenix/crdt/detail/buffer_builder.hpp>
 
 #include "command_bench.hpp"
 #include <peer/protocol/protocol.hpp>

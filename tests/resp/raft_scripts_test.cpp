@@ -1,7 +1,7 @@
 // Scripts and large blocks on consensus keys, with three peers in the simulator.
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include "command_bench.hpp"
 #include <peer/consensus/raft_connection.hpp>

@@ -4,8 +4,8 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/agents/exchange/conflict_server.hpp>
 
+#include "agents/exchange/conflict_server.hpp"
 #include "stopped_clock.hpp"
 #include <peer/server/server.hpp>
 

@@ -1,9 +1,9 @@
 // Two copies of a large value exchange a digest and a delta instead of whole values.
 #include <phoenix/crdt/laws.hpp>
-#include <phoenix/replication/shard/repair/state_index.hpp>
-#include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
 
 #include "../net/random_seed.hpp"
+#include "shard/repair/state_index.hpp"
 #include <peer/keyspace/redis_value.hpp>
 
 #include <boost/test/unit_test.hpp>

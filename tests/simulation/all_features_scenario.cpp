@@ -11,10 +11,10 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/admin.hpp>
 #include <phoenix/replication/agents/schema.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "cluster_run.hpp"
 #include "ledger.hpp"

@@ -3,10 +3,10 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/consistency_level.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/presence.hpp>
-#include <phoenix/replication/telemetry/trace_context.hpp>
+#include <phoenix/replication/status.hpp>
+#include <phoenix/replication/trace_context.hpp>
 
 #include "frame_bugs.hpp"
 

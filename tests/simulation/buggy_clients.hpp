@@ -7,8 +7,8 @@
 #include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/replication/agents/schema.hpp>
-#include <phoenix/replication/causal/pure_store.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/pure_store.hpp>
 
 #include <cstdint>
 #include <map>

@@ -8,12 +8,12 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/admin/conflict_client.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/client_writes.hpp>
-#include <phoenix/replication/consistency_level.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/conflict_client.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include "buggy_clients.hpp"
 #include "buggy_proxy.hpp"

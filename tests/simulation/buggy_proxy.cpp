@@ -1,20 +1,21 @@
 #include "buggy_proxy.hpp"
 
-#include <phoenix/codec/frame_compression.hpp>
-#include <phoenix/codec/frame_reader.hpp>
-#include <phoenix/codec/frame_shortener.hpp>
-#include <phoenix/codec/placement_messages.hpp>
-#include <phoenix/codec/raft_messages.hpp>
-#include <phoenix/codec/rpc_messages.hpp>
-#include <phoenix/codec/session_messages.hpp>
+#include <phoenix/codec/detail/frame_compression.hpp>
+#include <phoenix/codec/detail/frame_reader.hpp>
+#include <phoenix/codec/detail/frame_shortener.hpp>
+#include <phoenix/codec/detail/placement_messages.hpp>
+#include <phoenix/codec/detail/raft_messages.hpp>
+#include <phoenix/codec/detail/rpc_messages.hpp>
+#include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/transport/mac.hpp>
-#include <phoenix/replication/transport/session_options.hpp>
+#include <phoenix/replication/session_options.hpp>
+
+#include "transport/mac.hpp"
 
 #include <array>
 #include <cstring>

@@ -1,6 +1,6 @@
 #include "causal_judge.hpp"
 
-#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/detail/identity.hpp>
 
 #include <algorithm>
 #include <set>

@@ -3,9 +3,9 @@
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/causal/causal_service.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/causal.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "causal_judge.hpp"

@@ -14,7 +14,7 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <peer/keyspace/redis_value.hpp>
 

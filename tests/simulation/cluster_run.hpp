@@ -1,7 +1,7 @@
 // The phases of a scenario: clients write during faults, and then the nodes must converge and stop sending batches.
 #pragma once
 
-#include <phoenix/net/sim/runner/scenario.hpp>
+#include <phoenix/net/sim/scenario.hpp>
 #include <phoenix/net/time.hpp>
 
 #include "cluster.hpp"

@@ -1,6 +1,6 @@
 #include "frame_bugs.hpp"
 
-#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/detail/identity.hpp>
 
 #include "frame_fields.hpp"
 

@@ -8,11 +8,11 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/cluster/membership.hpp>
-#include <phoenix/replication/core/batch_vector.hpp>
-#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/result.hpp>
 
+#include "base/batch_vector.hpp"
+#include "cluster/membership.hpp"
 #include "cluster_run.hpp"
 #include "forgetter.hpp"
 #include "ledger.hpp"

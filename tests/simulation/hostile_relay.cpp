@@ -1,8 +1,8 @@
 #include "hostile_relay.hpp"
 
 #include <phoenix/codec/crc32c.hpp>
+#include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/codec/frame.hpp>
-#include <phoenix/codec/session_messages.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/when_any.hpp>

@@ -1,7 +1,8 @@
 #include "members_judge.hpp"
 
-#include <phoenix/replication/cluster/membership.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/status.hpp>
+
+#include "cluster/membership.hpp"
 
 namespace phoenix::simulation {
 

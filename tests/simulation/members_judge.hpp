@@ -6,9 +6,9 @@
 #pragma once
 
 #include <phoenix/crdt/version_vector.hpp>
-#include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/admin.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/protocol.hpp>
 
 #include <cstdint>
 #include <map>

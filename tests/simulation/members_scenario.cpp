@@ -13,10 +13,10 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/consistency_level.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "cluster_run.hpp"
 #include "ledger.hpp"

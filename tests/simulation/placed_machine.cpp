@@ -2,9 +2,9 @@
 
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/core/failure.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 
+#include "base/failure.hpp"
 #include "cluster_run.hpp"
 #include "packing.hpp"
 

@@ -3,14 +3,14 @@
 // dies or stops, and its entries must disappear in time.
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sim/world.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/presence.hpp>
-#include <phoenix/replication/presence/entry_table.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "scenarios.hpp"
+#include "services/presence/entry_table.hpp"
 
 #include <algorithm>
 #include <chrono>

@@ -2,7 +2,8 @@
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/raft/core/consensus.hpp>
+
+#include "raft/consensus/consensus.hpp"
 
 #include <algorithm>
 #include <chrono>

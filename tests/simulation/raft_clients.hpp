@@ -6,7 +6,7 @@
 
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include "../replication/raft/linearizable.hpp"
 #include "register_file.hpp"

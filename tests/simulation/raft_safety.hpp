@@ -3,7 +3,7 @@
 // Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014, figure 3.2.
 #pragma once
 
-#include <phoenix/replication/raft/core/consensus.hpp>
+#include "raft/consensus/consensus.hpp"
 
 #include <cstdint>
 #include <map>

@@ -8,8 +8,8 @@
 // Links are not compressed.
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/keyspace/rendezvous.hpp>
 
+#include "keyspace/rendezvous.hpp"
 #include "placed_machine.hpp"
 #include "scenarios.hpp"
 

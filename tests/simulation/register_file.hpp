@@ -3,9 +3,9 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/replication/raft/group/lease_table.hpp>
-#include <phoenix/replication/raft/group/snapshot_map.hpp>
-#include <phoenix/replication/raft/group/state_machine.hpp>
+#include <phoenix/replication/raft/lease_table.hpp>
+#include <phoenix/replication/raft/snapshot_map.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include <array>
 #include <chrono>

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <phoenix/net/sim/runner/scenario.hpp>
+#include <phoenix/net/sim/scenario.hpp>
 
 namespace phoenix::simulation {
 

@@ -10,8 +10,8 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/causal_token.hpp>
-#include <phoenix/replication/consistency_level.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include "../replication/node/session_history.hpp"
 #include "cluster.hpp"

@@ -1,10 +1,11 @@
 #include "shards_ledger.hpp"
 
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/backup/backup_file.hpp>
-#include <phoenix/replication/core/failure.hpp>
-#include <phoenix/replication/keyspace/rendezvous.hpp>
-#include <phoenix/replication/shard/shard.hpp>
+
+#include "base/failure.hpp"
+#include "keyspace/rendezvous.hpp"
+#include "node/backup/backup_file.hpp"
+#include "shard/shard.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -22,7 +23,7 @@ namespace {
 using stored_set = crdt::expiring<shards_ledger::element_set>;
 using stored_counter = crdt::expiring<replication::counter>;
 
-/// A share with a huge total is not collected before its incarnation ends (crdt/core/share_table.hpp).
+/// A share with a huge total is not collected before its incarnation ends (crdt/detail/share_table.hpp).
 constexpr std::size_t items_per_object = 14;
 
 constexpr const char* shards_backup_path = "/backup";

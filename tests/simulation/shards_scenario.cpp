@@ -10,7 +10,7 @@
 // collected. No durable write may be lost, nothing removed may return, and no increment may count twice. All of this
 // must hold again after a last loss of power.
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "scenarios.hpp"
 #include "shards_ledger.hpp"

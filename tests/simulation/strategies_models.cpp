@@ -5,8 +5,9 @@
 #include <phoenix/crdt/conflict/resource_allocation.hpp>
 #include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/conflict/state_machine.hpp>
-#include <phoenix/replication/agents/core/field_cell.hpp>
-#include <phoenix/replication/agents/core/value_register.hpp>
+
+#include "agents/fields/field_cell.hpp"
+#include "agents/fields/value_register.hpp"
 
 #include <algorithm>
 #include <array>

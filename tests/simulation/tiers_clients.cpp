@@ -3,9 +3,10 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/agents/core/field_cell.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "agents/fields/field_cell.hpp"
 
 #include <algorithm>
 #include <chrono>

@@ -10,8 +10,8 @@
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include "cluster_run.hpp"
 #include "packing.hpp"

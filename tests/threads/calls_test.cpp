@@ -2,7 +2,7 @@
 #include <phoenix/net/asio/bridge.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/core/service.hpp>
+#include <phoenix/replication/service.hpp>
 
 #include "lab.hpp"
 

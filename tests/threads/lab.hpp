@@ -1,7 +1,7 @@
 // Shared by the tests of node_thread. Its nodes are linked over the loopback interface.
 #pragma once
 
-#include <phoenix/replication/threads/node_thread.hpp>
+#include <phoenix/replication/node_thread.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,5 +1,5 @@
 // Views of the objects of a keyspace.
-#include <phoenix/replication/keyspace/keyspace.hpp>
+#include <phoenix/replication/keyspace.hpp>
 
 #include "lab.hpp"
 

@@ -1,5 +1,5 @@
 #include <phoenix/crdt/version_vector.hpp>
-#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/detail/identity.hpp>
 
 #include <peer/commands/command.hpp>
 

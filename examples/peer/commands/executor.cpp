@@ -1,6 +1,6 @@
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include <peer/backup/backup_command.hpp>
 #include <peer/commands/collection_commands.hpp>

@@ -13,9 +13,9 @@
 #include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/pubsub.hpp>
+#include <phoenix/replication/status.hpp>
 #include <phoenix/replication/update_log.hpp>
 
 #include <peer/commands/access_control.hpp>

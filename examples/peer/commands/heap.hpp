@@ -5,11 +5,11 @@
 // active defragmentation.
 #pragma once
 
-#include <phoenix/crdt/buffer_builder.hpp>
+#include <phoenix/crdt/detail/buffer_builder.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
 
 #include <cstddef>
 

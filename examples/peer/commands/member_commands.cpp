@@ -1,6 +1,6 @@
 #include <peer/commands/member_commands.hpp>
 
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <peer/commands/command.hpp>
 

@@ -1,6 +1,6 @@
 #include <peer/commands/operation_commands.hpp>
 
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include <string>
 #include <string_view>

@@ -1,12 +1,12 @@
 #include <peer/config/options.hpp>
 
+#include <phoenix/codec/detail/state_compression.hpp>
 #include <phoenix/codec/frame.hpp>
-#include <phoenix/codec/state_compression.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/service.hpp>
-#include <phoenix/replication/telemetry/json_log.hpp>
+#include <phoenix/replication/json_log.hpp>
 
 #include <peer/config/access_flags.hpp>
 #include <peer/config/command_line.hpp>

@@ -1,6 +1,6 @@
 #include <peer/consensus/raft_connection.hpp>
 
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include <peer/commands/command.hpp>
 #include <peer/commands/pubsub_commands.hpp>

@@ -6,7 +6,7 @@
 
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include <peer/commands/executor.hpp>
 #include <peer/consensus/raft_keys.hpp>

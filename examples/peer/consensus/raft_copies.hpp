@@ -4,7 +4,7 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/raft/group.hpp>
 #include <phoenix/replication/rpc.hpp>
 
 #include <peer/commands/executor.hpp>

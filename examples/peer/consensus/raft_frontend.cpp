@@ -1,6 +1,6 @@
 #include <peer/consensus/raft_frontend.hpp>
 
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include <peer/backup/backup_command.hpp>
 #include <peer/commands/command.hpp>

@@ -5,9 +5,9 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/admin.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include <peer/commands/executor.hpp>
 #include <peer/consensus/raft_connection.hpp>

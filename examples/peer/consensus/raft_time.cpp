@@ -1,7 +1,7 @@
 #include <peer/consensus/raft_time.hpp>
 
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include <peer/commands/command.hpp>
 #include <peer/commands/script_commands.hpp>

@@ -3,7 +3,7 @@
 
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include <peer/keyspace/raft_keyspace.hpp>
 

@@ -1,7 +1,7 @@
 // The parts of large requests whose last part is not applied yet. They belong to the state of the Raft group.
 #pragma once
 
-#include <phoenix/crdt/core/byte_stream.hpp>
+#include <phoenix/crdt/byte_stream.hpp>
 
 #include <peer/protocol/raft_request.hpp>
 

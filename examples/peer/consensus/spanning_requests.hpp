@@ -6,7 +6,7 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include <peer/commands/command.hpp>
 #include <peer/keyspace/raft_keyspace.hpp>

@@ -1,7 +1,7 @@
 #include <peer/keyspace/counter_totals.hpp>
 
-#include <phoenix/crdt/core/replica_totals.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/crdt/detail/replica_totals.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include <algorithm>
 #include <iterator>

@@ -1,15 +1,15 @@
-// The counters of a key and of its fields. crdt/core/share_table.hpp defines shares, totals, floors, lanes and folds.
+// The counters of a key and of its fields. crdt/detail/share_table.hpp defines shares, totals, floors, lanes and folds.
 //
 // A key's counter also numbers the writes of the key's deadline, in a third lane. For each replica, the lane's total is
 // the number of its latest write. Writes up to the lane's floor were replaced. The times are stored in deadlines.hpp.
 #pragma once
 
-#include <phoenix/crdt/core/key_table.hpp>
-#include <phoenix/crdt/core/share_table.hpp>
-#include <phoenix/crdt/entry_hashes.hpp>
-#include <phoenix/crdt/reclaimer.hpp>
+#include <phoenix/crdt/detail/entry_hashes.hpp>
+#include <phoenix/crdt/detail/key_table.hpp>
+#include <phoenix/crdt/detail/reclaimer.hpp>
+#include <phoenix/crdt/detail/share_table.hpp>
+#include <phoenix/crdt/detail/slice.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/crdt/slice.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -10,7 +10,7 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/crdt/heap_meter.hpp>
+#include <phoenix/crdt/detail/heap_meter.hpp>
 #include <phoenix/crdt/replica.hpp>
 
 #include <boost/container/small_vector.hpp>

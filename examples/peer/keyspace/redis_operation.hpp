@@ -4,9 +4,9 @@
 //   co_await or_throw(hits.update(three));               // like INCRBY hits 3
 #pragma once
 
-#include <phoenix/crdt/core/counter_operations.hpp>
-#include <phoenix/crdt/core/register_operations.hpp>
-#include <phoenix/crdt/core/set_operations.hpp>
+#include <phoenix/crdt/detail/counter_operations.hpp>
+#include <phoenix/crdt/detail/register_operations.hpp>
+#include <phoenix/crdt/detail/set_operations.hpp>
 
 #include <cstdint>
 #include <string>

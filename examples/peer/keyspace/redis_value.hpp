@@ -25,8 +25,8 @@
 // slot or part refuses the value, since skipping it would lose data.
 #pragma once
 
-#include <phoenix/crdt/boxed_store.hpp>
 #include <phoenix/crdt/composite.hpp>
+#include <phoenix/crdt/detail/boxed_store.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/lattice.hpp>
@@ -34,8 +34,8 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/crdt/shared_string.hpp>
-#include <phoenix/crdt/short_string.hpp>
-#include <phoenix/replication/shard/store/type_registry.hpp>
+#include <phoenix/crdt/strings.hpp>
+#include <phoenix/replication/type_registry.hpp>
 
 #include <peer/keyspace/counter_totals.hpp>
 #include <peer/keyspace/deadlines.hpp>
@@ -194,7 +194,7 @@ public:
     [[nodiscard]] bool has_garbage() const;
     [[nodiscard]] bool has_writes_of(const crdt::replica_id& writer) const noexcept;
     void collect(const redis_value& stable, const crdt::replica_id& here);
-    /// Removes a deleted key's deadline, and the incomplete folds of its counters (crdt/core/share_table.hpp).
+    /// Removes a deleted key's deadline, and the incomplete folds of its counters (crdt/detail/share_table.hpp).
     redis_value retire(const crdt::replica_id& here, const redis_value& stable);
     void keep_only(std::span<const crdt::replica_id> writers);
     redis_value prepare_fold(const crdt::replica_id& here);
@@ -240,7 +240,7 @@ private:
     counter_totals counted_;
     deadlines deadlines_;
     field_counters fields_counted_;
-    /// The total at which this replica's new shares of a counter start (crdt/core/share_table.hpp).
+    /// The total at which this replica's new shares of a counter start (crdt/detail/share_table.hpp).
     std::uint64_t above_ = 0;
     content content_;
 };

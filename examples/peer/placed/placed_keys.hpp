@@ -9,7 +9,7 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/keyspace/keyspace.hpp>
+#include <phoenix/replication/keyspace.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <peer/commands/executor.hpp>

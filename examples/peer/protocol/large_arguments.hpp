@@ -8,8 +8,8 @@
 // Not thread-safe.
 #pragma once
 
-#include <phoenix/crdt/buffer_builder.hpp>
-#include <phoenix/crdt/shared_bytes.hpp>
+#include <phoenix/crdt/detail/buffer_builder.hpp>
+#include <phoenix/crdt/detail/shared_bytes.hpp>
 
 #include <cstddef>
 #include <span>

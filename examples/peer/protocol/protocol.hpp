@@ -12,8 +12,8 @@
 // connection.
 #pragma once
 
-#include <phoenix/crdt/byte_rope.hpp>
-#include <phoenix/crdt/shared_bytes.hpp>
+#include <phoenix/crdt/detail/byte_rope.hpp>
+#include <phoenix/crdt/detail/shared_bytes.hpp>
 
 #include <peer/protocol/large_arguments.hpp>
 

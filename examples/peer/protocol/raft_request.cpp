@@ -1,6 +1,6 @@
 #include <peer/protocol/raft_request.hpp>
 
-#include <phoenix/crdt/core/byte_stream.hpp>
+#include <phoenix/crdt/byte_stream.hpp>
 
 #include <peer/protocol/glob.hpp>
 

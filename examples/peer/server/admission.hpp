@@ -9,7 +9,7 @@
 
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <peer/acl/login_throttle.hpp>
 #include <peer/protocol/client_stream.hpp>

@@ -6,7 +6,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/without_signals.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include <peer/server/waiting_room.hpp>
 

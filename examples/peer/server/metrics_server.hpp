@@ -10,7 +10,7 @@
 #include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <functional>
 #include <memory>

@@ -1,7 +1,7 @@
 // The metrics that phoenix-peer adds to those of its node: commands, clients, keys and memory.
 #pragma once
 
-#include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <peer/commands/executor.hpp>
 

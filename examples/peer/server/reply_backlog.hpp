@@ -14,7 +14,7 @@
 // sent. Not thread-safe.
 #pragma once
 
-#include <phoenix/crdt/byte_rope.hpp>
+#include <phoenix/crdt/detail/byte_rope.hpp>
 
 #include <cstddef>
 #include <deque>

@@ -11,10 +11,10 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/consistency_level.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/result.hpp>
-#include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <peer/commands/acl_file.hpp>
 #include <peer/commands/command.hpp>

@@ -1,6 +1,6 @@
 // phoenix-admin journal: prints and checks the data that a node keeps on disk, and repairs it if asked to.
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/shard/persistence/inspection.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "commands.hpp"
 

@@ -1,5 +1,5 @@
 // Headers that nearly every test of this folder includes.
-#include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,10 +1,10 @@
-#include <phoenix/crdt/conflict/apportion.hpp>
 #include <phoenix/crdt/conflict/metrics.hpp>
 #include <phoenix/crdt/conflict/resource_allocation.hpp>
-#include <phoenix/crdt/laws/history.hpp>
+#include <phoenix/crdt/history.hpp>
 
 #include "../laws_hold.hpp"
 #include "any_order.hpp"
+#include "conflict/apportion.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,10 +1,10 @@
-#include <phoenix/crdt/conflict/list_merge.hpp>
 #include <phoenix/crdt/conflict/manual.hpp>
 #include <phoenix/crdt/conflict/semantic.hpp>
-#include <phoenix/crdt/laws/history.hpp>
+#include <phoenix/crdt/history.hpp>
 
 #include "../laws_hold.hpp"
 #include "any_order.hpp"
+#include "conflict/list_merge.hpp"
 
 #include <algorithm>
 #include <array>

@@ -4,7 +4,7 @@
 #include <phoenix/crdt/conflict/vector_clock.hpp>
 #include <phoenix/crdt/conflict/versioned.hpp>
 #include <phoenix/crdt/conflict/writer_order.hpp>
-#include <phoenix/crdt/laws/history.hpp>
+#include <phoenix/crdt/history.hpp>
 #include <phoenix/crdt/mv_register.hpp>
 
 #include "../laws_hold.hpp"

@@ -1,6 +1,6 @@
 // Headers that nearly every test in this folder includes.
-#include <phoenix/crdt/causal.hpp>
-#include <phoenix/crdt/core/dot_map.hpp>
+#include <phoenix/crdt/detail/causal.hpp>
+#include <phoenix/crdt/detail/dot_map.hpp>
 #include <phoenix/crdt/laws.hpp>
 
 #include <boost/test/unit_test.hpp>

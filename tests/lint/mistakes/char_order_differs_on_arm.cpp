@@ -1,13 +1,13 @@
 // char is signed on x86-64 and unsigned on Arm, so replicated data must not be ordered by it. Each mistake has its own
 // type, since a compiler reports a type only once.
+#include <phoenix/crdt/detail/max_map.hpp>
 #include <phoenix/crdt/extreme_register.hpp>
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/lww_map.hpp>
-#include <phoenix/crdt/max_map.hpp>
 #include <phoenix/crdt/memberwise.hpp>
 #include <phoenix/crdt/operation_batch.hpp>
 #include <phoenix/crdt/or_set.hpp>
-#include <phoenix/replication/raft/group/snapshot_map.hpp>
+#include <phoenix/replication/raft/snapshot_map.hpp>
 
 #include <map>
 #include <set>

@@ -2,7 +2,7 @@
 // `says:`. These errors tell users how to correct the code.
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/serve.hpp>
-#include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
 
 using namespace phoenix::net;
 

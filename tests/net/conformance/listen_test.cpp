@@ -1,7 +1,7 @@
-#include <phoenix/net/detail/socket.hpp>
 #include <phoenix/net/when_any.hpp>
 
 #include "child.hpp"
+#include "kernel/socket.hpp"
 #include "suite.hpp"
 #include "talk.hpp"
 

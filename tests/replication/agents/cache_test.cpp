@@ -1,11 +1,11 @@
 #include <phoenix/net/deadline.hpp>
-#include <phoenix/replication/agents/cache/cache_service.hpp>
-#include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include "../from_environment.hpp"
 #include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"
+#include "agents/cache/cache_service.hpp"
 
 #include <boost/test/unit_test.hpp>
 

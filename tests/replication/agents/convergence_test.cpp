@@ -1,7 +1,7 @@
 // The convergence status, the lag and full syncs, for data in the shards of keyspaces and of agents' fields.
-#include <phoenix/replication/keyspace/keyspace.hpp>
-#include <phoenix/replication/shard/shard.hpp>
+#include <phoenix/replication/keyspace.hpp>
 
+#include "shard/shard.hpp"
 #include "state_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

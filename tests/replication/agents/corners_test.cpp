@@ -1,8 +1,8 @@
 // Corner cases of fields: full disks, lost replies, the upkeep of the Raft group, and nodes that cannot run.
 #include <phoenix/net/deadline.hpp>
-#include <phoenix/replication/agents/core/raft_fields.hpp>
-#include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
+#include "agents/fields/raft_fields.hpp"
 #include "state_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

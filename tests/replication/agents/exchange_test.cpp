@@ -2,14 +2,14 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/admin/conflict_client.hpp>
-#include <phoenix/replication/agents/exchange/commit_exchange.hpp>
-#include <phoenix/replication/agents/exchange/conflict_server.hpp>
-#include <phoenix/replication/agents/exchange/schema_exchange.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/conflict_client.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"
+#include "agents/exchange/commit_exchange.hpp"
+#include "agents/exchange/conflict_server.hpp"
+#include "agents/exchange/schema_exchange.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -7,10 +7,10 @@
 #include <phoenix/crdt/conflict/value.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/agents/cache/cache_status.hpp>
-#include <phoenix/replication/agents/exchange/schema_exchange.hpp>
+#include <phoenix/replication/agents/cache_status.hpp>
 
 #include "../telemetry/scrape.hpp"
+#include "agents/exchange/schema_exchange.hpp"
 #include "state_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

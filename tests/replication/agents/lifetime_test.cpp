@@ -3,7 +3,7 @@
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/two_phase_set.hpp>
-#include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "../event_log.hpp"
 #include "state_lab.hpp"

@@ -8,13 +8,13 @@
 #include <phoenix/replication/agents/version.hpp>
 #include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/client_writes.hpp>
-#include <phoenix/replication/cluster/format_catalog.hpp>
-#include <phoenix/replication/core/type_id.hpp>
-#include <phoenix/replication/keyspace/keyspace.hpp>
+#include <phoenix/replication/keyspace.hpp>
 #include <phoenix/replication/raft/kv_store.hpp>
 #include <phoenix/replication/rpc.hpp>
+#include <phoenix/replication/type_id.hpp>
 
 #include "../node/sim_client.hpp"
+#include "cluster/format_catalog.hpp"
 #include "state_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

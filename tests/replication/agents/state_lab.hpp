@@ -8,12 +8,12 @@
 
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/agents/core/field_cell.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include "../node/sim_lab.hpp"
+#include "agents/fields/field_cell.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,7 +1,7 @@
 #include "causal_lab.hpp"
 
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/detail/identity.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -9,8 +9,9 @@
 //   BOOST_TEST(bob.heard == "tea? ");
 #pragma once
 
-#include <phoenix/replication/causal/causal_service.hpp>
-#include <phoenix/replication/cluster/membership.hpp>
+#include <phoenix/replication/causal.hpp>
+
+#include "cluster/membership.hpp"
 
 #include <cstdint>
 #include <deque>

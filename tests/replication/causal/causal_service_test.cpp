@@ -1,7 +1,7 @@
 // Causal delivery: order, fetching, bounds, stability, restarts, and peers that break the protocol.
-#include <phoenix/codec/causal_messages.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/codec/detail/causal_messages.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "causal_lab.hpp"
 

@@ -1,6 +1,7 @@
 // A reader of a table learns which keys have changed since its last visit, or that it must read everything again.
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/core/change_log.hpp>
+
+#include "base/change_log.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,8 +1,9 @@
 // The cluster time under drift, suspension and wrong frames. tests/replication/node has the tests with restarts.
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
-#include <phoenix/replication/cluster/clock_exchange.hpp>
-#include <phoenix/replication/shard/progress/shard_clock.hpp>
+
+#include "cluster/clock_exchange.hpp"
+#include "shard/progress/shard_clock.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,6 +1,7 @@
 // Linked nodes exchange their member lists. The test delivers the frames.
-#include <phoenix/replication/cluster/member_exchange.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "cluster/member_exchange.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,5 +1,5 @@
 // The member list: its rows may arrive in any order, and it decides which types and limits can be used.
-#include <phoenix/replication/cluster/member_list.hpp>
+#include "cluster/member_list.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,8 +1,8 @@
 // A `batch_receiver` receives batches of changes from one peer, and joins them into the objects of its node.
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/shard/delta/batch_receiver.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "part_lab.hpp"
+#include "shard/delta/batch_receiver.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,8 +1,8 @@
 // A `batch_sender` sends batches of changes to one peer. This file also tests `send_window` and `batch_log`.
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/shard/delta/batch_sender.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "part_lab.hpp"
+#include "shard/delta/batch_sender.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,7 +1,7 @@
 // Changes that are kept together (`object_store::keep_together`) become visible on every other node in one step. If
 // they do not fit into one batch, they are sent as a group of batches.
-#include <phoenix/codec/messages.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "lab.hpp"
 

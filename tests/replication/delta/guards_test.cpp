@@ -1,7 +1,7 @@
 // Delta synchronization with unusual timing, and with peers that violate the protocol.
-#include <phoenix/codec/messages.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "lab.hpp"
 

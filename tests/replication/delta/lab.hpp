@@ -13,9 +13,9 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/crdt/resettable_counter.hpp>
-#include <phoenix/replication/shard/delta/replicator.hpp>
 
 #include "../progress/holders.hpp"
+#include "shard/delta/replicator.hpp"
 
 #include <chrono>
 #include <cstddef>

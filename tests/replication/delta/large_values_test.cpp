@@ -1,11 +1,11 @@
 // Large values are encoded, sent, hashed and freed in steps, and reach other nodes in the order of their batches.
-#include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/crdt/shared_string.hpp>
-#include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/shard/delta/large_batch.hpp>
-#include <phoenix/replication/shard/repair/state_index.hpp>
+#include <phoenix/replication/detail/identity.hpp>
 
 #include "lab.hpp"
+#include "shard/delta/large_batch.hpp"
+#include "shard/repair/state_index.hpp"
 
 #include <boost/test/unit_test.hpp>
 

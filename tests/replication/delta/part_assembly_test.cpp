@@ -1,7 +1,8 @@
 // A `part_assembly` accepts the parts of one object at a time, in order, and only up to a size limit.
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/shard/delta/part_assembly.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "shard/delta/part_assembly.hpp"
 
 #include <boost/test/unit_test.hpp>
 

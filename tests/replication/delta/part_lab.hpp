@@ -8,13 +8,13 @@
 //   node.take(frame_kind::batch);                   // the batches that were sent
 #pragma once
 
-#include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/shard/delta/batch_builder.hpp>
-#include <phoenix/replication/shard/delta/part_assembly.hpp>
+#include <phoenix/replication/detail/identity.hpp>
 
 #include "lab.hpp"
+#include "shard/delta/batch_builder.hpp"
+#include "shard/delta/part_assembly.hpp"
 
 #include <chrono>
 #include <cstdint>

@@ -1,6 +1,6 @@
 // Each test checks one guarantee of delta synchronization. Tests named `trap_...` check for common mistakes.
-#include <phoenix/codec/messages.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "lab.hpp"
 

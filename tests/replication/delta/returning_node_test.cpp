@@ -1,5 +1,5 @@
 // A node that returns after an absence gets only what has changed since then.
-#include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 
 #include "lab.hpp"
 

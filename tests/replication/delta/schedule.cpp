@@ -3,7 +3,8 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/register.hpp>
-#include <phoenix/replication/shard/delta/replicator.hpp>
+
+#include "shard/delta/replicator.hpp"
 
 #include <algorithm>
 #include <array>

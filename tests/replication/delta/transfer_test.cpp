@@ -1,10 +1,9 @@
 // A state transfer between two nodes, without a `replicator`. The last tests are about `uncovered_objects`, which
 // tracks objects whose changes reached a node without their batches.
-#include <phoenix/replication/shard/delta/incoming_transfer.hpp>
-#include <phoenix/replication/shard/delta/outgoing_transfer.hpp>
-#include <phoenix/replication/shard/delta/uncovered_objects.hpp>
-
 #include "part_lab.hpp"
+#include "shard/rejoin/uncovered_objects.hpp"
+#include "shard/transfer/incoming_transfer.hpp"
+#include "shard/transfer/outgoing_transfer.hpp"
 
 #include <boost/test/unit_test.hpp>
 

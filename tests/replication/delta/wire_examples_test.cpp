@@ -1,16 +1,16 @@
 // Checks the examples in docs/reference/wire.md against the bytes that nodes send. Updates the file if
 // `PHOENIX_REWRITE` is set.
-#include <phoenix/codec/frame_compression.hpp>
-#include <phoenix/codec/frame_shortener.hpp>
-#include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/detail/frame_compression.hpp>
+#include <phoenix/codec/detail/frame_shortener.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/crdt/sequence.hpp>
-#include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/shard/repair/anti_entropy.hpp>
-#include <phoenix/replication/transport/handshake.hpp>
+#include <phoenix/replication/detail/identity.hpp>
 
 #include "../transport/memory_transport.hpp"
 #include "lab.hpp"
+#include "shard/repair/anti_entropy.hpp"
+#include "transport/handshake.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -7,14 +7,14 @@
 
 #include <phoenix/crdt/append_log.hpp>
 #include <phoenix/crdt/bounded_counter.hpp>
-#include <phoenix/crdt/boxed_store.hpp>
 #include <phoenix/crdt/composite.hpp>
+#include <phoenix/crdt/detail/boxed_store.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/extreme_register.hpp>
 #include <phoenix/crdt/flag.hpp>
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/grow_set.hpp>
-#include <phoenix/crdt/laws/history.hpp>
+#include <phoenix/crdt/history.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/pure_types.hpp>

@@ -2,8 +2,8 @@
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/lww_map.hpp>
-#include <phoenix/replication/consistency_level.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "../node/sim_lab.hpp"
 

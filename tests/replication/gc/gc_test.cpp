@@ -3,7 +3,7 @@
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/sequence.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "../node/sim_lab.hpp"
 

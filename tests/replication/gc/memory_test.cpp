@@ -1,8 +1,8 @@
 // A node measures its objects, and keeps them within its memory limit.
-#include <phoenix/crdt/heap_meter.hpp>
+#include <phoenix/crdt/detail/heap_meter.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/sequence.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "../../net/heap_in_use.hpp"
 #include "../node/sim_lab.hpp"

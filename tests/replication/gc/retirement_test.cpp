@@ -1,8 +1,8 @@
 // The vector entries of former incarnations are retired, and no batch of theirs counts as joined unless it is.
-#include <phoenix/replication/core/batch_vector.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "../node/sim_lab.hpp"
+#include "base/batch_vector.hpp"
 
 #include <boost/test/unit_test.hpp>
 

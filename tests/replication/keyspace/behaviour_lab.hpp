@@ -3,7 +3,7 @@
 
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/client_writes.hpp>
-#include <phoenix/replication/keyspace/keyspace.hpp>
+#include <phoenix/replication/keyspace.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <boost/test/unit_test.hpp>

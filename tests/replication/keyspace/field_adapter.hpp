@@ -1,9 +1,9 @@
 // Lets the suite of behaviour use the fields of agents. A key is the id of an agent, which is opened for each call.
 #pragma once
 
-#include <phoenix/replication/agents/core/field_cell.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 
+#include "agents/fields/field_cell.hpp"
 #include "behaviour_lab.hpp"
 
 #include <stdexcept>

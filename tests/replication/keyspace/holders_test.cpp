@@ -1,8 +1,7 @@
 // A shard whose holders cannot be reached answers with errors. The scenario `shards` tries the same under random faults.
-#include <phoenix/replication/keyspace/detail/quorum_rules.hpp>
-
 #include "../node/removal_lab.hpp"
 #include "../telemetry/scrape.hpp"
+#include "keyspace/quorum_rules.hpp"
 
 #include <boost/test/unit_test.hpp>
 

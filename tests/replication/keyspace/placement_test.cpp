@@ -1,9 +1,9 @@
 #include <phoenix/net/deadline.hpp>
-#include <phoenix/replication/keyspace/placement_service.hpp>
-#include <phoenix/replication/keyspace/rendezvous.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"
+#include "keyspace/placement_service.hpp"
+#include "keyspace/rendezvous.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,5 +1,5 @@
 // The shard map: its balance, the copies that move when the members change, and the zones.
-#include <phoenix/replication/keyspace/rendezvous.hpp>
+#include "keyspace/rendezvous.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,13 +1,13 @@
 // The shards of a keyspace share their node's journal, and survive restarts and disk trouble.
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
-#include <phoenix/replication/keyspace/placement_service.hpp>
-#include <phoenix/replication/keyspace/rendezvous.hpp>
-#include <phoenix/replication/shard/persistence/inspection.hpp>
-#include <phoenix/replication/shard/shard.hpp>
-#include <phoenix/replication/storage/file_io.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "../node/sim_lab.hpp"
+#include "keyspace/placement_service.hpp"
+#include "keyspace/rendezvous.hpp"
+#include "shard/shard.hpp"
+#include "storage/file_io.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,7 +1,6 @@
 // A member that is down, or whose disk has trouble, neither fills the memory of the others nor fails their writes.
-#include <phoenix/replication/shard/shard.hpp>
-
 #include "behaviour_lab.hpp"
+#include "shard/shard.hpp"
 
 #include <boost/test/unit_test.hpp>
 

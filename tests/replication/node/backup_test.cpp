@@ -1,11 +1,11 @@
 // Backups of a running cluster, and restores into it and into a new one.
 #include <phoenix/crdt/rw_set.hpp>
 #include <phoenix/replication/backup.hpp>
-#include <phoenix/replication/storage/file_io.hpp>
 
 #include "../persistence/cancellation.hpp"
 #include "../persistence/whole_files.hpp"
 #include "sim_lab.hpp"
+#include "storage/file_io.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,16 +1,16 @@
 // A member sends frames that are well-formed, but wrong. It must harm only its own links.
-#include <phoenix/codec/batch.hpp>
-#include <phoenix/codec/delta_messages.hpp>
-#include <phoenix/codec/member_messages.hpp>
-#include <phoenix/codec/presence_messages.hpp>
-#include <phoenix/codec/session_messages.hpp>
-#include <phoenix/replication/consistency_level.hpp>
-#include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/core/number_max.hpp>
-#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/codec/detail/batch.hpp>
+#include <phoenix/codec/detail/delta_messages.hpp>
+#include <phoenix/codec/detail/member_messages.hpp>
+#include <phoenix/codec/detail/presence_messages.hpp>
+#include <phoenix/codec/detail/session_messages.hpp>
+#include <phoenix/replication/close_reason.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/presence.hpp>
-#include <phoenix/replication/transport/close_reason.hpp>
+#include <phoenix/replication/protocol.hpp>
 
+#include "base/number_max.hpp"
 #include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

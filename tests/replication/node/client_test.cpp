@@ -4,13 +4,13 @@
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/crdt/sequence.hpp>
-#include <phoenix/replication/admin/admin_client.hpp>
-#include <phoenix/replication/client/client_copy.hpp>
-#include <phoenix/replication/client/copy_stream.hpp>
+#include <phoenix/replication/admin_client.hpp>
 #include <phoenix/replication/client_writes.hpp>
 
 #include "../store/tally.hpp"
 #include "member_lab.hpp"
+#include "services/client/client_copy.hpp"
+#include "services/client/copy_stream.hpp"
 #include "sim_client.hpp"
 #include "sim_lab.hpp"
 

@@ -1,11 +1,11 @@
 // A visitor (a program that is not a member) finds out which objects differ between two running nodes. The visit does
 // not disturb the nodes.
-#include <phoenix/replication/admin/admin_client.hpp>
-#include <phoenix/replication/admin/comparison.hpp>
-#include <phoenix/replication/keyspace/placement_service.hpp>
-#include <phoenix/replication/shard/shard.hpp>
+#include <phoenix/replication/admin_client.hpp>
+#include <phoenix/replication/comparison.hpp>
 
 #include "../delta/lab.hpp"
+#include "keyspace/placement_service.hpp"
+#include "shard/shard.hpp"
 #include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

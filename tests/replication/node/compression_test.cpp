@@ -1,10 +1,10 @@
 // Nodes that compress their links, on simulated machines.
-#include <phoenix/codec/compressor.hpp>
+#include <phoenix/codec/detail/compressor.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "sim_lab.hpp"
 

@@ -1,7 +1,7 @@
 // Nodes leave a Raft-managed member list, and hand over their data, their shards and their votes.
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/causal/causal_service.hpp>
-#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/causal.hpp>
+#include <phoenix/replication/consistency.hpp>
 
 #include "../from_environment.hpp"
 #include "member_lab.hpp"

@@ -1,8 +1,8 @@
 // Writes and reads with a consistency level, and causal tokens, on simulated machines.
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/causal_token.hpp>
-#include <phoenix/replication/consistency_level.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "../telemetry/scrape.hpp"
 #include "sim_lab.hpp"

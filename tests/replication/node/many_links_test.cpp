@@ -1,4 +1,4 @@
-// Nodes with many links send fewer frames on each of them (core/pacing.hpp), and keep their guarantees.
+// Nodes with many links send fewer frames on each of them (base/pacing.hpp), and keep their guarantees.
 #include <phoenix/replication/presence.hpp>
 
 #include "../telemetry/scrape.hpp"

@@ -1,6 +1,6 @@
 // node::mark() identifies all of a node's writes so far. until_acknowledged() finds the nodes that have them.
 #include <phoenix/replication/causal_token.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "node_lab.hpp"
 

@@ -3,9 +3,9 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/storage/data_directory.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/detail/storage/data_directory.hpp>
+#include <phoenix/replication/protocol.hpp>
 
 #include <utility>
 

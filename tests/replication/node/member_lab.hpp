@@ -4,9 +4,9 @@
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/net/sim/world.hpp>
-#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/admin.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <boost/test/unit_test.hpp>
 

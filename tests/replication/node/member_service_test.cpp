@@ -1,10 +1,10 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/cluster/list_rules.hpp>
-#include <phoenix/replication/consistency_level.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "../raft/frame_forger.hpp"
+#include "cluster/list_rules.hpp"
 #include "member_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -8,10 +8,10 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/consistency_level.hpp>
-#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,6 +1,6 @@
 // Nodes on real sockets: they share objects, join and leave the cluster, and keep one session with each peer.
 #include <phoenix/net/connect.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "node_lab.hpp"
 

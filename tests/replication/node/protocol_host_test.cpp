@@ -1,10 +1,10 @@
 // A `protocol_host` runs a node's protocols. If one protocol throws, the others still run. The host does not send a
 // frame that the peer would refuse.
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/transport/protocol_host.hpp>
 
 #include "../transport/memory_transport.hpp"
 #include "sim_lab.hpp"
+#include "transport/protocol_host.hpp"
 
 #include <boost/test/unit_test.hpp>
 

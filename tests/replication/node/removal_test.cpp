@@ -1,7 +1,6 @@
 // No leave, removal or forgetting drops a last copy or overfills the other members, and a banned node stays out.
-#include <phoenix/replication/cluster/departure_rules.hpp>
-#include <phoenix/replication/cluster/list_rules.hpp>
-
+#include "cluster/departure_rules.hpp"
+#include "cluster/list_rules.hpp"
 #include "removal_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -1,5 +1,5 @@
 // How nodes start and stop on simulated machines. The tests include missing peers, pauses and wrong clocks.
-#include <phoenix/codec/identity.hpp>
+#include <phoenix/codec/detail/identity.hpp>
 
 #include "sim_lab.hpp"
 

@@ -7,7 +7,7 @@
 
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/client.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,7 +1,6 @@
 // A subscriber with a slow callback does not delay the frames that its node sends.
-#include <phoenix/replication/shard/notifier.hpp>
-
 #include "node_lab.hpp"
+#include "shard/notifier.hpp"
 
 #include <future>
 #include <thread>

@@ -1,11 +1,11 @@
 // Hostile or broken peers cannot disturb other links, and the memory that they can use is bounded.
-#include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/stream.hpp>
-#include <phoenix/replication/transport/handshake.hpp>
 
 #include "node_lab.hpp"
 #include "relay.hpp"
+#include "transport/handshake.hpp"
 
 #include <random>
 #include <span>

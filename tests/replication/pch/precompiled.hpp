@@ -1,8 +1,9 @@
 // Headers that many tests in tests/replication include, compiled once.
-#include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/replication/shard/delta/replicator.hpp>
+
+#include "shard/delta/replicator.hpp"
 
 #include <boost/test/unit_test.hpp>
 

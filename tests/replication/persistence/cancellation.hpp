@@ -3,7 +3,7 @@
 
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/storage/data_directory.hpp>
+#include <phoenix/replication/detail/storage/data_directory.hpp>
 
 #include <string>
 #include <utility>

@@ -3,13 +3,13 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/detail/storage/journal_reader.hpp>
+#include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/kv_store.hpp>
-#include <phoenix/replication/shard/persistence/snapshot.hpp>
-#include <phoenix/replication/storage/journal_reader.hpp>
 
 #include "../../net/temporary_folder.hpp"
+#include "shard/persistence/snapshot.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -5,15 +5,15 @@
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/detail/storage/data_directory.hpp>
+#include <phoenix/replication/detail/storage/segment.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/shard/persistence/inspection.hpp>
-#include <phoenix/replication/shard/persistence/snapshot.hpp>
 #include <phoenix/replication/state_compression.hpp>
-#include <phoenix/replication/storage/data_directory.hpp>
-#include <phoenix/replication/storage/segment.hpp>
 
 #include "../../net/temporary_folder.hpp"
+#include "shard/persistence/snapshot.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -3,7 +3,8 @@
 
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/storage/file_io.hpp>
+
+#include "storage/file_io.hpp"
 
 #include <cstddef>
 #include <cstdint>

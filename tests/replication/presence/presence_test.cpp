@@ -1,10 +1,10 @@
-#include <phoenix/replication/cluster/failure_detector.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 #include <phoenix/replication/presence.hpp>
-#include <phoenix/replication/presence/entry_table.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"
+#include "cluster/failure_detector.hpp"
+#include "services/presence/entry_table.hpp"
 
 #include <boost/test/unit_test.hpp>
 

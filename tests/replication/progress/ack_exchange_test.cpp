@@ -1,6 +1,6 @@
 // Two nodes send each other reports. A report lists the sender's batches, and relays the reports of other nodes. It can
 // also ask the receiver for a complete list of the receiver's batches. The test delivers the frames.
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "../delta/part_lab.hpp"
 #include "holders.hpp"

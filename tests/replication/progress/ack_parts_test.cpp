@@ -1,13 +1,14 @@
 // Tests each component of `ack_exchange` in isolation.
-#include <phoenix/codec/messages.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/shard/progress/ack_writer.hpp>
-#include <phoenix/replication/shard/progress/neighbourhood.hpp>
-#include <phoenix/replication/shard/progress/peer_link.hpp>
-#include <phoenix/replication/shard/progress/probe_log.hpp>
-#include <phoenix/replication/shard/progress/relay.hpp>
-#include <phoenix/replication/shard/progress/tracked_vector.hpp>
-#include <phoenix/replication/shard/progress/vector_ack.hpp>
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "shard/progress/ack_writer.hpp"
+#include "shard/progress/neighbourhood.hpp"
+#include "shard/progress/peer_link.hpp"
+#include "shard/progress/probe_log.hpp"
+#include "shard/progress/relay.hpp"
+#include "shard/progress/tracked_vector.hpp"
+#include "shard/progress/vector_ack.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,5 +1,5 @@
 // A `change_history` uses a peer's version vector to determine which changes the peer lacks.
-#include <phoenix/replication/shard/progress/change_history.hpp>
+#include "shard/progress/change_history.hpp"
 
 #include <boost/test/unit_test.hpp>
 

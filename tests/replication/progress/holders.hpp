@@ -1,7 +1,7 @@
 // Counts the copies of batches, as a wait for a consistency level does.
 #pragma once
 
-#include <phoenix/replication/shard/progress/ack_exchange.hpp>
+#include "shard/progress/ack_exchange.hpp"
 
 #include <algorithm>
 #include <cstddef>

@@ -7,10 +7,10 @@
 //   bench.run_until([&] { return bench.is_open(0); });
 #pragma once
 
-#include <phoenix/replication/cluster/cluster_clock.hpp>
-#include <phoenix/replication/shard/progress/life_cycle.hpp>
+#include <phoenix/replication/detail/cluster_clock.hpp>
 
 #include "../delta/lab.hpp"
+#include "shard/progress/life_cycle.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,7 +1,6 @@
 // A linked peer keeps a node loading only as long as it makes progress. The tests play the peers' parts.
-#include <phoenix/replication/shard/progress/loading.hpp>
-
 #include "../delta/part_lab.hpp"
+#include "shard/progress/loading.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,8 +1,8 @@
 #include <phoenix/replication/pubsub.hpp>
-#include <phoenix/replication/pubsub/packet_inbox.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"
+#include "services/pubsub/packet_inbox.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,6 +1,7 @@
 // A Raft configuration computes quorums. These tests compare its results with a simple count of the voters.
-#include <phoenix/replication/raft/core/configuration.hpp>
-#include <phoenix/replication/raft/core/consensus.hpp>
+#include <phoenix/replication/raft/configuration.hpp>
+
+#include "raft/consensus/consensus.hpp"
 
 #include <boost/test/unit_test.hpp>
 

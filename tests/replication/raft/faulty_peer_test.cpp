@@ -1,18 +1,18 @@
 // Raft groups with a peer that has a bug, a disk that was rolled back, or an entry that cannot be applied.
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/backup.hpp>
-#include <phoenix/replication/raft/core/input_checks.hpp>
-#include <phoenix/replication/raft/group/detail/applied_state.hpp>
-#include <phoenix/replication/raft/group/detail/state_comparison.hpp>
-#include <phoenix/replication/raft/group/detail/wire.hpp>
-#include <phoenix/replication/raft/group/member_plan.hpp>
-#include <phoenix/replication/raft/log/log_directory.hpp>
-#include <phoenix/replication/raft/log/log_record.hpp>
-#include <phoenix/replication/raft/log/snapshot_stream.hpp>
 
 #include "../from_environment.hpp"
 #include "../telemetry/scrape.hpp"
 #include "group_lab.hpp"
+#include "raft/consensus/input_checks.hpp"
+#include "raft/group/applied_state.hpp"
+#include "raft/group/member_plan.hpp"
+#include "raft/group/state_comparison.hpp"
+#include "raft/group/wire.hpp"
+#include "raft/log/log_directory.hpp"
+#include "raft/log/log_record.hpp"
+#include "raft/log/snapshot_stream.hpp"
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -1,6 +1,6 @@
 // A Raft group is bootstrapped once: by an operator, or by the nodes 1 to N.
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "service_lab.hpp"

@@ -1,7 +1,7 @@
 // A protocol that sends arbitrary frames in the name of its node, as a node with a bug would.
 #pragma once
 
-#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/protocol.hpp>
 
 #include <cstdint>
 #include <map>

@@ -7,7 +7,7 @@
 //   BOOST_TEST(lab.wrong == "");
 #pragma once
 
-#include <phoenix/replication/raft/core/consensus.hpp>
+#include "raft/consensus/consensus.hpp"
 
 #include <cstdint>
 #include <deque>

@@ -1,8 +1,8 @@
 // Raft groups that are opened while their node runs, and nodes that open none.
 #include <phoenix/net/file_system.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/raft/core/consensus.hpp>
+#include <phoenix/replication/error.hpp>
 
+#include "raft/consensus/consensus.hpp"
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

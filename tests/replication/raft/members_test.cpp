@@ -1,5 +1,5 @@
 // Changes of members and leaders in Raft groups. The tests run complete nodes with simulated networks and disks.
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "service_lab.hpp"
 

@@ -1,6 +1,6 @@
 // Everyday operation of Raft groups: situations in which users of other systems have had trouble.
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "service_lab.hpp"
 

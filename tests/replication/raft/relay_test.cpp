@@ -1,5 +1,5 @@
 // Members that cannot reach each other directly. Node 1 leads.
-#include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/codec/detail/raft_messages.hpp>
 
 #include "service_lab.hpp"
 

@@ -3,8 +3,8 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/telemetry/json_log.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/json_log.hpp>
 
 #include "../node/sim_lab.hpp"
 

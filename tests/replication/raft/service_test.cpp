@@ -1,12 +1,12 @@
 // Tests of proposals, reads, watches and leases in Raft groups. Nodes run with simulated networks and disks.
-#include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/codec/detail/raft_messages.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/listener.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/raft/group/detail/applied_state.hpp>
-#include <phoenix/replication/raft/group/detail/state_comparison.hpp>
+#include <phoenix/replication/error.hpp>
 
+#include "raft/group/applied_state.hpp"
+#include "raft/group/state_comparison.hpp"
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -1,9 +1,9 @@
 // Raft groups on links that are long, or full of other data.
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/replication/node_status.hpp>
-#include <phoenix/replication/raft/core/consensus.hpp>
-#include <phoenix/replication/raft/group/detail/wire.hpp>
+#include <phoenix/replication/status.hpp>
 
+#include "raft/consensus/consensus.hpp"
+#include "raft/group/wire.hpp"
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -1,9 +1,9 @@
 // How the members of a Raft group get snapshots, on whole nodes with simulated networks and disks.
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/raft/log/record_file.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "../from_environment.hpp"
+#include "raft/log/record_file.hpp"
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

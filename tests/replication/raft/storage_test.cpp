@@ -1,5 +1,5 @@
 // The log of Raft groups on disk: crashes, damage and checkpoints.
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include "service_lab.hpp"
 

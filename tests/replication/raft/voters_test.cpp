@@ -1,7 +1,7 @@
 // The voters of the groups that follow the members, and of the member list: zones, and the replacement of lost voters.
-#include <phoenix/replication/member_service.hpp>
-#include <phoenix/replication/raft/group/member_plan.hpp>
+#include <phoenix/replication/admin.hpp>
 
+#include "raft/group/member_plan.hpp"
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -1,13 +1,13 @@
 // Nodes find out which of their objects differ, and repair the differences.
-#include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/or_set.hpp>
-#include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/shard/repair/anti_entropy.hpp>
+#include <phoenix/replication/detail/identity.hpp>
 
 #include "../delta/lab.hpp"
 #include "../node/sim_lab.hpp"
+#include "shard/repair/anti_entropy.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,7 +1,8 @@
 // Two stores find all objects that differ between them, whether few or many objects differ.
 #include <phoenix/crdt/lww_register.hpp>
-#include <phoenix/replication/shard/repair/difference_search.hpp>
-#include <phoenix/replication/shard/repair/difference_server.hpp>
+
+#include "shard/repair/difference_search.hpp"
+#include "shard/repair/difference_server.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,7 +1,7 @@
 // A peer sends repair messages that are well-formed, but make no sense. The receiver may close the link, but must go
 // on.
-#include <phoenix/codec/messages.hpp>
-#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/replication/protocol.hpp>
 
 #include "../../codec/random_frames.hpp"
 #include "../../net/random_seed.hpp"

@@ -1,7 +1,6 @@
 // A `key_sketch` is a small summary of a set of objects. Comparing two sketches reveals which objects differ.
-#include <phoenix/replication/shard/repair/key_sketch.hpp>
-
 #include "../../net/random_seed.hpp"
+#include "shard/repair/key_sketch.hpp"
 
 #include <boost/test/unit_test.hpp>
 

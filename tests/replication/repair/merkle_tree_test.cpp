@@ -1,5 +1,5 @@
 // The Merkle tree agrees with a model that hashes everything anew, as the header defines it.
-#include <phoenix/replication/shard/repair/merkle_tree.hpp>
+#include <phoenix/replication/merkle_tree.hpp>
 
 #include "../../net/random_seed.hpp"
 

@@ -3,9 +3,9 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/rw_set.hpp>
-#include <phoenix/replication/shard/repair/state_index.hpp>
 
 #include "../../net/heap_in_use.hpp"
+#include "shard/repair/state_index.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -5,8 +5,9 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/storage/journal.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "storage/journal.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,5 +1,5 @@
 // Checks which records can be read from a journal segment after interrupted writes or damage.
-#include <phoenix/replication/storage/segment.hpp>
+#include <phoenix/replication/detail/storage/segment.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,10 +1,10 @@
 // A segment can mix direct and buffered writes. The simulator has no direct writes, so this test uses real files.
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/replication/storage/segment_writer.hpp>
 
 #include "../../net/temporary_folder.hpp"
 #include "../from_environment.hpp"
+#include "storage/segment_writer.hpp"
 
 #include <boost/test/unit_test.hpp>
 

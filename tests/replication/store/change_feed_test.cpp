@@ -3,11 +3,11 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/replication/object.hpp>
-#include <phoenix/replication/shard/store/change_feed.hpp>
 #include <phoenix/replication/types.hpp>
 
 #include "../../net/random_seed.hpp"
 #include "../event_log.hpp"
+#include "shard/store/change_feed.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,5 +1,5 @@
 // The index returns objects in the order of their deadlines, and takes little memory.
-#include <phoenix/replication/shard/store/deadline_index.hpp>
+#include <phoenix/replication/detail/store/deadline_index.hpp>
 
 #include "../../net/heap_in_use.hpp"
 

@@ -1,7 +1,7 @@
 // Two stores repair an object: one sends the digest of its state, and the other returns what the sender lacks.
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/or_set.hpp>
-#include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
 
 #include <boost/test/unit_test.hpp>
 

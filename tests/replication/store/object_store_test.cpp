@@ -1,8 +1,8 @@
 // The object store: creation of objects, pending changes, and notification of observers.
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
+#include <phoenix/replication/error.hpp>
 
 #include <boost/test/unit_test.hpp>
 

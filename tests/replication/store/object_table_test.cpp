@@ -1,5 +1,5 @@
 #include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/replication/shard/store/object_table.hpp>
+#include <phoenix/replication/detail/store/object_table.hpp>
 
 #include <boost/test/unit_test.hpp>
 

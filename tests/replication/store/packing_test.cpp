@@ -1,5 +1,5 @@
 // The compact form of objects: it saves memory, and changes no result.
-#include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/types.hpp>
 
 #include "../../net/heap_in_use.hpp"

@@ -1,10 +1,10 @@
-#include <phoenix/crdt/boxed_store.hpp>
 #include <phoenix/crdt/composite.hpp>
+#include <phoenix/crdt/detail/boxed_store.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/record.hpp>
 #include <phoenix/crdt/shared_string.hpp>
-#include <phoenix/replication/core/shape.hpp>
+#include <phoenix/replication/detail/shape.hpp>
 #include <phoenix/replication/flatbuffer.hpp>
 #include <phoenix/replication/types.hpp>
 

@@ -1,8 +1,8 @@
 // The identity of registered types, and registrations that contradict each other.
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/shard/store/type_registry.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/type_registry.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,6 +1,6 @@
 // The metrics of simulated nodes name the reason why a peer lags.
-#include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "scrape.hpp"

@@ -1,5 +1,6 @@
-#include <phoenix/replication/telemetry/metric_names.hpp>
-#include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/telemetry.hpp>
+
+#include "telemetry/metric_names.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,11 +1,11 @@
 // Recordings of simulated nodes, and the printing of frames.
-#include <phoenix/codec/client_messages.hpp>
-#include <phoenix/codec/messages.hpp>
-#include <phoenix/codec/placement_messages.hpp>
-#include <phoenix/codec/reflection.hpp>
+#include <phoenix/codec/detail/client_messages.hpp>
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/codec/detail/placement_messages.hpp>
+#include <phoenix/codec/detail/reflection.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/replication/admin/frame_printer.hpp>
+#include <phoenix/replication/frame_printer.hpp>
 
 #include "../node/sim_lab.hpp"
 

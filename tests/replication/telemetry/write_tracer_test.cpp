@@ -1,7 +1,8 @@
 // The tracer alone: the frames that it sends, and its handling of unusual frames.
-#include <phoenix/codec/trace_messages.hpp>
-#include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/telemetry/write_tracer.hpp>
+#include <phoenix/codec/detail/trace_messages.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+
+#include "telemetry/write_tracer.hpp"
 
 #include <boost/test/unit_test.hpp>
 

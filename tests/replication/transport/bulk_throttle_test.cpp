@@ -1,6 +1,6 @@
 // The throttle on a model of a path, and the estimate of the round trip.
-#include <phoenix/replication/transport/bulk_throttle.hpp>
-#include <phoenix/replication/transport/round_trip_estimator.hpp>
+#include "transport/bulk_throttle.hpp"
+#include "transport/round_trip_estimator.hpp"
 
 #include <boost/test/unit_test.hpp>
 

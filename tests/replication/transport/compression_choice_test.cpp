@@ -1,6 +1,7 @@
 // Automatic compression on simulated networks: it must help where the network is slow, and cost nothing elsewhere.
-#include <phoenix/codec/compressor.hpp>
-#include <phoenix/replication/transport/compression_choice.hpp>
+#include <phoenix/codec/detail/compressor.hpp>
+
+#include "transport/compression_choice.hpp"
 
 #include <boost/test/unit_test.hpp>
 

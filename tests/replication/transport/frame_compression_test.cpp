@@ -1,14 +1,14 @@
 // Sessions that compress their frames: peers get the same frames in the same order, and control frames stay fast.
-#include <phoenix/codec/compressor.hpp>
-#include <phoenix/codec/delta_messages.hpp>
-#include <phoenix/codec/session_messages.hpp>
+#include <phoenix/codec/detail/compressor.hpp>
+#include <phoenix/codec/detail/delta_messages.hpp>
+#include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/transport/frame_compressor.hpp>
-#include <phoenix/replication/transport/session.hpp>
 
 #include "lone_session.hpp"
 #include "simulated.hpp"
+#include "transport/frame_compressor.hpp"
+#include "transport/session.hpp"
 
 #include <boost/test/unit_test.hpp>
 

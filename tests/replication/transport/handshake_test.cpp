@@ -1,6 +1,7 @@
 // Accepted and refused handshakes. If a handshake is refused, each side gets the reason.
-#include <phoenix/codec/messages.hpp>
-#include <phoenix/replication/transport/handshake.hpp>
+#include <phoenix/codec/detail/messages.hpp>
+
+#include "transport/handshake.hpp"
 
 #include <boost/test/unit_test.hpp>
 

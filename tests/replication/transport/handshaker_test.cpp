@@ -1,13 +1,13 @@
 // Handshakes over an in-memory transport, and the limits for connections that are not authenticated yet.
-#include <phoenix/codec/session_messages.hpp>
+#include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/transport/handshaker.hpp>
 
 #include "memory_transport.hpp"
 #include "simulated.hpp"
+#include "transport/handshaker.hpp"
 
 #include <boost/test/unit_test.hpp>
 

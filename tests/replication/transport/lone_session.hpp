@@ -11,9 +11,9 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/transport/session.hpp>
 
 #include "memory_transport.hpp"
+#include "transport/session.hpp"
 
 #include <cstddef>
 #include <cstdint>

@@ -8,7 +8,8 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/transport/transport.hpp>
+
+#include "transport/transport.hpp"
 
 #include <cerrno>
 #include <cstddef>

@@ -3,7 +3,8 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/stream.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/transport/mesh.hpp>
+
+#include "transport/mesh.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,5 +1,5 @@
 // A bounded list of refused nodes, with the latest reason for each.
-#include <phoenix/replication/transport/refusal_list.hpp>
+#include "transport/refusal_list.hpp"
 
 #include <boost/test/unit_test.hpp>
 

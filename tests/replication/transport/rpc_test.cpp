@@ -1,14 +1,14 @@
 // Tests calls between nodes on simulated machines, and the protocol alone against a faulty peer.
-#include <phoenix/codec/state_messages.hpp>
+#include <phoenix/codec/detail/state_messages.hpp>
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/admin/admin_client.hpp>
-#include <phoenix/replication/admin/frame_printer.hpp>
+#include <phoenix/replication/admin_client.hpp>
+#include <phoenix/replication/frame_printer.hpp>
 #include <phoenix/replication/rpc.hpp>
-#include <phoenix/replication/transport/rpc_service.hpp>
 
 #include "../node/sim_lab.hpp"
+#include "transport/rpc_service.hpp"
 
 #include <boost/test/unit_test.hpp>
 

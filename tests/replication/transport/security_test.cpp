@@ -6,17 +6,17 @@
 #include <phoenix/net/tls/stream.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/admin/admin_client.hpp>
-#include <phoenix/replication/consistency_level.hpp>
-#include <phoenix/replication/transport/authenticated_transport.hpp>
-#include <phoenix/replication/transport/handshake.hpp>
-#include <phoenix/replication/transport/tls_transport.hpp>
+#include <phoenix/replication/admin_client.hpp>
+#include <phoenix/replication/consistency.hpp>
 
 #include "../../net/test_authority.hpp"
 #include "../node/sim_client.hpp"
 #include "../node/sim_lab.hpp"
 #include "memory_transport.hpp"
 #include "simulated.hpp"
+#include "transport/authenticated_transport.hpp"
+#include "transport/handshake.hpp"
+#include "transport/tls_transport.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,16 +1,16 @@
 // One session over an in-memory transport: which frames it sends first, its timeouts, and each way in which it can end.
+#include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/codec/error.hpp>
-#include <phoenix/codec/session_messages.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
-#include <phoenix/replication/transport/session.hpp>
 
 #include "lone_session.hpp"
 #include "simulated.hpp"
+#include "transport/session.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,6 +1,6 @@
 // Misbehaving scenarios for command_line.py: seeds that crash, never end, read a random device, or fail.
 #include <phoenix/config.hpp>
-#include <phoenix/net/sim/runner/scenario.hpp>
+#include <phoenix/net/sim/scenario.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <phoenix/replication/agents/schema.hpp>
-#include <phoenix/replication/threads/node_thread.hpp>
+#include <phoenix/replication/node_thread.hpp>
 
 namespace phoenix::replication::testing {
 

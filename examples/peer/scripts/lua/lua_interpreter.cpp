@@ -1,4 +1,4 @@
-#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 
 #include <peer/protocol/command_error.hpp>
 #include <peer/scripts/interpreter.hpp>

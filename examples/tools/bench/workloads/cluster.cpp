@@ -9,7 +9,7 @@
 #include <phoenix/net/line_reader.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <tools/bench/runner/server_group.hpp>
 #include <tools/bench/workloads/clock_difference.hpp>

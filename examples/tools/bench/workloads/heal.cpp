@@ -7,7 +7,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <tools/bench/workloads/peer_node.hpp>
 #include <tools/bench/workloads/random_values.hpp>

@@ -1,6 +1,6 @@
 // The workload `join`: a new node receives all objects of the server's node, again and again.
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <tools/bench/workloads/peer_node.hpp>
 #include <tools/bench/workloads/workload.hpp>

@@ -2,7 +2,7 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <tools/bench/runner/control.hpp>
 #include <tools/bench/workloads/random_values.hpp>

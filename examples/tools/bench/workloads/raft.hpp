@@ -1,7 +1,7 @@
 // The clients of the workload `raft`, which can also put load on other groups.
 #pragma once
 
-#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include <tools/bench/workloads/workload.hpp>
 

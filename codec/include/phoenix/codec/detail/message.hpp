@@ -1,0 +1,30 @@
+// Decodes payloads into messages. The reverse, encode(), is declared beside each message.
+//
+//   const ping asked = decode<ping>(received, bounds);
+//   peer.queue(encode(pong{asked.token}));
+//
+// Both functions throw std::system_error: errc::malformed_message, or errc::limit_exceeded if a limit is exceeded.
+#pragma once
+
+#include <phoenix/codec/detail/frame_reader.hpp>
+#include <phoenix/codec/limits.hpp>
+
+#include <cstddef>
+#include <span>
+
+namespace phoenix::codec {
+
+/// Precondition: `payload` is aligned to 8 bytes. The messages of batch.hpp are views into the payload.
+template <class Message>
+[[nodiscard]] Message decode(std::span<const std::byte> payload, const limits& bounds) {
+    return Message::read(payload, bounds);
+}
+
+template <class Message>
+[[nodiscard]] Message decode(const received_frame& received, const limits& bounds) {
+    PHOENIX_ASSERT(received.kind() == Message::kind, "a frame must be decoded as the message of its kind",
+                   received.kind(), Message::kind);
+    return decode<Message>(received.payload(), bounds);
+}
+
+} // namespace phoenix::codec

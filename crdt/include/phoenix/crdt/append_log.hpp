@@ -1,0 +1,505 @@
+// A log to which all replicas append, such as an audit trail.
+//
+//   append_log<std::string> audit;
+//   auto delta = audit.append(here, "started");
+//   delta.join(audit.trim(1000));                   // keeps the newest 1,000 entries
+//   for (const std::string& each : audit) { ... }   // oldest first
+//
+// All replicas order the entries alike. An entry follows all entries that its writer had seen. Concurrent entries are
+// ordered by their Lamport times, and then by replica. An entry is visible as soon as it arrives, even if earlier ones
+// are missing or lost for good; in a `sequence`, it would wait for its neighbour.
+//
+// trim() removes entries that its replica has seen, and all earlier entries of the same writers. It leaves one number
+// per writer, until that is collected (gc.hpp). Appending and joining an entry take O(log n). A copy shares the entries
+// with its source, in chunks of 128, and may be used by another thread. Source: L. Lamport, Time, Clocks, and the
+// Ordering of Events in a Distributed System (1978).
+#pragma once
+
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/detail/slice.hpp>
+#include <phoenix/crdt/detail/splice_builder.hpp>
+#include <phoenix/crdt/detail/state_editor.hpp>
+#include <phoenix/crdt/error.hpp>
+#include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/kept.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+
+#include <boost/smart_ptr/intrusive_ptr.hpp>
+#include <boost/smart_ptr/intrusive_ref_counter.hpp>
+
+#include <algorithm>
+#include <concepts>
+#include <cstddef>
+#include <cstdint>
+#include <iterator>
+#include <limits>
+#include <span>
+#include <utility>
+#include <vector>
+
+namespace phoenix::crdt {
+
+namespace detail {
+
+/// A sorted map that is stored in chunks. Copies share a chunk until one of them changes it.
+template <class Key, class Value>
+class shared_chunks {
+    using item = std::pair<Key, Value>;
+
+    /// Not in a std::shared_ptr, whose use_count() does not synchronize with the threads that have released a copy.
+    struct chunk : boost::intrusive_ref_counter<chunk> {
+        std::vector<item> items;
+    };
+
+    using chunk_pointer = boost::intrusive_ptr<chunk>;
+
+public:
+    struct iterator {
+        using value_type = item;
+        using difference_type = std::ptrdiff_t;
+        using iterator_category = std::bidirectional_iterator_tag;
+
+        [[nodiscard]] const item& operator*() const noexcept { return (*part)->items[offset]; }
+
+        [[nodiscard]] const item* operator->() const noexcept { return &**this; }
+
+        iterator& operator++() noexcept {
+            return *this = offset + 1 < (*part)->items.size() ? iterator{part, offset + 1}
+                                                              : iterator{part + 1, 0};
+        }
+
+        iterator& operator--() noexcept {
+            return *this = offset > 0 ? iterator{part, offset - 1}
+                                      : iterator{part - 1, part[-1]->items.size() - 1};
+        }
+
+        iterator operator++(int) noexcept { return std::exchange(*this, ++iterator(*this)); }
+
+        iterator operator--(int) noexcept { return std::exchange(*this, --iterator(*this)); }
+
+        friend bool operator==(const iterator&, const iterator&) = default;
+
+        const chunk_pointer* part = nullptr;
+        std::size_t offset = 0;
+    };
+
+    [[nodiscard]] std::size_t size() const noexcept { return empty() ? 0 : size_; }
+
+    [[nodiscard]] bool empty() const noexcept { return chunks_.empty(); }
+
+    [[nodiscard]] iterator begin() const noexcept { return {chunks_.data(), 0}; }
+
+    [[nodiscard]] iterator end() const noexcept { return {chunks_.data() + chunks_.size(), 0}; }
+
+    /// Precondition: the map is not empty.
+    [[nodiscard]] const Key& last_key() const noexcept { return chunks_.back()->items.back().first; }
+
+    [[nodiscard]] iterator lower_bound(const Key& key) const {
+        if (empty() || last_key() < key) [[likely]] {
+            return end();
+        }
+        const chunk_pointer& part = *std::ranges::partition_point(
+            chunks_, [&](const chunk_pointer& each) { return each->items.back().first < key; });
+        const auto found = std::ranges::lower_bound(part->items, key, {}, &item::first);
+        return {&part, static_cast<std::size_t>(found - part->items.begin())};
+    }
+
+    [[nodiscard]] iterator find(const Key& key) const {
+        const iterator found = lower_bound(key);
+        return found != end() && found->first == key ? found : end();
+    }
+
+    void assign(const Key& key, Value value) {
+        const iterator at = lower_bound(key);
+        if (at == end()) {
+            append(item(key, std::move(value)));
+            return;
+        }
+        const auto part = chunks_.begin() + (at.part - chunks_.data());
+        std::vector<item>& items = unshare(*part);
+        if (at->first == key) {
+            items[at.offset].second = std::move(value);
+            return;
+        }
+        items.emplace(items.begin() + static_cast<std::ptrdiff_t>(at.offset), key, std::move(value));
+        ++size_;
+        if (items.size() >= 2 * chunk_size) {
+            chunk_pointer rest(new chunk);
+            rest->items.assign(items.begin() + chunk_size, items.end());
+            chunks_.insert(part + 1, std::move(rest));
+            items.erase(items.begin() + chunk_size, items.end());
+        }
+    }
+
+    /// Erases the keys for which `is_erased` is true. Stops at the first chunk whose first key is not `in_range`.
+    template <class InRange, class IsErased>
+    void erase_if(InRange in_range, IsErased is_erased) {
+        const auto matches = [&](const item& each) {
+            return is_erased(each.first);
+        };
+        const auto is_void = [&](const chunk_pointer& part) {
+            return std::ranges::all_of(part->items, matches);
+        };
+        std::size_t in_void_chunks = 0;
+        auto part = chunks_.begin();
+        for (; part != chunks_.end() && in_range((*part)->items.front().first); ++part) {
+            if (is_void(*part)) {
+                in_void_chunks += (*part)->items.size();
+            } else if (std::ranges::any_of((*part)->items, matches)) {
+                size_ -= std::erase_if(unshare(*part), matches);
+            }
+        }
+        chunks_.erase(std::remove_if(chunks_.begin(), part, is_void), part);
+        size_ -= in_void_chunks;
+    }
+
+private:
+    static constexpr std::size_t chunk_size = 128;
+
+    [[nodiscard]] static std::vector<item>& unshare(chunk_pointer& part) {
+        if (part->use_count() > 1) {
+            part.reset(new chunk(*part));
+        }
+        return part->items;
+    }
+
+    void append(item added) {
+        const std::size_t before = size();
+        if (empty() || chunks_.back()->items.size() >= chunk_size) {
+            chunk_pointer part(new chunk);
+            part->items.push_back(std::move(added));
+            chunks_.push_back(std::move(part));
+        } else {
+            unshare(chunks_.back()).push_back(std::move(added));
+        }
+        size_ = before + 1;
+    }
+
+    /// Contains no empty chunk.
+    std::vector<chunk_pointer> chunks_;
+    /// Has no meaning without chunks, as after a move.
+    std::size_t size_ = 0;
+};
+
+} // namespace detail
+
+template <std::copyable Entry>
+    requires byte_value<Entry>
+class append_log {
+public:
+    static constexpr bool keeps_values = true;
+
+    using value_type = Entry;
+
+    class editor : public detail::state_editor<append_log> {
+    public:
+        using detail::state_editor<append_log>::state_editor;
+
+        void append(Entry entry) { this->delta().join(this->state().append(this->here(), std::move(entry))); }
+
+        /// Appends the entries of another log, with their unknown members.
+        void append_all(const append_log& other) {
+            for (const auto& each : other.entries_) {
+                this->delta().join(this->state().append_slot(this->here(), each.second));
+            }
+        }
+
+        void trim(std::size_t kept) { this->delta().join(this->state().trim(kept)); }
+    };
+
+    /// Throws errc::limit_exceeded if the Lamport time has reached 2^64 - 1.
+    append_log append(const replica_id& here, Entry entry) { return append_slot(here, std::move(entry)); }
+
+    /// A compile error with advice, for a function that takes the state where it should take an editor.
+    void append(Entry entry) __attribute__((
+        unavailable("pass the writer's replica_id, or take an editor: [](auto log) { log.append(entry); }")));
+
+    /// Removes the oldest entries, so that at most `kept` are left.
+    append_log trim(std::size_t kept) {
+        append_log delta;
+        auto oldest = entries_.begin();
+        for (std::size_t left = size(); left > kept; --left, ++oldest) {
+            delta.trimmed_.advance(oldest->first.second, oldest->first.first);
+        }
+        join(delta);
+        return delta;
+    }
+
+    [[nodiscard]] std::size_t size() const noexcept { return entries_.size(); }
+
+    [[nodiscard]] bool empty() const noexcept { return entries_.empty(); }
+
+    /// Iterates from the oldest entry to the newest. Valid until the log changes.
+    [[nodiscard]] auto begin() const { return iterator(entries_.begin()); }
+
+    [[nodiscard]] auto end() const { return iterator(entries_.end()); }
+
+    // --- The requirements of `removable` (gc.hpp) and `sliceable` (slice.hpp).
+
+    append_log remove_all(const replica_id& /*here*/) { return trim(0); }
+
+    [[nodiscard]] bool is_removed() const noexcept { return empty(); }
+
+    [[nodiscard]] used_numbers start() const noexcept { return {.dots = start_}; }
+
+    void start_above(const used_numbers& used) noexcept { start_ = std::max(start_, used.dots); }
+
+    [[nodiscard]] bool has_garbage() const noexcept { return !trimmed_.empty(); }
+
+    [[nodiscard]] bool has_writes_of(const replica_id& writer) const {
+        return trimmed_.at(writer) > 0 ||
+               std::ranges::any_of(entries_, [&](const auto& each) { return each.first.second == writer; });
+    }
+
+    void collect(const append_log& stable, const replica_id& here) {
+        version_vector later;
+        for (const version_vector::entry each : trimmed_) {
+            if (each.counter > stable.trimmed_.at(each.replica)) {
+                later.advance(each.replica, each.counter);
+            }
+        }
+        start_ = std::max(start_, trimmed_.at(here));
+        trimmed_ = std::move(later);
+    }
+
+    void keep_only(std::span<const replica_id> writers) {
+        entries_.erase_if(
+            [](const position& /*where*/) { return true; },
+            [&](const position& where) { return !std::ranges::binary_search(writers, where.second); });
+    }
+
+    [[nodiscard]] bool is_large(slice_purpose /*purpose*/) const noexcept {
+        return size() > unsliced_entries_max;
+    }
+
+    [[nodiscard]] append_log slice(slice_cursor& cursor) const {
+        append_log part;
+        part.trimmed_ = trimmed_;
+        cursor.is_done = true;
+        if (cursor.purpose == slice_purpose::collect || empty()) {
+            return part;
+        }
+        // The cursor's key holds the next position, and the last one at the start of the pass.
+        using range = std::pair<position, position>;
+        const range rest = cursor.key.empty() ? range(position(), entries_.last_key())
+                                              : decode<range>(std::as_bytes(std::span(cursor.key)));
+        for (auto each = entries_.lower_bound(rest.first);
+             each != entries_.end() && each->first <= rest.second; ++each) {
+            if (part.size() == cursor.count) {
+                const std::vector<std::byte> next = encode(range(each->first, rest.second));
+                cursor.key.assign(reinterpret_cast<const char*>(next.data()), next.size());
+                cursor.is_done = false;
+                break;
+            }
+            part.entries_.assign(each->first, each->second);
+        }
+        return part;
+    }
+
+    // --- The hooks of diff.hpp.
+
+    /// Finds the index of a new entry by counting the entries that follow it.
+    [[nodiscard]] list_diff<Entry> join_and_diff(const append_log& delta) {
+        detail::splice_builder<Entry> splices;
+        const std::uint64_t until = delta.trimmed_.leq(trimmed_) ? 0 : delta.latest_trimmed();
+        std::size_t index = 0;
+        for (auto each = entries_.begin(); each != entries_.end() && each->first.first <= until;
+             ++each, ++index) {
+            if (delta.is_trimmed(each->first)) {
+                splices.remove(index, each->second);
+            }
+        }
+        std::vector<position> added;
+        for (const auto& [where, entry] : delta.entries_) {
+            if (!covers(where, entry)) {
+                added.push_back(where);
+                if (const auto replaced = entries_.find(where); replaced != entries_.end()) {
+                    splices.remove(static_cast<std::size_t>(std::distance(entries_.begin(), replaced)),
+                                   replaced->second);
+                }
+            }
+        }
+        join(delta);
+        index = size();
+        for (auto each = entries_.end(); !added.empty();) {
+            --each;
+            --index;
+            if (each->first == added.back()) {
+                splices.insert(index, each->second);
+                added.pop_back();
+            }
+        }
+        return std::move(splices).finish();
+    }
+
+    [[nodiscard]] list_diff<Entry> diff_to(const append_log& after) const {
+        detail::splice_builder<Entry> splices;
+        for_each_missing_in(after,
+                            [&](std::size_t index, const Entry& each) { splices.remove(index, each); });
+        after.for_each_missing_in(*this,
+                                  [&](std::size_t index, const Entry& each) { splices.insert(index, each); });
+        return std::move(splices).finish();
+    }
+
+    // --- The requirements of delta_crdt (lattice.hpp).
+
+    void join(const append_log& theirs) {
+        if (!theirs.trimmed_.leq(trimmed_)) {
+            trimmed_.join(theirs.trimmed_);
+            drop_trimmed(theirs.latest_trimmed());
+        }
+        for (const auto& [where, entry] : theirs.entries_) {
+            if (!covers(where, entry)) {
+                entries_.assign(where, entry);
+            }
+        }
+    }
+
+    [[nodiscard]] bool leq(const append_log& theirs) const {
+        return trimmed_.leq(theirs.trimmed_) && std::ranges::all_of(entries_, [&](const auto& each) {
+                   return theirs.covers(each.first, each.second);
+               });
+    }
+
+    [[nodiscard]] bool is_bottom() const noexcept { return entries_.empty() && trimmed_.empty(); }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return meter(trimmed_) + entries_.size() * sizeof(*entries_.begin()) + meter.elements(entries_);
+    }
+
+    friend bool operator==(const append_log& one, const append_log& other) {
+        return one.leq(other) && other.leq(one);
+    }
+
+    void write(byte_writer& out) const {
+        write_value(out, trimmed_);
+        write_content(out);
+    }
+
+    void write_content(byte_writer& out) const {
+        out.write_varint(size());
+        for (const auto& [where, entry] : entries_) {
+            write_value(out, where);
+            write_value(out, entry);
+        }
+    }
+
+    [[nodiscard]] static append_log read(byte_reader& in) {
+        append_log made;
+        made.trimmed_ = read_value<version_vector>(in);
+        for (std::size_t left = in.read_count(3, "entries"); left > 0; --left) {
+            const std::size_t at = in.position();
+            const auto where = read_value<position>(in);
+            if (made.is_trimmed(where)) {
+                byte_reader::fail_at(at, "entries that are later than the trimmed ones");
+            }
+            if (!made.empty() && where <= made.entries_.last_key()) {
+                byte_reader::fail_at(at, "entries in ascending order, each once");
+            }
+            made.entries_.assign(where, read_value<value_slot<Entry>>(in));
+        }
+        return made;
+    }
+
+private:
+    template <class...>
+    friend class detail::converter;
+
+    /// The Lamport time of an entry, from 1 on, and its writer.
+    using position = std::pair<std::uint64_t, replica_id>;
+    using table = detail::shared_chunks<position, value_slot<Entry>>;
+
+    class iterator {
+    public:
+        using value_type = Entry;
+        using difference_type = std::ptrdiff_t;
+        using iterator_category = std::bidirectional_iterator_tag;
+        using base = typename table::iterator;
+
+        iterator() = default;
+
+        explicit iterator(base at) noexcept : at_(at) {}
+
+        [[nodiscard]] const Entry& operator*() const noexcept { return at_->second; }
+
+        [[nodiscard]] const Entry* operator->() const noexcept { return &**this; }
+
+        iterator& operator++() noexcept { return *this = iterator(std::next(at_)); }
+
+        iterator& operator--() noexcept { return *this = iterator(std::prev(at_)); }
+
+        iterator operator++(int) noexcept { return iterator(at_++); }
+
+        iterator operator--(int) noexcept { return iterator(at_--); }
+
+        friend bool operator==(const iterator&, const iterator&) = default;
+
+    private:
+        base at_;
+    };
+
+    [[nodiscard]] bool is_trimmed(const position& where) const noexcept {
+        return where.first <= trimmed_.at(where.second);
+    }
+
+    append_log append_slot(const replica_id& here, value_slot<Entry> entry) {
+        const position next{next_time(), here};
+        append_log delta;
+        delta.entries_.assign(next, entry);
+        entries_.assign(next, std::move(entry));
+        return delta;
+    }
+
+    /// Two different entries have the same position only if a replica id was reused. The greater encoding wins then.
+    [[nodiscard]] bool covers(const position& where, const value_slot<Entry>& entry) const {
+        const auto found = entries_.find(where);
+        if (found == entries_.end()) {
+            return is_trimmed(where);
+        }
+        return encode(entry) <= encode(found->second);
+    }
+
+    [[nodiscard]] std::uint64_t latest_trimmed() const noexcept {
+        std::uint64_t latest = 0;
+        for (const version_vector::entry each : trimmed_) {
+            latest = std::max(latest, each.counter);
+        }
+        return latest;
+    }
+
+    [[nodiscard]] std::uint64_t next_time() const {
+        const std::uint64_t latest =
+            std::max({start_, latest_trimmed(), empty() ? 0 : entries_.last_key().first});
+        if (latest == std::numeric_limits<std::uint64_t>::max()) {
+            throw_error(errc::limit_exceeded, "appending to a log: expected a Lamport time below 2^64 - 1");
+        }
+        return latest + 1;
+    }
+
+    /// Calls visit(index, entry) for each entry that `other` lacks.
+    template <class Visitor>
+    void for_each_missing_in(const append_log& other, Visitor&& visit) const {
+        std::size_t index = 0;
+        for (const auto& [where, entry] : entries_) {
+            const auto found = other.entries_.find(where);
+            if (found == other.entries_.end() || !detail::looks_same<Entry>(entry, found->second)) {
+                visit(index, entry);
+            }
+            ++index;
+        }
+    }
+
+    void drop_trimmed(std::uint64_t until) {
+        entries_.erase_if([&](const position& where) { return where.first <= until; },
+                          [&](const position& where) { return is_trimmed(where); });
+    }
+
+    /// For each writer, the time up to which its entries are removed.
+    version_vector trimmed_;
+    /// Contains no trimmed entry.
+    table entries_;
+    std::uint64_t start_ = 0;
+};
+
+} // namespace phoenix::crdt

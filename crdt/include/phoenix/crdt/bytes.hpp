@@ -1,0 +1,556 @@
+// Canonical serialization: equal values have equal bytes.
+//
+//   byte_writer out;
+//   write_value(out, std::pair<std::string, int>("tea", -3));
+//   byte_reader in(out.bytes());
+//   const auto back = read_value<std::pair<std::string, int>>(in);
+//   in.expect_end();
+//
+// Each value has exactly one encoding. The reader refuses all other bytes, such as overlong numbers and unsorted or
+// repeated keys. expect_end() refuses trailing bytes. Integers are LEB128 varints (zigzag-encoded if signed).
+// Floating-point numbers are their IEEE bits in eight bytes, little-endian; -0.0 is written as 0.0, and all NaNs are
+// written alike. Strings, vectors, sets and maps are written as their size, followed by their elements. Sets and maps
+// are written in sorted order, so even the keys of unordered ones need operator<. See also memberwise.hpp, chrono.hpp
+// and encoded.hpp. Your own classes need:
+//
+//   void write(byte_writer&) const;
+//   static T read(byte_reader&);
+//
+// Keys must have the same order on all processors, so a key that contains a plain char does not compile, except in a
+// string. Use unsigned char, which has the same encoding. The compiler cannot check a class with its own write() and
+// read(): make sure that its operator< compares no plain char.
+//
+// Invalid bytes throw decode_error. Memory use is proportional to the input size, even if the input has forged lengths.
+#pragma once
+
+#include <phoenix/crdt/byte_stream.hpp>
+#include <phoenix/crdt/detail/compact_dot.hpp>
+#include <phoenix/crdt/detail/portable_order.hpp>
+#include <phoenix/crdt/error.hpp>
+#include <phoenix/crdt/replica.hpp>
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <concepts>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <limits>
+#include <optional>
+#include <span>
+#include <string>
+#include <tuple>
+#include <type_traits>
+#include <utility>
+#include <variant>
+#include <vector>
+
+namespace phoenix::crdt {
+
+/// Defines the encoding of T. Specialize it for a type that cannot have the members write() and read().
+template <class T>
+struct value_bytes;
+
+template <class T>
+concept has_byte_members = requires(const T& value, byte_writer& out, byte_reader& in) {
+    value.write(out);
+    { T::read(in) } -> std::same_as<T>;
+};
+
+template <class T>
+concept byte_value = requires(const T& value, byte_writer& out, byte_reader& in) {
+    value_bytes<T>::write(out, value);
+    { value_bytes<T>::read(in) } -> std::same_as<T>;
+};
+
+template <byte_value T>
+void write_value(byte_writer& out, const T& value) {
+    value_bytes<T>::write(out, value);
+}
+
+template <byte_value T>
+[[nodiscard]] T read_value(byte_reader& in) {
+    return value_bytes<T>::read(in);
+}
+
+template <has_byte_members T>
+struct value_bytes<T> {
+    static void write(byte_writer& out, const T& value) { value.write(out); }
+
+    static T read(byte_reader& in) { return T::read(in); }
+};
+
+template <>
+struct value_bytes<bool> {
+    static void write(byte_writer& out, bool value) { out.write_byte(value ? 1 : 0); }
+
+    static bool read(byte_reader& in) { return in.read_varint(1, "a bool") != 0; }
+};
+
+/// Encoded as an unsigned number, whether char is signed or not.
+template <>
+struct value_bytes<char> {
+    static void write(byte_writer& out, char value) {
+        out.write_varint(static_cast<std::uint64_t>(static_cast<unsigned char>(value)));
+    }
+
+    static char read(byte_reader& in) { return static_cast<char>(in.read_varint(0xff, "a char")); }
+};
+
+/// Not defined, because the size of wchar_t depends on the platform. Use char16_t or char32_t.
+template <>
+struct value_bytes<wchar_t>;
+
+template <std::unsigned_integral T>
+struct value_bytes<T> {
+    static void write(byte_writer& out, T value) { out.write_varint(value); }
+
+    static T read(byte_reader& in) {
+        return static_cast<T>(in.read_varint(std::numeric_limits<T>::max(), "a number"));
+    }
+};
+
+template <std::signed_integral T>
+struct value_bytes<T> {
+    static void write(byte_writer& out, T value) {
+        const auto wide = static_cast<std::int64_t>(value);
+        out.write_varint((static_cast<std::uint64_t>(wide) << 1) ^ static_cast<std::uint64_t>(wide >> 63));
+    }
+
+    static T read(byte_reader& in) {
+        const std::size_t at = in.position();
+        const std::uint64_t raw = in.read_varint();
+        const auto wide = static_cast<std::int64_t>((raw >> 1) ^ (0 - (raw & 1)));
+        if (wide < std::numeric_limits<T>::min() || wide > std::numeric_limits<T>::max()) {
+            byte_reader::refuse_bits(at, sizeof(T) * 8, wide);
+        }
+        return static_cast<T>(wide);
+    }
+};
+
+template <class T>
+    requires std::is_enum_v<T>
+struct value_bytes<T> {
+    using number = std::underlying_type_t<T>;
+
+    static void write(byte_writer& out, T value) { write_value(out, static_cast<number>(value)); }
+
+    static T read(byte_reader& in) { return static_cast<T>(read_value<number>(in)); }
+};
+
+template <std::floating_point T>
+    requires(sizeof(T) <= sizeof(std::uint64_t))
+struct value_bytes<T> {
+    using bits = std::conditional_t<sizeof(T) == 4, std::uint32_t, std::uint64_t>;
+
+    /// Returns one bit pattern for both zeros, and one for all NaNs.
+    [[nodiscard]] static bits canonical(T value) noexcept {
+        if (value != value) {
+            return std::bit_cast<bits>(std::numeric_limits<T>::quiet_NaN());
+        }
+        return value == T(0) ? bits(0) : std::bit_cast<bits>(value);
+    }
+
+    static void write(byte_writer& out, T value) { out.write_fixed64(canonical(value)); }
+
+    static T read(byte_reader& in) {
+        const std::size_t at = in.position();
+        const std::uint64_t raw = in.read_fixed64();
+        const T value = std::bit_cast<T>(static_cast<bits>(raw));
+        if (raw != canonical(value)) {
+            byte_reader::fail_at(at, "the canonical form of a floating-point number");
+        }
+        return value;
+    }
+};
+
+template <>
+struct value_bytes<node_id> {
+    static constexpr bool is_canonical = true;
+
+    static void write(byte_writer& out, node_id value) { out.write_varint(value); }
+
+    static node_id read(byte_reader& in) { return node_id(in.read_varint()); }
+};
+
+template <>
+struct value_bytes<replica_id> {
+    static constexpr bool is_canonical = true;
+
+    static void write(byte_writer& out, const replica_id& value) {
+        out.write_varint(value.node);
+        out.write_varint(value.incarnation);
+    }
+
+    static replica_id read(byte_reader& in) {
+        const node_id node(in.read_varint());
+        return {node, in.read_varint()};
+    }
+};
+
+template <>
+struct value_bytes<dot> {
+    static constexpr bool is_canonical = true;
+
+    static void write(byte_writer& out, const dot& value) {
+        write_value(out, value.replica);
+        out.write_varint(value.counter);
+    }
+
+    static dot read(byte_reader& in) {
+        const replica_id replica = read_value<replica_id>(in);
+        const std::size_t at = in.position();
+        const std::uint64_t counter = in.read_varint();
+        if (counter < 1 || counter > detail::max_counter) {
+            byte_reader::fail_at(at, "a dot counter from 1 to 2^47 - 1");
+        }
+        return {replica, counter};
+    }
+};
+
+template <>
+struct value_bytes<std::string> {
+    static constexpr bool is_canonical = true;
+
+    static void write(byte_writer& out, const std::string& value) { out.write_string(value); }
+
+    static std::string read(byte_reader& in) { return std::string(in.read_string()); }
+};
+
+template <byte_value T>
+struct value_bytes<std::vector<T>> {
+    static void write(byte_writer& out, const std::vector<T>& values) {
+        out.write_varint(values.size());
+        for (const T& each : values) {
+            write_value(out, each);
+        }
+    }
+
+    static std::vector<T> read(byte_reader& in) {
+        // Each element must take at least one byte, so elements such as std::monostate are not supported.
+        std::vector<T> values;
+        for (std::size_t left = in.read_count(1, "elements"); left > 0; --left) {
+            values.push_back(read_value<T>(in));
+        }
+        return values;
+    }
+};
+
+template <byte_value T>
+struct value_bytes<std::optional<T>> {
+    static void write(byte_writer& out, const std::optional<T>& value) {
+        write_value(out, value.has_value());
+        if (value) {
+            write_value(out, *value);
+        }
+    }
+
+    static std::optional<T> read(byte_reader& in) {
+        if (!read_value<bool>(in)) {
+            return std::nullopt;
+        }
+        return read_value<T>(in);
+    }
+};
+
+template <byte_value A, byte_value B>
+struct value_bytes<std::pair<A, B>> {
+    static void write(byte_writer& out, const std::pair<A, B>& value) {
+        write_value(out, value.first);
+        write_value(out, value.second);
+    }
+
+    static std::pair<A, B> read(byte_reader& in) {
+        A first = read_value<A>(in);
+        return {std::move(first), read_value<B>(in)};
+    }
+};
+
+template <byte_value... T>
+struct value_bytes<std::tuple<T...>> {
+    static void write(byte_writer& out, const std::tuple<T...>& value) {
+        std::apply([&](const T&... each) { (write_value(out, each), ...); }, value);
+    }
+
+    // A braced list guarantees the order of the reads.
+    static std::tuple<T...> read(byte_reader& in) { return std::tuple<T...>{read_value<T>(in)...}; }
+};
+
+template <>
+struct value_bytes<std::monostate> {
+    static constexpr bool is_canonical = true;
+
+    static void write(byte_writer& /*out*/, const std::monostate& /*value*/) {}
+
+    static std::monostate read(byte_reader& /*in*/) { return {}; }
+};
+
+template <byte_value T, std::size_t N>
+    requires std::default_initializable<T>
+struct value_bytes<std::array<T, N>> {
+    static void write(byte_writer& out, const std::array<T, N>& values) {
+        for (const T& each : values) {
+            write_value(out, each);
+        }
+    }
+
+    static std::array<T, N> read(byte_reader& in) {
+        std::array<T, N> values{};
+        for (T& each : values) {
+            each = read_value<T>(in);
+        }
+        return values;
+    }
+};
+
+namespace detail {
+
+/// True for std::set and std::map in ascending order. Tests for member types, to avoid including <set> and <map>.
+template <class T>
+concept ordered_container = requires { typename T::insert_return_type; } &&
+                            std::same_as<typename T::key_compare, std::less<typename T::key_type>> &&
+                            byte_value<typename T::key_type> && std::totally_ordered<typename T::key_type>;
+
+/// True for std::unordered_set and std::unordered_map, if their keys can be sorted.
+template <class T>
+concept unordered_container =
+    requires {
+        typename T::insert_return_type;
+        typename T::hasher;
+    } &&
+    (std::same_as<typename T::key_equal, std::equal_to<typename T::key_type>> ||
+     std::same_as<typename T::key_equal, std::equal_to<>>) &&
+    byte_value<typename T::key_type> && std::totally_ordered<typename T::key_type>;
+
+template <class T>
+concept keyed_container = !has_byte_members<T> && (ordered_container<T> || unordered_container<T>);
+
+/// Calls visit(entry) for the entries of a set or map, in the order of their keys.
+template <keyed_container Container, class Visit>
+void for_each_ascending(const Container& entries, Visit visit) {
+    if constexpr (ordered_container<Container>) {
+        for (const auto& each : entries) {
+            visit(each);
+        }
+    } else {
+        std::vector<const typename Container::value_type*> sorted;
+        sorted.reserve(entries.size());
+        for (const auto& each : entries) {
+            sorted.push_back(&each);
+        }
+        std::sort(sorted.begin(), sorted.end(), [](const auto* a, const auto* b) {
+            if constexpr (requires { typename Container::mapped_type; }) {
+                return a->first < b->first;
+            } else {
+                return *a < *b;
+            }
+        });
+        for (const auto* each : sorted) {
+            visit(*each);
+        }
+    }
+}
+
+/// Reads a set or map, whose keys must be in ascending order. Refuses NaN, which cannot be ordered.
+template <class Container, class Key, class ReadEntry>
+[[nodiscard]] Container read_ascending(byte_reader& in, ReadEntry&& read_entry) {
+    static_assert(expect_portable_order<Key>());
+    Container made;
+    const Key* previous = nullptr;
+    for (std::size_t left = in.read_count(1, "elements"); left > 0; --left) {
+        const std::size_t at = in.position();
+        Key key = read_value<Key>(in);
+        if (!(key == key) || (previous != nullptr && !(*previous < key))) {
+            byte_reader::fail_at(at, "keys in ascending order, each once");
+        }
+        previous = &read_entry(made, std::move(key));
+    }
+    return made;
+}
+
+} // namespace detail
+
+template <detail::keyed_container Set>
+    requires std::same_as<typename Set::key_type, typename Set::value_type>
+struct value_bytes<Set> {
+    using key_type = typename Set::key_type;
+
+    static void write(byte_writer& out, const Set& values) {
+        static_assert(detail::expect_portable_order<key_type>());
+        out.write_varint(values.size());
+        detail::for_each_ascending(values, [&](const key_type& each) { write_value(out, each); });
+    }
+
+    static Set read(byte_reader& in) {
+        return detail::read_ascending<Set, key_type>(in, [](Set& values, key_type key) -> const key_type& {
+            return *values.insert(values.end(), std::move(key));
+        });
+    }
+};
+
+template <detail::keyed_container Map>
+    requires byte_value<typename Map::mapped_type>
+struct value_bytes<Map> {
+    using key_type = typename Map::key_type;
+
+    static void write(byte_writer& out, const Map& values) {
+        static_assert(detail::expect_portable_order<key_type>());
+        out.write_varint(values.size());
+        detail::for_each_ascending(values, [&](const auto& entry) {
+            write_value(out, entry.first);
+            write_value(out, entry.second);
+        });
+    }
+
+    static Map read(byte_reader& in) {
+        return detail::read_ascending<Map, key_type>(in, [&in](Map& values, key_type key) -> const key_type& {
+            return values
+                .emplace_hint(values.end(), std::move(key), read_value<typename Map::mapped_type>(in))
+                ->first;
+        });
+    }
+};
+
+template <byte_value... T>
+struct value_bytes<std::variant<T...>> {
+    static void write(byte_writer& out, const std::variant<T...>& value) {
+        out.write_varint(value.index());
+        std::visit([&](const auto& held) { write_value(out, held); }, value);
+    }
+
+    static std::variant<T...> read(byte_reader& in) {
+        return read_alternative(in, in.read_varint(sizeof...(T) - 1, "a variant index"),
+                                std::index_sequence_for<T...>());
+    }
+
+private:
+    template <std::size_t... Index>
+    static std::variant<T...> read_alternative(byte_reader& in, std::uint64_t wanted,
+                                               std::index_sequence<Index...> /*all*/) {
+        std::optional<std::variant<T...>> made;
+        ((Index == wanted ? static_cast<void>(made.emplace(std::in_place_index<Index>, read_value<T>(in)))
+                          : static_cast<void>(0)),
+         ...);
+        return std::move(*made);
+    }
+};
+
+namespace detail {
+
+template <class T>
+concept declared_canonical = T::is_canonical;
+
+template <class T>
+concept memberwise_struct = T::is_memberwise && !has_byte_members<T>;
+
+template <class T>
+[[nodiscard]] constexpr bool is_canonical() noexcept {
+    if constexpr (std::is_scalar_v<T> || declared_canonical<T> || declared_canonical<value_bytes<T>>) {
+        return true;
+    } else if constexpr (memberwise_struct<T> || has_byte_members<T>) {
+        return false;
+    } else {
+        return []<class... Parts>(part_list<Parts...> /*parts*/) {
+            return sizeof...(Parts) > 0 && (is_canonical<std::remove_cv_t<Parts>>() && ...);
+        }(compared_parts<T>());
+    }
+}
+
+/// Defined in convert.hpp.
+template <class... Functions>
+class converter;
+
+} // namespace detail
+
+/// A type that writes exactly the bytes that it has read, in all releases: a number, a string, or a container of such
+/// types. A class, or its value_bytes, can promise this with `static constexpr bool is_canonical = true`. CRDTs then
+/// save the work of keeping its writer's bytes (kept.hpp).
+template <class T>
+concept canonical_value = detail::is_canonical<T>();
+
+/// Like write_value(), for bytes that an earlier release may read: see byte_writer::marking_defaults.
+template <byte_value T>
+void write_marked(byte_writer& out, const T& value) {
+    if constexpr (canonical_value<T>) {
+        write_value(out, value);
+    } else {
+        const byte_writer::marking_defaults scope(out);
+        write_value(out, value);
+    }
+}
+
+namespace detail {
+
+template <class T>
+[[nodiscard]] std::vector<std::byte> own_bytes(const T& value) {
+    byte_writer out;
+    write_marked(out, value);
+    return out.take();
+}
+
+} // namespace detail
+
+/// Version of the encoding. encode() writes it as the first byte.
+inline constexpr std::uint8_t bytes_version = 1;
+
+namespace detail {
+
+/// Like encode(), for bytes that are never hashed. It also marks the structs inside a class with a write() of its own.
+template <byte_value T>
+[[nodiscard]] std::vector<std::byte> encode_message(const T& value) {
+    byte_writer out;
+    out.write_byte(bytes_version);
+    write_marked(out, value);
+    return out.take();
+}
+
+} // namespace detail
+
+/// Appends the version and the canonical bytes of `value` to `out`. An earlier release can decode a struct, or a
+/// container of structs, as long as the members that it does not know have their defaults.
+template <byte_value T>
+void encode(byte_writer& out, const T& value) {
+    out.write_byte(bytes_version);
+    if constexpr (has_byte_members<T>) {
+        // The state of a CRDT is hashed. It marks only its kept values.
+        write_value(out, value);
+    } else {
+        write_marked(out, value);
+    }
+}
+
+template <byte_value T>
+[[nodiscard]] std::vector<std::byte> encode(const T& value) {
+    byte_writer out;
+    encode(out, value);
+    return out.take();
+}
+
+/// Decodes a value from all of `data`. Throws decode_error.
+template <byte_value T>
+[[nodiscard]] T decode(const byte_source& data, unknown_members unknown = unknown_members::refuse) {
+    byte_reader in(data, unknown);
+    const std::uint8_t version = in.read_byte();
+    if (version != bytes_version) {
+        byte_reader::refuse_version(version);
+    }
+    T value = read_value<T>(in);
+    in.expect_end();
+    return value;
+}
+
+/// A hash of the canonical bytes, the same on all machines. Not secure against deliberate collisions.
+template <byte_value T>
+[[nodiscard]] std::uint64_t bytes_hash(const T& value);
+
+[[nodiscard]] std::uint64_t hash_bytes(std::span<const std::byte> data) noexcept;
+
+template <byte_value T>
+std::uint64_t bytes_hash(const T& value) {
+    byte_writer out;
+    write_value(out, value);
+    return hash_bytes(out.bytes());
+}
+
+} // namespace phoenix::crdt

@@ -1,0 +1,92 @@
+// An edit of a causal state (causal.hpp). Gives each write a new dot, and keeps the state and its delta consistent.
+#pragma once
+
+#include <phoenix/crdt/detail/dot_store.hpp>
+
+namespace phoenix::crdt::detail {
+
+class causal_edit {
+public:
+    causal_edit(causal_context& context, const replica_id& here, causal_context& delta_context)
+        : context_(context), delta_context_(delta_context), here_(context.slot_of(here)),
+          delta_here_(delta_context.slot_of(here)) {}
+
+    causal_edit(const causal_edit&) = delete;
+    causal_edit& operator=(const causal_edit&) = delete;
+
+    /// Returns the writer's next dot, and marks it as seen in the state and in the delta. Also reserves
+    /// memory, so that appending the dot to `mine.added` and to `delta.added` cannot throw.
+    [[nodiscard]] compact_dot mint() {
+        mine.added.make_room(1);
+        delta.added.make_room(1);
+        const compact_dot minted = context_.mint(here_);
+        last_minted_ = minted.counter();
+        delta_context_.insert(compact_dot(delta_here_, last_minted_));
+        return minted;
+    }
+
+    /// Translates a dot of the state for use in the delta, whose context may number the replicas differently.
+    [[nodiscard]] compact_dot in_delta(compact_dot d) {
+        return {d.slot() == here_ ? delta_here_ : delta_context_.slot_of(context_.replica(d.slot())),
+                d.counter()};
+    }
+
+    /// Records that this edit removes a dot. finish() adds it to the delta's context, so that receivers remove it too.
+    void supersede(compact_dot d) { superseded_.push_back(d); }
+
+    /// Removes all dots of a dot_map, and of its counterpart in the delta.
+    template <class Map>
+    void clear(Map& map, Map& delta_map) {
+        if (!map.can_detach()) {
+            map.for_each_dot([this](compact_dot each) { supersede(each); });
+        }
+        map.clear(mine);
+        delta_map.clear(delta);
+    }
+
+    /// Must be called once, after a successful edit. The caller must add `mine.detached` to the delta's context.
+    void finish() { tell_removed(superseded_); }
+
+    /// Must be called instead of finish() if the edit threw. If `delta_store` lacks the last minted dot, removes that
+    /// dot from the delta's context; otherwise, receivers would treat the write as removed. The edit may already have
+    /// removed dots from the state. These dots are added to the delta's context, so that receivers remove them too.
+    template <class Store>
+    void finish_broken(const Store& delta_store);
+
+    [[nodiscard]] replica_slot here() const noexcept { return here_; }
+
+    [[nodiscard]] const causal_context& context() const noexcept { return context_; }
+
+    dot_changes mine;
+    dot_changes delta;
+
+private:
+    void tell_removed(const dot_list& dots) {
+        if (dots.size() == 1) {
+            delta_context_.insert(in_delta(dots[0]));
+        } else if (dots.size() > 1) {
+            delta_context_.insert(dots.all(), context_);
+        }
+    }
+
+    dot_list superseded_;
+    causal_context& context_;
+    causal_context& delta_context_;
+    replica_slot here_;
+    replica_slot delta_here_;
+    std::uint64_t last_minted_ = 0;
+};
+
+template <class Store>
+void causal_edit::finish_broken(const Store& delta_store) {
+    const compact_dot minted(delta_here_, last_minted_);
+    bool is_in_delta = last_minted_ == 0;
+    delta_store.for_each_dot([&](compact_dot each) { is_in_delta = is_in_delta || each == minted; });
+    if (!is_in_delta) {
+        delta_context_.remove_max(minted);
+    }
+    tell_removed(mine.removed);
+    mine.copy_detached(delta_context_, context_);
+}
+
+} // namespace phoenix::crdt::detail

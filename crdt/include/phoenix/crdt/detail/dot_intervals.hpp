@@ -1,0 +1,147 @@
+// The dots that a state has seen from one replica. Their counters form sorted intervals that neither overlap nor touch.
+//
+// Usually there is only one interval. It starts at 1, except in deltas.
+#pragma once
+
+#include <phoenix/crdt/detail/one_or_many.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+
+namespace phoenix::crdt::detail {
+
+struct interval {
+    std::uint64_t first = 0;
+    std::uint64_t last = 0;
+
+    [[nodiscard]] std::uint64_t size() const noexcept { return last - first + 1; }
+
+    friend bool operator==(const interval&, const interval&) = default;
+};
+
+class dot_intervals {
+public:
+    using storage = one_or_many<interval>;
+
+    [[nodiscard]] bool empty() const noexcept { return parts_.empty(); }
+
+    [[nodiscard]] bool contains(std::uint64_t counter) const noexcept {
+        if (const interval* const only = parts_.only()) [[likely]] {
+            return only->first <= counter && counter <= only->last;
+        }
+        const auto after = upper_bound(counter);
+        return after != parts_.begin() && counter <= (after - 1)->last;
+    }
+
+    /// The highest counter; 0 if there is none.
+    [[nodiscard]] std::uint64_t max() const noexcept {
+        if (const interval* const only = parts_.only()) [[likely]] {
+            return only->last;
+        }
+        return parts_.empty() ? 0 : parts_.back().last;
+    }
+
+    /// The last counter before the first gap; 0 if counter 1 is missing.
+    [[nodiscard]] std::uint64_t floor() const noexcept {
+        return !parts_.empty() && parts_.front().first == 1 ? parts_.front().last : 0;
+    }
+
+    [[nodiscard]] std::uint64_t count() const noexcept {
+        const interval* const only = parts_.only();
+        return only != nullptr ? only->size() : sum();
+    }
+
+    /// True if there is exactly one counter, and it is stored inline.
+    [[nodiscard]] bool is_one_dot() const noexcept {
+        const interval* const only = parts_.only();
+        return only != nullptr && only->first == only->last;
+    }
+
+    /// True if there is one inline interval and `counter` follows it. Inserting `counter` then needs no memory.
+    [[nodiscard]] bool is_next(std::uint64_t counter) const noexcept {
+        const interval* const only = parts_.only();
+        return only != nullptr && counter == only->last + 1;
+    }
+
+    [[gnu::always_inline]] void insert(std::uint64_t counter) {
+        interval* const only = parts_.only();
+        if (only != nullptr && counter == only->last + 1) [[likely]] {
+            only->last = counter;
+        } else if (parts_.empty()) {
+            parts_.grow() = {counter, counter};
+        } else {
+            insert(interval{counter, counter});
+        }
+    }
+
+    void insert(interval added);
+
+    void join(const dot_intervals& other) {
+        const interval* const added = other.parts_.only();
+        if (added != nullptr && added->first == added->last) [[likely]] {
+            insert(added->first);
+        } else if (!other.empty()) {
+            join_parts(other);
+        }
+    }
+
+    /// Reserves memory, so that join(other) cannot throw.
+    void make_room(const dot_intervals& other) {
+        const interval* const mine = parts_.only();
+        const interval* const theirs = other.parts_.only();
+        const bool touch = mine != nullptr && theirs != nullptr && theirs->first <= mine->last + 1 &&
+                           mine->first <= theirs->last + 1;
+        if (!touch && !other.empty()) [[unlikely]] {
+            reserve_for(other);
+        }
+    }
+
+    /// Removes `counter` if it is the highest one.
+    void remove_max(std::uint64_t counter) noexcept;
+
+    /// True if the two sets have a counter in common.
+    [[nodiscard]] bool meets(const dot_intervals& other) const noexcept {
+        const interval* const mine = parts_.only();
+        const interval* const theirs = other.parts_.only();
+        if (mine != nullptr && theirs != nullptr) [[likely]] {
+            return mine->first <= theirs->last && theirs->first <= mine->last;
+        }
+        return any_meet(other);
+    }
+
+    [[nodiscard]] bool includes(const dot_intervals& other) const noexcept;
+    [[nodiscard]] dot_intervals without(const dot_intervals& other) const;
+    [[nodiscard]] dot_intervals common_with(const dot_intervals& other) const;
+
+    [[nodiscard]] storage::const_iterator begin() const noexcept { return parts_.begin(); }
+
+    [[nodiscard]] storage::const_iterator end() const noexcept { return parts_.end(); }
+
+    [[nodiscard]] std::size_t interval_count() const noexcept { return parts_.size(); }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(parts_); }
+
+    friend bool operator==(const dot_intervals& a, const dot_intervals& b) noexcept {
+        return std::equal(a.begin(), a.end(), b.begin(), b.end());
+    }
+
+private:
+    /// True if joining `other` changes at most the end of the last interval. This is the case for a delta that replaces
+    /// earlier writes of the same replica, and arrives in order. Precondition: `other` is not empty.
+    [[nodiscard]] bool only_extends(const dot_intervals& other) const noexcept;
+
+    void reserve_for(const dot_intervals& other);
+    void join_parts(const dot_intervals& other);
+    [[nodiscard]] bool any_meet(const dot_intervals& other) const noexcept;
+    [[nodiscard]] std::uint64_t sum() const noexcept;
+
+    /// Returns the first interval that starts after `counter`.
+    [[nodiscard]] storage::const_iterator upper_bound(std::uint64_t counter) const noexcept;
+
+    storage parts_;
+};
+
+extern template interval& one_or_many<interval>::grow_many();
+
+} // namespace phoenix::crdt::detail

@@ -1,0 +1,209 @@
+// A hash table that maps a key's hash to the key's place in the caller's storage. The caller compares the keys.
+//
+//   hash_index<std::uint32_t> by_key;
+//   by_key.make_room();
+//   by_key.insert(hash, place);
+//   by_key.find(hash, [&](std::uint32_t each) { return entries[each].key == key; });   // pointer to the place, or null
+//
+// Each slot holds the upper half of the hash beside the place. A lookup therefore usually reads only one cache line
+// besides the key, and the table can grow without reading any keys. The table uses open addressing with linear probing,
+// and no tombstones. The upper half of each hash must be well distributed. Pointers are valid until the index changes.
+// A large index grows and shrinks one segment at a time (hash_segments.hpp).
+#pragma once
+
+#include <phoenix/crdt/detail/hash_segments.hpp>
+#include <phoenix/crdt/detail/prefetch.hpp>
+
+#include <algorithm>
+#include <bit>
+#include <cstddef>
+#include <cstdint>
+#include <new>
+#include <utility>
+#include <vector>
+
+namespace phoenix::crdt::detail {
+
+template <class Index>
+class hash_index {
+public:
+    [[nodiscard]] std::size_t size() const noexcept { return size_; }
+
+    /// Searches the places that may have this hash. Returns the first for which `is_sought(place)` is true, or null.
+    template <class IsSought>
+    [[nodiscard]] const Index* find(std::uint64_t hash, IsSought&& is_sought) const {
+        if (size_ == 0) {
+            return nullptr;
+        }
+        const std::uint32_t tag = tag_of(hash);
+        const segment& in = segments_.of(tag);
+        for (std::size_t at = in.home_of(tag); in.slots[at].tag != 0; at = in.next(at)) {
+            if (in.slots[at].tag == tag && is_sought(in.slots[at].index)) {
+                return &in.slots[at].index;
+            }
+        }
+        return nullptr;
+    }
+
+    /// Prefetches the cache line that find() will read first.
+    void prefetch(std::uint64_t hash) const noexcept {
+        if (size_ > 0) {
+            const segment& in = segments_.of(tag_of(hash));
+            detail::prefetch(&in.slots[in.home_of(tag_of(hash))]);
+        }
+    }
+
+    /// Reserves memory for one more place. An empty index prepares for `expected` places, up to one segment.
+    void make_room(std::size_t expected = 1) {
+        if (full_tag_ != 0) [[unlikely]] {
+            grow(expected);
+        }
+    }
+
+    /// Preconditions: the place is absent, and make_room() was called or a place with this hash was just erased.
+    void insert(std::uint64_t hash, Index index) noexcept {
+        const std::uint32_t tag = tag_of(hash);
+        segment& in = segments_.of(tag);
+        in.insert({tag, index});
+        if (in.size == in.room) [[unlikely]] {
+            full_tag_ = tag;
+        }
+        ++size_;
+    }
+
+    /// Like find(), but if no place is found, calls add() and inserts the returned place. add() must not change this
+    /// index. If add() throws, nothing is inserted.
+    template <class IsSought, class Add>
+    [[nodiscard]] Index find_or_insert(std::uint64_t hash, IsSought&& is_sought, Add&& add) {
+        if (const Index* const found = find(hash, is_sought)) {
+            return *found;
+        }
+        make_room();
+        const Index index = add();
+        insert(hash, index);
+        return index;
+    }
+
+    /// Precondition: the place is present.
+    void erase(std::uint64_t hash, const Index& index) noexcept {
+        segment& in = segments_.of(tag_of(hash));
+        in.erase(tag_of(hash), index);
+        --size_;
+        if (segments_.is_split() && in.is_sparse()) [[unlikely]] {
+            try {
+                in.resize(2 * in.size + 2);
+            } catch (const std::bad_alloc&) {
+                // The next call tries again.
+            }
+        }
+    }
+
+    /// Frees the spare memory of an index with few places. A larger index shrinks in erase().
+    void shrink() {
+        if (segments_.is_split() ? size_ < segment_room / 2 : segments_.of(0).is_sparse()) {
+            segment whole(2 * size_);
+            for (const segment& each : segments_) {
+                each.for_each([&](const slot& used) { whole.insert(used); });
+            }
+            segments_ = hash_segments<segment>();
+            segments_.of(0) = std::move(whole);
+        }
+    }
+
+private:
+    struct slot {
+        /// Upper half of the hash, with the lowest bit set; 0 marks an empty slot.
+        std::uint32_t tag = 0;
+        Index index{};
+    };
+
+    static constexpr std::size_t least_slots = 16;
+    /// The room in 4,096 slots.
+    static constexpr std::size_t segment_room = 3276;
+
+    struct segment {
+        segment() noexcept : mask(0), room(0) {}
+
+        /// The load factor is at most 4/5.
+        explicit segment(std::size_t indices)
+            : slots(std::max(least_slots, std::bit_ceil(indices + indices / 4 + 1))), mask(slots.size() - 1),
+              room(mask - slots.size() / 5) {}
+
+        [[nodiscard]] std::size_t home_of(std::uint32_t tag) const noexcept { return (tag >> 1) & mask; }
+
+        [[nodiscard]] std::size_t next(std::size_t at) const noexcept { return (at + 1) & mask; }
+
+        [[nodiscard]] bool is_sparse() const noexcept { return size < mask / 8 && mask > least_slots; }
+
+        template <class Visitor>
+        void for_each(Visitor&& visit) const {
+            for (const slot& each : slots) {
+                if (each.tag != 0) {
+                    visit(each);
+                }
+            }
+        }
+
+        void insert(const slot& added) noexcept {
+            std::size_t at = home_of(added.tag);
+            while (slots[at].tag != 0) {
+                at = next(at);
+            }
+            slots[at] = added;
+            ++size;
+        }
+
+        void erase(std::uint32_t tag, const Index& index) noexcept {
+            std::size_t hole = home_of(tag);
+            while (slots[hole].index != index) {
+                hole = next(hole);
+            }
+            // Close the hole: move each later entry back if its probe sequence crosses the hole.
+            for (std::size_t at = next(hole); slots[at].tag != 0; at = next(at)) {
+                if (((at - home_of(slots[at].tag)) & mask) >= ((at - hole) & mask)) {
+                    slots[hole] = std::exchange(slots[at], {});
+                    hole = at;
+                }
+            }
+            slots[hole] = {};
+            --size;
+        }
+
+        [[gnu::noinline]] void resize(std::size_t indices) {
+            segment made(indices);
+            for_each([&](const slot& each) { made.insert(each); });
+            *this = std::move(made);
+        }
+
+        std::vector<slot> slots;
+        /// `slots.size() - 1`. The number of slots is a power of two.
+        std::size_t mask;
+        std::size_t room;
+        std::size_t size = 0;
+    };
+
+    [[nodiscard]] static std::uint32_t tag_of(std::uint64_t hash) noexcept { return upper_half(hash) | 1; }
+
+    [[gnu::noinline]] void grow(std::size_t expected) {
+        // A split may leave all places in one half.
+        for (segment* in = &segments_.of(full_tag_); in->size == in->room; in = &segments_.of(full_tag_)) {
+            const std::uint32_t bit = segments_.directory().split_bit(full_tag_);
+            if (in->room < segment_room || bit == 0) {
+                in->resize(size_ == 0 ? std::min(expected, segment_room) : in->size + 1);
+                continue;
+            }
+            segment low(segment_room);
+            segment high(segment_room);
+            in->for_each([&](const slot& each) { ((each.tag & bit) != 0 ? high : low).insert(each); });
+            segments_.split(full_tag_, std::move(low), std::move(high));
+        }
+        full_tag_ = 0;
+    }
+
+    std::size_t size_ = 0;
+    /// A tag in the only segment that may be full; 0 if all have room.
+    std::uint32_t full_tag_ = 1;
+    hash_segments<segment> segments_;
+};
+
+} // namespace phoenix::crdt::detail

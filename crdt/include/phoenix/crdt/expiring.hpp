@@ -1,0 +1,302 @@
+// Adds a deadline to any removable type (gc.hpp). After the deadline, readers see an empty state.
+//
+//   expiring<or_set<std::string>> basket;
+//   auto delta = basket.change(here, now, [&](auto& set) { return set.add(here, "tea"); });
+//   delta.join(basket.expire_at(here, now + hour));
+//   basket.at(now + hour).contains("tea");  // false
+//
+// The deadline covers the whole state. A new deadline replaces all deadlines that its writer has seen. Among concurrent
+// deadlines, the latest wins; `never` is later than all others. A change to a new, removed or expired state first
+// clears the state and sets its deadline to `never`. Data that arrives afterwards is visible, even if another replica
+// wrote it before the expiry. The type reads no clock; times may have any unit.
+#pragma once
+
+#include <phoenix/crdt/detail/slice.hpp>
+#include <phoenix/crdt/diff.hpp>
+#include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/mv_register.hpp>
+
+#include <algorithm>
+#include <cstdint>
+#include <limits>
+#include <span>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace phoenix::crdt {
+
+namespace detail {
+
+template <class T>
+struct digest_of : std::type_identity<T> {};
+
+template <decomposable T>
+struct digest_of<T> : std::type_identity<typename T::digest_type> {};
+
+} // namespace detail
+
+template <removable T>
+class expiring {
+public:
+    using value_type = T;
+    using digest_type = std::pair<typename detail::digest_of<T>::type, causal_digest>;
+
+    static constexpr bool has_tombstones = keeps_tombstones<T>;
+    static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
+
+    /// Returns the state that readers see at `now`. It is bottom (empty) once the deadline is reached.
+    [[nodiscard]] const T& at(std::uint64_t now) const {
+        static const T bottom;
+        return now < deadline() ? value_ : bottom;
+    }
+
+    /// Returns the wrapped state, even after the deadline.
+    [[nodiscard]] const T& value() const noexcept { return value_; }
+
+    /// True if readers see anything at this time.
+    [[nodiscard]] bool exists(std::uint64_t now) const { return !is_removed() && now < deadline(); }
+
+    [[nodiscard]] std::uint64_t deadline() const {
+        std::uint64_t latest = deadline_.is_removed() ? never : 0;
+        deadline_.store().for_each_value([&](std::uint64_t each) { latest = std::max(latest, each); });
+        return latest;
+    }
+
+    /// Calls change(state), which changes the state and returns its delta.
+    template <class Change>
+    expiring change(const replica_id& here, std::uint64_t now, Change&& change) {
+        expiring delta;
+        update(here, now, delta,
+               [&](T& state, T& inner_delta) { inner_delta.join(std::forward<Change>(change)(state)); });
+        return delta;
+    }
+
+    /// Calls update(state, state_delta), which must change `state` and join the change into `state_delta`. `state` is
+    /// the value that this object wraps, and `state_delta` is the value that `delta` wraps.
+    template <class Update>
+    void update(const replica_id& here, std::uint64_t now, expiring& delta, Update&& update) {
+        if (!exists(now)) {
+            start_anew(here, delta);
+        }
+        std::forward<Update>(update)(value_, delta.value_);
+    }
+
+    /// Sets the deadline; `never` removes it. exists() must be true; otherwise, expired data would reappear.
+    expiring expire_at(const replica_id& here, std::uint64_t time);
+
+    // --- The requirements of removable, retiring and foldable (gc.hpp).
+
+    /// Keeps the deadline, so that data that arrives late expires too.
+    expiring remove_all(const replica_id& here) {
+        expiring delta;
+        delta.value_ = value_.remove_all(here);
+        return delta;
+    }
+
+    [[nodiscard]] bool is_removed() const noexcept { return value_.is_removed(); }
+
+    [[nodiscard]] used_numbers start() const noexcept {
+        used_numbers both = value_.start();
+        both.raise(deadline_.start());
+        return both;
+    }
+
+    void start_above(const used_numbers& used) noexcept {
+        value_.start_above(used);
+        deadline_.start_above(used);
+    }
+
+    void write_start(byte_writer& out) const {
+        crdt::write_start(out, value_);
+        crdt::write_start(out, deadline_);
+    }
+
+    void read_start(byte_reader& in) {
+        crdt::read_start(in, value_);
+        crdt::read_start(in, deadline_);
+    }
+
+    [[nodiscard]] bool has_garbage() const { return value_.has_garbage() || deadline_.has_garbage(); }
+
+    [[nodiscard]] bool has_writes_of(const replica_id& writer) const
+        requires attributable<T>
+    {
+        return value_.has_writes_of(writer) || deadline_.has_writes_of(writer);
+    }
+
+    void collect(const expiring& stable, const replica_id& here) {
+        value_.collect(stable.value_, here);
+        deadline_.collect(stable.deadline_, here);
+    }
+
+    expiring retire(const replica_id& here, const expiring& stable) {
+        expiring delta;
+        if (is_removed() && *this == stable) {
+            delta.deadline_ = deadline_.remove_all(here);
+        }
+        if constexpr (retiring<T>) {
+            delta.value_ = value_.retire(here, stable.value_);
+        }
+        return delta;
+    }
+
+    void keep_only(std::span<const replica_id> writers) {
+        value_.keep_only(writers);
+        deadline_.keep_only(writers);
+    }
+
+    expiring prepare_fold(const replica_id& here)
+        requires foldable<T>
+    {
+        expiring delta;
+        delta.value_ = value_.prepare_fold(here);
+        return delta;
+    }
+
+    expiring complete_fold(const replica_id& here)
+        requires foldable<T>
+    {
+        expiring delta;
+        delta.value_ = value_.complete_fold(here);
+        return delta;
+    }
+
+    // --- The requirements of delta_crdt and decomposable (lattice.hpp).
+
+    void join(const expiring& theirs);
+
+    [[nodiscard]] expiring delta_and_merge(const expiring& theirs) {
+        expiring fresh;
+        fresh.value_ = crdt::delta_and_merge(value_, theirs.value_);
+        fresh.deadline_ = deadline_.delta_and_merge(theirs.deadline_);
+        return fresh;
+    }
+
+    /// Joins the value and the deadline, and returns the change of value(). See diff.hpp.
+    [[nodiscard]] diff<T> join_and_diff(const expiring& delta) {
+        diff<T> changes = crdt::join_and_diff(value_, delta.value_);
+        deadline_.join(delta.deadline_);
+        return changes;
+    }
+
+    [[nodiscard]] diff<T> diff_to(const expiring& after) const { return diff_between(value_, after.value_); }
+
+    [[nodiscard]] bool leq(const expiring& theirs) const {
+        return value_.leq(theirs.value_) && deadline_.leq(theirs.deadline_);
+    }
+
+    [[nodiscard]] bool is_bottom() const { return crdt::is_bottom(value_) && deadline_.is_bottom(); }
+
+    [[nodiscard]] digest_type digest(std::uint64_t seed = 0) const
+        requires decomposable<T>
+    {
+        return {crdt::digest(value_, seed), deadline_.digest(seed)};
+    }
+
+    [[nodiscard]] expiring delta_since(const digest_type& theirs) const
+        requires decomposable<T>
+    {
+        expiring delta;
+        delta.value_ = value_.delta_since(theirs.first);
+        delta.deadline_ = deadline_.delta_since(theirs.second);
+        return delta;
+    }
+
+    [[nodiscard]] std::vector<expiring> decompose() const
+        requires decomposable<T>
+    {
+        std::vector<expiring> parts;
+        for (T& part : value_.decompose()) {
+            parts.emplace_back().value_ = std::move(part);
+        }
+        for (auto& part : deadline_.decompose()) {
+            parts.emplace_back().deadline_ = std::move(part);
+        }
+        return parts;
+    }
+
+    [[nodiscard]] bool is_large(slice_purpose purpose) const
+        requires sliceable<T>
+    {
+        return value_.is_large(purpose);
+    }
+
+    /// Every slice has the deadline, so that no data arrives under an outdated one.
+    [[nodiscard]] expiring slice(slice_cursor& cursor) const
+        requires sliceable<T>
+    {
+        expiring part;
+        part.value_ = value_.slice(cursor);
+        if (cursor.needs_small_members()) {
+            part.deadline_ = deadline_;
+        }
+        if (cursor.purpose == slice_purpose::hash && cursor.is_done) {
+            // The slices of a scan are empty, so their content omits the deadline.
+            cursor.add_entry(deadline());
+        }
+        return part;
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(value_) + meter(deadline_); }
+
+    friend bool operator==(const expiring&, const expiring&) = default;
+
+    void write(byte_writer& out) const {
+        write_value(out, value_);
+        deadline_.write(out);
+    }
+
+    void write_content(byte_writer& out) const {
+        if (!is_removed()) {
+            crdt::write_content(out, value_);
+            out.write_varint(deadline());
+        }
+    }
+
+    [[nodiscard]] static expiring read(byte_reader& in) {
+        expiring made;
+        made.value_ = read_value<T>(in);
+        made.deadline_ = mv_register<std::uint64_t>::read(in);
+        return made;
+    }
+
+    void explain(explanation& facts) const
+        requires explainable<T>
+    {
+        value_.explain(facts);
+        facts.path.emplace_back("deadline");
+        deadline_.explain(facts);
+        facts.path.pop_back();
+    }
+
+private:
+    template <class...>
+    friend class detail::converter;
+
+    void start_anew(const replica_id& here, expiring& delta);
+
+    T value_;
+    mv_register<std::uint64_t> deadline_;
+};
+
+template <removable T>
+expiring<T> expiring<T>::expire_at(const replica_id& here, std::uint64_t time) {
+    expiring delta;
+    delta.deadline_ = deadline_.set(here, time);
+    return delta;
+}
+
+template <removable T>
+void expiring<T>::join(const expiring& theirs) {
+    value_.join(theirs.value_);
+    deadline_.join(theirs.deadline_);
+}
+
+template <removable T>
+void expiring<T>::start_anew(const replica_id& here, expiring& delta) {
+    delta.join(remove_all(here));
+    delta.join(expire_at(here, never));
+}
+
+} // namespace phoenix::crdt

@@ -1,0 +1,25 @@
+#include <phoenix/crdt/detail/key_hash.hpp>
+
+#include <phoenix/crdt/hash_seed.hpp>
+
+// Inlined, because a call into the xxHash library would cost as much as hashing a short key.
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+namespace phoenix::crdt {
+
+namespace {
+
+constinit std::uint64_t text_seed = 0;
+
+} // namespace
+
+void seed_hashes(std::uint64_t seed) noexcept {
+    text_seed = seed;
+}
+
+std::uint64_t detail::hash_text(std::string_view text) noexcept {
+    return XXH3_64bits_withSeed(text.data(), text.size(), text_seed);
+}
+
+} // namespace phoenix::crdt

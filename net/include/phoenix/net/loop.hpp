@@ -1,0 +1,471 @@
+// The event loop: one thread, one driver, and the coroutines that run on them.
+//
+//   int main() {
+//       loop l;                               // io_uring, or Asio if the kernel refuses it
+//       l.run(serve());                       // returns the task's result
+//   }
+//   // on any thread:
+//   l.post([&] { reload(); });
+//   l.stop();
+//
+// A loop belongs to the thread that runs it, and so do its streams, listeners, files, timers, scopes, events, channels
+// and semaphores. As long as the loop runs, other threads may call only its thread-safe functions, such as post() and
+// stop(). Most other calls fail an assertion (see assert_here). Between runs, one thread at a time may use the loop. A
+// loop inside an asio::io_context belongs to the thread that runs the context. After the context's run() returns, the
+// loop stays with that thread until another thread runs the context or the context's stopped() is true.
+//
+// On io_uring, only the thread that ran the loop first may run it again (errc::wrong_thread). Another thread may
+// destroy the loop's streams and listeners, and then the loop, but any output not yet passed to the kernel is lost. A
+// forked child can only destroy a loop; doing so does not affect the parent. For loops inside an asio::io_context, see
+// asio/asio_driver.hpp. The library raises no SIGPIPE, and installs signal handlers only in until_signal().
+#pragma once
+
+#include <phoenix/net/detail/branch.hpp>
+#include <phoenix/net/detail/post_queue.hpp>
+#include <phoenix/net/detail/strand_list.hpp>
+#include <phoenix/net/detail/timer_queue.hpp>
+#include <phoenix/net/driver.hpp>
+#include <phoenix/net/log.hpp>
+#include <phoenix/net/loop_options.hpp>
+#include <phoenix/net/op.hpp>
+#include <phoenix/net/scope.hpp>
+#include <phoenix/net/task.hpp>
+
+#include <atomic>
+#include <cerrno>
+#include <concepts>
+#include <cstddef>
+#include <cstdint>
+#include <initializer_list>
+#include <memory>
+#include <string>
+#include <type_traits>
+#include <utility>
+
+namespace phoenix::net {
+
+class histogram;
+
+namespace detail {
+class remote_queue;
+}
+
+struct loop_statistics {
+    std::uint64_t turns = 0;
+    std::uint64_t operations = 0;
+    std::uint64_t inline_completions = 0;
+    std::uint64_t posts = 0;
+};
+
+class loop {
+public:
+    /// Throws std::system_error if the options are invalid or the requested driver is not available.
+    explicit loop(loop_options options = loop_options());
+
+    /// Uses the given driver, such as one inside an asio::io_context (asio/asio_driver.hpp).
+    explicit loop(std::unique_ptr<driver> backend, loop_options options = loop_options());
+
+    loop(const loop&) = delete;
+    loop& operator=(const loop&) = delete;
+
+    /// Cancels all tasks and runs the loop until they have ended. Every stream, listener and file must already be
+    /// destroyed, or be owned by one of these tasks. May be called on any thread if no thread runs the loop.
+    ~loop();
+
+    /// Runs the loop until `work` has ended, and returns its result or throws its exception. stop() cancels `work`:
+    /// run() then returns normally for a task<void>, and throws errc::canceled for other tasks. Spawned tasks that have
+    /// not ended continue in the next run. Throws errc::wrong_thread if the loop uses io_uring and another thread ran
+    /// it first, and errc::loop_after_fork in a forked child.
+    template <class T>
+    T run(task<T> work) {
+        detail::branch<T> main(std::move(work), *this);
+        run_main(
+            [](void* branch, detail::completion& at_end) {
+                return static_cast<detail::branch<T>*>(branch)->start(at_end);
+            },
+            &main, main.own_strand());
+        if constexpr (std::is_void_v<T>) {
+            if (main_was_stopped_ && is_cancellation(main.result().error())) {
+                return;
+            }
+        }
+        return main.result().take();
+    }
+
+    template <class F>
+        requires(!detail::is_task<std::remove_cvref_t<F>>)
+    void run(F&&) {
+        static_assert(detail::is_task<F>, "run takes a task: call the lambda, run(f())");
+    }
+
+    /// Starts a task that belongs to the loop. The task is cancelled by stop() or ~loop(). Exceptions are logged.
+    void spawn(task<> work);
+
+    template <class F>
+        requires(!std::convertible_to<F, task<>>)
+    void spawn(F&& work) {
+        roots_.spawn(std::forward<F>(work)); // fails a static_assert that explains the mistake
+    }
+
+    /// Cancels the task of run() and all spawned tasks; run() returns when they have ended. If the loop is not running,
+    /// this stops the next run. Thread-safe. With io_uring, stop() may also be called in a signal handler.
+    void stop() noexcept;
+
+    /// Calls `function()` on the loop's thread. Calls posted by the same thread run in order. Exceptions are logged. If
+    /// the queue is full (loop_options::post_capacity), other threads wait until the loop has run some calls: use
+    /// try_post() if the loop may not be running. The loop's destructor may drop queued calls. Thread-safe.
+    template <class F>
+    void post(F function) {
+        if (on_own_thread()) {
+            make_ready(*new queued_call<F>(std::move(function), this));
+            return;
+        }
+        auto postable = detail::make_deferrable(std::move(function));
+        while (!posts_.try_push(postable)) {
+            wait_for_room();
+        }
+        wake_if_sleeping();
+    }
+
+    /// Like post(), but if the queue is full, drops `function` and returns false.
+    template <class F>
+    [[nodiscard]] bool try_post(F function) {
+        if (on_own_thread()) {
+            make_ready(*new queued_call<F>(std::move(function), this));
+            return true;
+        }
+        auto postable = detail::make_deferrable(std::move(function));
+        const bool pushed = posts_.try_push(postable);
+        wake_if_sleeping();
+        return pushed;
+    }
+
+    /// The current time. The clock is read once in each turn (iteration) of the loop, or on each call while the loop
+    /// does not run. sleep_for() and with_deadline() ignore this cached time: they count from the moment of the await.
+    [[nodiscard]] monotonic_time now() noexcept {
+        if (!now_is_fresh_) {
+            now_ = driver_->now();
+            now_is_fresh_ = polling_;
+        }
+        return now_;
+    }
+
+    [[nodiscard]] wall_time wall_now() noexcept { return driver_->wall_now(); }
+
+    /// Returns 64 random bits for jitter and sampling, but not for secrets.
+    [[nodiscard]] std::uint64_t random() noexcept { return driver_->random(); }
+
+    /// Fills `out` with random bytes for keys and nonces. Throws std::system_error.
+    void random_bytes(std::span<std::byte> out) { driver_->random_bytes(out); }
+
+    /// "uring", "asio" or "sim".
+    [[nodiscard]] std::string_view driver_name() const noexcept { return driver_->capabilities().name; }
+
+    /// In a simulation, returns true at random; otherwise, always false. Lets tests take rare but valid paths, such as
+    /// a small buffer or a late flush. `site` names the place in the code.
+    [[nodiscard]] bool buggify(std::string_view site) { return driver_->buggify(site); }
+
+    /// Logs a message with this loop's time (log.hpp).
+    void log(log_level level, std::string_view component, std::string_view key, std::string_view message,
+             std::span<const log_field> fields);
+
+    void log(log_level level, std::string_view component, std::string_view key, std::string_view message,
+             std::initializer_list<log_field> fields = {}) {
+        log(level, component, key, message, std::span(fields.begin(), fields.size()));
+    }
+
+    [[nodiscard]] logger& log_messages() noexcept { return logger_; }
+
+    /// Frees this thread's cached write buffers and coroutine frames. Useful after a load peak. With io_uring, most
+    /// receive buffers are freed too, each after its next use. Buffers are allocated again on demand.
+    void release_memory() noexcept;
+
+    [[nodiscard]] const loop_statistics& statistics() const noexcept { return statistics_; }
+
+    /// Describes each task that has started and not ended: what it awaits, and its coroutines, innermost first, with
+    /// the lines of their pending co_await. Equal stacks are counted, and the most frequent comes first. The text is
+    /// for people, and its format may change. Call this on the loop's thread or between runs. Can throw bad_alloc.
+    [[nodiscard]] std::string dump_tasks() const;
+
+    /// Records the CPU time of each turn in `into`, in nanoseconds. Pass null to stop recording. Time in the kernel
+    /// counts, but time spent asleep or preempted does not. A loop inside an asio::io_context does not count the
+    /// context's own work. Costs a system call per turn. `into` must stay alive until the recording stops.
+    void measure_turns(histogram* into) noexcept;
+
+    [[nodiscard]] const loop_options& options() const noexcept { return options_; }
+
+    /// True on the thread that runs the loop. Thread-safe.
+    [[nodiscard]] bool on_own_thread() const noexcept {
+        return thread_.load(std::memory_order_relaxed) == &detail::thread_frames;
+    }
+
+    /// True if another thread runs the loop. Thread-safe.
+    [[nodiscard]] bool runs_elsewhere() const noexcept {
+        const void* const runner = thread_.load(std::memory_order_relaxed);
+        return runner != nullptr && runner != &detail::thread_frames;
+    }
+
+    /// Fails an assertion if the loop belongs to another thread. Usually costs a load and a comparison.
+    void assert_here() const noexcept {
+        if (last_thread_.load(std::memory_order_relaxed) != &detail::thread_frames) [[unlikely]] {
+            assert_at_rest();
+        }
+    }
+
+    // --- For awaiters and drivers ---
+
+    [[nodiscard]] driver& backend() noexcept { return *driver_; }
+
+    /// Submits an operation to the driver. Returns true if the operation is done and the caller need not suspend. Once
+    /// this turn's `inline_budget` is used up, even finished operations are queued, so that other coroutines run first.
+    [[nodiscard]] bool submit(op& operation) noexcept {
+        PHOENIX_ASSERT(operation.is_settled(), "an operation was submitted while it is in progress",
+                       operation.kind, operation.state);
+        ++statistics_.operations;
+        if (!driver_->submit(operation)) {
+            return false;
+        }
+        if (take_inline_budget()) {
+            return true;
+        }
+        operation.state = op_state::in_flight;
+        complete(operation);
+        return false;
+    }
+
+    void cancel(op& operation) noexcept { driver_->cancel(operation); }
+
+    /// Called by the driver when an operation has ended. Queues the operation, so that the loop runs its callback.
+    void complete(op& operation) noexcept {
+        PHOENIX_ASSERT(operation.state != op_state::completed && !operation.is_settled(),
+                       "a driver completed an operation twice, or one that it did not have", operation.kind,
+                       operation.state);
+        operation.state = op_state::completed;
+        ready_.push(operation);
+    }
+
+    /// Called by the driver inside cancel() if the operation ends immediately. The result is -ECANCELED.
+    void complete_cancelled(op& operation) noexcept {
+        PHOENIX_ASSERT(operation.state != op_state::completed && !operation.is_settled(),
+                       "a driver cancelled an operation that it did not have", operation.kind,
+                       operation.state);
+        operation.result = -ECANCELED;
+        operation.state = op_state::completed;
+        make_ready(operation);
+    }
+
+    void make_ready(runnable& item) noexcept {
+        ready_.push(item);
+        if (host_is_idle_) [[unlikely]] {
+            wake_host();
+        }
+    }
+
+    /// Like make_ready(), but `item` overtakes all that is ready already.
+    void make_ready_first(runnable& item) noexcept {
+        ready_.push_front(item);
+        if (host_is_idle_) [[unlikely]] {
+            wake_host();
+        }
+    }
+
+    /// Runs `item` once, after the ready coroutines and before the driver's next turn. Streams use this to send output.
+    void at_end_of_turn(runnable& item) noexcept {
+        end_of_turn_.push(item);
+        if (host_is_idle_) [[unlikely]] {
+            wake_host();
+        }
+    }
+
+    /// Makes the next turn check for events without waiting. Needed if a coroutine waits for an eager send (see
+    /// send_op::eager), because the completion of such a send does not wake the loop.
+    void do_not_wait() noexcept { next_turn_polls_ = true; }
+
+    /// Counts an await that does not suspend. Returns false if loop_options::inline_budget is used up in this turn.
+    [[nodiscard]] bool take_inline_budget() noexcept {
+        if (inline_budget_ == 0) {
+            return false;
+        }
+        --inline_budget_;
+        ++statistics_.inline_completions;
+        return true;
+    }
+
+    void arm(timer& item, monotonic_time deadline) {
+        assert_here();
+        timers_.arm(item, deadline);
+        if (host_is_idle_) [[unlikely]] {
+            wake_host();
+        }
+    }
+
+    void disarm(timer& item) noexcept { timers_.disarm(item); }
+
+    /// Runs one turn. A hosted driver (driver_capabilities::hosted) calls this on completions, timers and wake().
+    void poll() noexcept;
+
+    /// A function for the ready queue of `owner`. It deletes itself when it has run, and logs an exception.
+    template <class F>
+    class queued_call final : public runnable, public detail::pooled {
+    public:
+        queued_call(F function, loop* owner)
+            : runnable(&call), function_(std::move(function)), owner_(owner) {}
+
+    private:
+        static void call(runnable& self) noexcept {
+            const std::unique_ptr<queued_call> here(static_cast<queued_call*>(&self));
+            if (!here->owner_->drops_calls_) {
+                here->owner_->guarded([](void* function) { (*static_cast<F*>(function))(); },
+                                      &here->function_);
+            }
+        }
+
+        F function_;
+        loop* owner_;
+    };
+
+    /// The thread-safe counterpart of make_ready(). See detail/remote_queue.hpp.
+    [[nodiscard]] const std::shared_ptr<detail::remote_queue>& remote_ready() const noexcept {
+        return remote_ready_;
+    }
+
+    /// Counts a closed stream or listener that the driver still uses. ~loop() waits until the count is 0.
+    void linger_begins() noexcept { ++lingering_; }
+
+    void linger_ended() noexcept {
+        PHOENIX_ASSERT(lingering_ > 0, "each abandoned stream or listener ends once", lingering_);
+        --lingering_;
+    }
+
+    /// Registers a task that runs under shielded(). stop() does not cancel such a task. But if the driver can no longer
+    /// run, the task could wait forever, so the loop's destructor cancels it.
+    void shield_begins(strand& shielded) noexcept {
+        shielded.is_shielded_ = true;
+        if (gave_up_) {
+            shielded.request_stop();
+        }
+    }
+
+    /// The number of closed streams that only wait for their peers. The streams keep it up to date.
+    [[nodiscard]] std::size_t& lingering_streams() noexcept { return lingering_streams_; }
+
+    /// False if only closed streams and listeners could still keep the loop, or the io_context around it, from ending.
+    [[nodiscard]] bool has_tasks() const noexcept {
+        return !destroying_ && (main_strand_ != nullptr || !roots_.empty());
+    }
+
+    [[nodiscard]] bool is_at_rest() const noexcept { return roots_.empty() && lingering_ == 0; }
+
+    /// Counts a stream, listener or file until the driver has finished with it. Such objects must not outlive the loop.
+    void owned_begins() noexcept { ++owned_; }
+
+    void owned_ended() noexcept {
+        PHOENIX_ASSERT(owned_ > 0, "each stream, listener and file of a loop ends once", owned_);
+        --owned_;
+    }
+
+    /// Returns a pooled block of options().write_block_bytes.
+    [[nodiscard]] std::byte* take_write_block();
+    void give_write_block(std::byte* block) noexcept;
+
+    [[nodiscard]] static bool is_cancellation(const std::exception_ptr& error) noexcept;
+
+    /// A shared pointer to a pointer to this loop. The loop's destructor sets the inner pointer to null.
+    [[nodiscard]] const std::shared_ptr<const loop*>& lifeline() const noexcept { return lifeline_; }
+
+private:
+    friend class scope;
+    friend class detail::remote_queue;
+    friend class detail::strand_list;
+
+    using start_function = bool (*)(void* branch, detail::completion& at_end);
+
+    void assert_at_rest() const noexcept;
+    void take_thread() noexcept;
+    void release_write_blocks() noexcept;
+    void run_main(start_function start, void* branch, strand& main);
+    void drive(bool (*is_over)(const void*), const void* subject);
+    void work() noexcept;
+    void give_up_where_lost() noexcept;
+    void wait();
+    /// Polls the driver for at most loop_options::busy_poll. Returns true if there is work or if `deadline` has passed.
+    [[nodiscard]] bool poll_busily(monotonic_time deadline);
+    void run_ready() noexcept;
+    void drain_posts() noexcept;
+    void begin_turn() noexcept;
+    void record_turn() noexcept;
+    void apply_stop() noexcept;
+    void guarded(void (*call)(void*), void* argument) noexcept;
+    void root_failed(const std::exception_ptr& error) noexcept;
+    void roots_emptied() noexcept;
+    void wait_for_room() noexcept;
+    void wake_if_sleeping() noexcept;
+    void wake_host() noexcept;
+    [[nodiscard]] bool has_remote_work() const noexcept;
+    [[nodiscard]] bool prepare_to_sleep() noexcept;
+
+    loop_options options_;
+    logger logger_;
+    std::unique_ptr<driver> driver_;
+
+    run_queue ready_;
+    run_queue end_of_turn_;
+    bool now_is_fresh_ = false;
+    bool next_turn_polls_ = false;
+    bool host_is_idle_ = false;
+    bool polling_ = false;
+    bool drops_calls_ = false;
+    std::uint32_t inline_budget_ = 0;
+    monotonic_time now_{};
+    timer_queue timers_;
+    loop_statistics statistics_;
+    // Null unless turns are measured. `turn_began_` is the thread's CPU time at the beginning of this turn.
+    histogram* turn_times_ = nullptr;
+    nanoseconds turn_began_{0};
+
+    detail::strand_list strands_;
+    scope roots_;
+    strand* main_strand_ = nullptr;
+    bool main_was_stopped_ = false;
+    std::size_t lingering_ = 0;
+    std::size_t lingering_streams_ = 0;
+    std::size_t owned_ = 0;
+    bool destroying_ = false;
+    // True if the loop is destroyed on a thread where its driver cannot run. Timers then fire immediately.
+    bool gave_up_ = false;
+    std::vector<std::byte*> write_blocks_;
+
+    // The loop's current thread and its most recent thread. Each is identified by the address of its thread_frames.
+    std::atomic<const void*> thread_{nullptr};
+    std::atomic<const void*> last_thread_{nullptr};
+    const std::shared_ptr<const loop*> lifeline_;
+    std::atomic<bool> sleeping_{true};
+    std::atomic<bool> stop_requested_{false};
+    const std::shared_ptr<detail::remote_queue> remote_ready_;
+    detail::post_queue posts_;
+};
+
+class this_loop_awaiter {
+public:
+    [[nodiscard]] bool await_ready() const noexcept { return false; }
+
+    template <task_promise Promise>
+    [[nodiscard]] bool await_suspend(std::coroutine_handle<Promise> awaiting) noexcept {
+        found_ = &awaiting.promise().current_strand().owner();
+        return false;
+    }
+
+    [[nodiscard]] loop& await_resume() const noexcept { return *found_; }
+
+private:
+    loop* found_ = nullptr;
+};
+
+/// Returns the loop that runs the awaiting coroutine. Does not suspend.
+///
+///   loop& here = co_await this_loop();
+[[nodiscard]] inline this_loop_awaiter this_loop() noexcept {
+    return this_loop_awaiter();
+}
+
+} // namespace phoenix::net

@@ -1,0 +1,68 @@
+// Runs a coroutine, and gives it a scope in which to spawn child tasks. See scope.hpp.
+#pragma once
+
+#include <phoenix/net/detail/branch.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/scope.hpp>
+
+#include <exception>
+#include <functional>
+#include <optional>
+#include <type_traits>
+#include <utility>
+
+namespace phoenix::net {
+
+namespace detail {
+
+template <class T, class Start>
+task<T> run_with_scope(Start start) {
+    loop& here = co_await this_loop();
+    scope children(here);
+    std::optional<branch_awaiter<T>> begun;
+    std::exception_ptr never_began;
+    try {
+        begun.emplace(start(children), here);
+    } catch (...) {
+        // A body that is not a coroutine may spawn children and then throw instead of returning a task.
+        never_began = std::current_exception();
+    }
+    if (never_began) {
+        children.cancel();
+        co_await children.drain();
+        std::rethrow_exception(never_began);
+    }
+    branch_awaiter<T>& running = *begun;
+    children.set_body(&running.own_strand());
+    co_await running;
+    children.set_body(nullptr);
+    const std::exception_ptr child_failed_first = children.take_failure();
+    children.cancel();
+    co_await children.drain();
+    if (child_failed_first) {
+        std::rethrow_exception(child_failed_first);
+    }
+    if (running.result().has_value()) {
+        if (const std::exception_ptr failed_late = children.take_failure()) {
+            std::rethrow_exception(failed_late);
+        }
+    } else {
+        static_cast<void>(children.take_failure());
+    }
+    co_return running.result().take();
+}
+
+} // namespace detail
+
+/// Runs `body(children, args...)`, then cancels the remaining children and waits for them. Returns the body's result,
+/// or throws the first exception of the body or a child. Takes arguments by value; use std::ref for references.
+template <class Body, class... Args>
+auto with_scope(Body body, Args... args) -> std::invoke_result_t<Body&, scope&, Args...> {
+    // The closure is needed: an earlier form of this function made g++ 14 to 16 end with an internal error.
+    return detail::run_with_scope<typename std::invoke_result_t<Body&, scope&, Args...>::value_type>(
+        [body = std::move(body), ... args = std::move(args)](scope& children) mutable {
+            return std::invoke(body, children, std::move(args)...);
+        });
+}
+
+} // namespace phoenix::net

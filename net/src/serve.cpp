@@ -1,0 +1,122 @@
+#include <phoenix/net/serve.hpp>
+
+#include <phoenix/net/sleep.hpp>
+
+#include "kernel/require_option.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <new>
+#include <string>
+
+namespace phoenix::net {
+
+using namespace std::chrono_literals;
+
+namespace {
+
+constexpr std::string_view options_name = "serve_options";
+
+void require_duration(std::string_view field, nanoseconds value, nanoseconds low, nanoseconds high) {
+    if (value < low || value > high) {
+        detail::refuse_option(options_name, field, fmt::format("{} ns", value.count()),
+                              fmt::format("{} to {} ns", low.count(), high.count()));
+    }
+}
+
+} // namespace
+
+void serve_options::validate() const {
+    detail::require_option_in_range(options_name, "max_connections", max_connections, 1, 10'000'000);
+    require_duration("first_pause", first_pause, 1us, 1min);
+    require_duration("longest_pause", longest_pause, first_pause, 1h);
+}
+
+namespace detail {
+
+namespace {
+
+/// True for the errors that a read or write reports once the client has disconnected.
+[[nodiscard]] bool is_departure(const std::error_code& code) noexcept {
+    return code == errc::end_of_stream || code == std::errc::connection_reset ||
+           code == std::errc::broken_pipe || code == std::errc::not_connected;
+}
+
+const serve_options& validated(const serve_options& options) {
+    options.validate();
+    return options;
+}
+
+} // namespace
+
+server::server(loop& owner, listener& door, const serve_options& options)
+    : connections(owner), slots(validated(options).max_connections), loop_(owner), door_(door),
+      options_(options), pause_(options.first_pause) {}
+
+task<std::optional<stream>> server::next() {
+    for (;;) {
+        std::error_code refusal;
+        try {
+            std::optional<stream> peer = co_await door_.accept();
+            pause_ = options_.first_pause;
+            co_return peer;
+        } catch (const std::system_error& e) {
+            refusal = e.code();
+            if (refusal != errc::closed && retry_advice(refusal) == retry::never) {
+                throw;
+            }
+        } catch (const std::bad_alloc&) {
+            refusal = make_error(ENOMEM);
+        }
+        if (refusal == errc::closed) {
+            co_return std::nullopt;
+        }
+        const nanoseconds pause = pause_after(refusal);
+        co_await sleep_for(pause);
+    }
+}
+
+nanoseconds server::pause_after(const std::error_code& refusal) {
+    if (retry_advice(refusal) == retry::now) {
+        return 0ns;
+    }
+    PHOENIX_ASSERT(pause_ >= options_.first_pause && pause_ <= options_.longest_pause,
+                   "a pause lies between first_pause and longest_pause", pause_, options_.first_pause,
+                   options_.longest_pause);
+    const nanoseconds pause = pause_;
+    pause_ = std::min(2 * pause, options_.longest_pause);
+    loop_.log(log_level::warning, "net.serve", "accept_failed",
+              fmt::format("accept failed, next attempt in {} us: {}", pause / 1us, refusal.message()));
+    return pause;
+}
+
+void server::handler_failed(const std::exception_ptr& error) {
+    // A handler that was not stopped has failed, whatever its error is. If a simulated process is killed, the
+    // operations of a handler may end before the stop reaches it.
+    const bool was_stopped = connections.is_cancelled() || !loop_.backend().runs_here();
+    if (was_stopped && loop::is_cancellation(error)) {
+        return;
+    }
+    std::string what = "a connection's handler failed: ";
+    try {
+        std::rethrow_exception(error);
+    } catch (const std::system_error& e) {
+        if (is_departure(e.code())) {
+            // Not a warning: clients may disconnect at any time, and health checks connect without sending anything.
+            loop_.log(log_level::debug, "net.serve", "client_left",
+                      std::string("a client has disconnected: ") + e.what());
+            return;
+        }
+        what += e.what();
+    } catch (const std::exception& e) {
+        what += e.what();
+    } catch (...) {
+        what += "not a std::exception";
+    }
+    loop_.log(log_level::warning, "net.serve", "handler_failed", what);
+}
+
+} // namespace detail
+} // namespace phoenix::net

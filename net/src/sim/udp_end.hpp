@@ -1,0 +1,64 @@
+// A UDP socket of a simulated machine.
+//
+// Each datagram travels by itself, so it may overtake others. It is lost if its link is not open or is overloaded, if
+// no socket wants it, or if that socket's buffer is full. All machines share one network for multicasts and broadcasts.
+// Machines have no IPv6 address on that network, so an IPv6 multicast comes from the sender's IPv4 address.
+#pragma once
+
+#include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/sim/journal.hpp>
+#include <phoenix/net/sim/node_number.hpp>
+#include <phoenix/net/socket_options.hpp>
+#include <phoenix/net/udp_op.hpp>
+
+#include "sim/port_table.hpp"
+
+#include <cstddef>
+#include <deque>
+#include <set>
+#include <vector>
+
+namespace phoenix::net::sim {
+
+class sim_driver;
+class world_core;
+
+class udp_end : public binding {
+public:
+    udp_end(sim_driver& owner, const endpoint& local, const udp_options& options);
+
+    /// Each returns the result of the operation. A receive that must wait returns -EAGAIN.
+    [[nodiscard]] int receive(recv_from_op& operation);
+    [[nodiscard]] int send(const send_to_op& operation);
+
+    /// The waiting receive, or null.
+    recv_from_op* receiving = nullptr;
+    /// The groups that the socket has joined, each with the socket's port.
+    std::set<endpoint> groups;
+
+private:
+    struct packet {
+        std::vector<std::byte> data;
+        endpoint from;
+        endpoint to;
+    };
+
+    /// Returns datagram::local for a datagram that was sent to `asked`.
+    [[nodiscard]] endpoint address_for_answers(const endpoint& asked) const noexcept;
+
+    /// Returns 0, or a negated errno.
+    [[nodiscard]] int send(const datagram& message);
+    void send_over_link(const packet& sent, node_number there);
+    /// Returns true if a socket of the machine has taken the packet.
+    static bool arrive(world_core& all, const packet& arrived, node_number there);
+    bool take(const packet& arrived);
+
+    sim_driver& owner_;
+    const udp_options options_;
+    /// Size of the receive buffer, and the part of it that `arrived_` occupies.
+    const std::size_t capacity_;
+    std::size_t occupied_ = 0;
+    std::deque<packet> arrived_;
+};
+
+} // namespace phoenix::net::sim

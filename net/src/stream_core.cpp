@@ -1,0 +1,131 @@
+#include <phoenix/net/detail/stream_core.hpp>
+
+#include <phoenix/net/error.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+namespace phoenix::net::detail {
+
+namespace {
+
+// The kernel has no event for acknowledgements, so a closed stream checks them at growing intervals.
+constexpr nanoseconds first_check = std::chrono::milliseconds(1);
+constexpr nanoseconds longest_check = std::chrono::milliseconds(100);
+
+// A peer that takes this much gets more time. With less, a hostile peer could hold the stream almost for ever.
+constexpr std::uint64_t progress_bytes = std::uint64_t{64} * 1024;
+
+// Peers that do not read must not use up the descriptors. If lingering streams hold more than this part of them, they
+// leave their output to the kernel, which delivers it unless the peer sends more. A stream whose output is acknowledged
+// lingers only for the sake of a peer that sends before it reads, so it gives way at half of that number.
+constexpr std::size_t descriptor_share = 16;
+
+} // namespace
+
+event::awaiter stream_core::next_change() noexcept {
+    PHOENIX_ASSERT(phase_ <= phase::watched, "only an open stream is watched", phase_);
+    phase_ = phase::watched;
+    changed_.reset();
+    return changed_.wait();
+}
+
+void stream_core::abandon(close_mode mode) noexcept {
+    loop_.assert_here();
+    driver& backend = loop_.backend();
+    if (!backend.is_usable()) [[unlikely]] {
+        // A forked child leaks this object, since its operations, waiters and output belong to the parent.
+        backend.release(connection_, false);
+        return;
+    }
+    PHOENIX_ASSERT(phase_ <= phase::watched, "a stream is closed once", phase_);
+    PHOENIX_ASSERT(mode != close_mode::detach || is_at_rest(), "a stream is detached only at rest");
+    loop_.linger_begins();
+    changed_.set();
+    sender_.close();
+    const bool has_output = !sender_.is_done() || sender_.sent_bytes() > 0 || has_inherited_output_;
+    if (mode != close_mode::deliver || !has_output || close_timeout_ == nanoseconds(0)) {
+        end(mode == close_mode::reset);
+    } else {
+        phase_ = phase::sending;
+        // Reads the driver's clock. The loop's cached time may be stale, and would then shorten the timeout.
+        const monotonic_time now = backend.now();
+        deadline_ = now + close_timeout_;
+        check_interval_ = first_check;
+        milestone_ = progress_bytes;
+        loop_.arm(*this, now + first_check);
+    }
+    advance();
+}
+
+void stream_core::advance() noexcept {
+    if (phase_ == phase::watched) {
+        phase_ = phase::open;
+        changed_.set();
+        return;
+    }
+    if (phase_ != phase::ending) {
+        // Input is discarded from the start, since the peer may not read before it has sent everything.
+        receiver_.discard();
+        if (sender_.error() || (sender_.is_done() && receiver_.has_ended())) {
+            end(false);
+        } else if (sender_.is_done() && phase_ == phase::sending) {
+            phase_ = phase::lingering;
+            ++loop_.lingering_streams();
+            if (loop_.backend().shutdown_send(connection_) != 0) {
+                end(false);
+            }
+        }
+    }
+    if (phase_ == phase::ending && is_at_rest()) {
+        loop_.linger_ended();
+        loop_.owned_ended();
+        loop_.backend().release(connection_, reset_);
+        delete this;
+    }
+}
+
+void stream_core::end(bool reset) noexcept {
+    if (std::exchange(phase_, phase::ending) == phase::lingering) {
+        --loop_.lingering_streams();
+    }
+    loop_.disarm(*this);
+    receiver_.stop(make_error_code(errc::closed));
+    // If output is dropped, the peer must see a reset instead of the end of the stream.
+    reset_ = reset || sender_.error() || !sender_.is_done();
+    if (reset_) {
+        sender_.abort(make_error_code(errc::closed));
+    }
+}
+
+void stream_core::check_delivery(timer& self) noexcept {
+    auto& here = static_cast<stream_core&>(self);
+    driver& backend = here.loop_.backend();
+    const monotonic_time now = backend.now();
+    const std::uint64_t sent = here.sender_.sent_bytes();
+    const std::uint64_t unacknowledged = backend.unacknowledged_bytes(here.connection_);
+    if (here.loop_.has_tasks() && sent >= here.milestone_ + unacknowledged) {
+        here.milestone_ = sent - unacknowledged + progress_bytes;
+        here.deadline_ = now + here.close_timeout_;
+    }
+    // The peer's kernel delays the acknowledgement of the stream's end, which counts as one byte.
+    const bool is_delivered = here.phase_ == phase::lingering && unacknowledged <= 1;
+    const std::size_t lingering_max = backend.descriptor_limit() / descriptor_share / (is_delivered ? 2 : 1);
+    const bool is_crowded = here.phase_ == phase::lingering && here.loop_.lingering_streams() > lingering_max;
+    if (is_crowded && !is_delivered) {
+        here.loop_.log(
+            log_level::warning, "net.stream", "too_many_closing",
+            "too many closed streams wait for their peers, so output may be lost: raise RLIMIT_NOFILE");
+    }
+    if ((is_delivered && !here.loop_.has_tasks()) || is_crowded || now >= here.deadline_ ||
+        !backend.runs_here()) {
+        here.end(false);
+    } else {
+        here.check_interval_ = std::min(2 * here.check_interval_, longest_check);
+        here.loop_.arm(here, std::min(now + here.check_interval_, here.deadline_));
+    }
+    here.advance();
+}
+
+} // namespace phoenix::net::detail

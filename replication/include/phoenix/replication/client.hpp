@@ -1,0 +1,270 @@
+// A client: a process that keeps a live copy of a cluster's objects and can change them, but is not a member.
+//
+//   replication::client self(loop, {.cluster = "tea", .secret = secret, .members = {"peers.internal:7001"}});
+//   children.spawn(self.run());
+//   co_await self.caught_up();
+//   const auto hits = self.open<counter>("hits");
+//   const crdt::counter_operations::increment three{3};
+//   const result<> written = co_await hits.update(three);
+//   if (written) { std::cout << hits->value(); }         // includes the write
+//
+// A client needs no id, and nobody waits for it. docs/guides/clients.md describes the guarantees. Use it only on its
+// loop's thread. Destroy it before the loop, but only after run() and its other tasks have ended.
+#pragma once
+
+#include <phoenix/codec/detail/client_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/store/object_patch.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
+#include <phoenix/replication/events.hpp>
+#include <phoenix/replication/repair_options.hpp>
+#include <phoenix/replication/security_options.hpp>
+#include <phoenix/replication/session_options.hpp>
+#include <phoenix/replication/types.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace phoenix::net {
+class loop;
+}
+
+namespace phoenix::replication {
+
+namespace detail {
+
+class client_impl;
+
+} // namespace detail
+
+struct client_options {
+    /// The `space` with the fields of agents. Their keys have the form "worker.region/7".
+    static constexpr const char* agent_fields = codec::client_subscribe::agent_fields;
+
+    /// Name and secret of the cluster. The secret may be empty if `security` requires TLS.
+    std::string cluster = {};
+    std::string secret = {};
+    /// At least one address, as in node_options::peers. The client tries them in turn, from a random one on.
+    std::vector<std::string> members = {};
+    /// The name of a keyspace, or `agent_fields`. The client then reads and writes there, instead of the ordinary objects.
+    std::string space = {};
+    /// The objects of `space` that the copy has: up to 1,024 keys, and in a keyspace up to 16 prefixes. The client can
+    /// also write to other keys.
+    std::vector<std::string> keys = {};
+    std::vector<std::string> prefixes = {};
+    /// The average time between two comparisons of the copy with the member's objects; 0 for none.
+    net::nanoseconds repair_interval = std::chrono::minutes(5);
+    /// The members' repair_options::method.
+    repair_method repair = repair_method::tree_and_sketches;
+    /// Asks for whole states instead of deltas, so that the copy has no tombstones but those of the member.
+    bool whole_states = false;
+    codec::limits frames = {};
+    session_options session = {};
+    /// With TLS, the certificate needs the URI phoenix://CLUSTER/client. A client watches no files.
+    security_options security = {};
+
+    /// Throws errc::invalid_options with the name of the invalid field, or net::errc::invalid_endpoint.
+    void validate() const;
+};
+
+struct client_write_options {
+    /// The members that must acknowledge the write. consistency_level::local is the member that applies it.
+    consistency_level wanted = consistency_level::local;
+    /// The time to wait for a link and for the level. The member's answer may take session_options::silence_max longer.
+    net::nanoseconds timeout = std::chrono::seconds(5);
+};
+
+struct client_status {
+    /// The id of the linked member; 0 if there is none.
+    node_id member = 0;
+    /// True if the copy is complete, and follows that member.
+    bool is_current = false;
+    std::size_t objects = 0;
+    /// The bytes that have arrived on the present link.
+    std::uint64_t received_bytes = 0;
+    /// Counters since the start: complete copies, finished comparisons, and the objects that these have replaced.
+    std::uint64_t copies = 0;
+    std::uint64_t comparisons = 0;
+    std::uint64_t repaired = 0;
+    /// The reason why the last link or attempt has ended.
+    std::string last_failure = {};
+};
+
+template <crdt::delta_crdt T>
+class client_object;
+
+class client {
+public:
+    /// The copy has the objects of `types`, which may be only some of the cluster's types. Throws like
+    /// client_options::validate(), or net::tls_errc::invalid_credentials.
+    client(net::loop& owner, type_registry types, const client_options& options);
+
+    /// A client with all types that the program opens (type_registry::with_opened_types).
+    client(net::loop& owner, const client_options& options)
+        : client(owner, type_registry().with_opened_types(), options) {}
+
+    client(const client&) = delete;
+    client& operator=(const client&) = delete;
+    ~client();
+
+    /// Keeps a link to one of the members, until the task is cancelled. Failures are logged and retried. Call once.
+    [[nodiscard]] net::task<> run();
+
+    /// Waits until client_status::is_current. Throws errc::stopping if run() ends first.
+    [[nodiscard]] net::task<> caught_up();
+
+    /// Returns a handle that is valid as long as the client. Throws errc::unknown_type if T is not registered.
+    template <crdt::delta_crdt T>
+    [[nodiscard]] client_object<T> open(std::string key) {
+        type_registry::declare_opened<T>();
+        return client_object<T>(*this, std::move(key));
+    }
+
+    /// The copy, including expired objects. Valid until the caller is suspended.
+    [[nodiscard]] const object_store& objects() const noexcept;
+
+    /// Like node::on_change() for a prefix. `on_loaded` refers to the present copy, which is empty before caught_up().
+    template <crdt::delta_crdt T, class Callback>
+    [[nodiscard]] subscription on_change(std::string prefix, Callback callback,
+                                         std::function<void()> on_loaded = {}) {
+        type_registry::declare_opened<T>();
+        return detail::watch_prefix<stored_type<T>>(changes(), objects().types().at<stored_type<T>>(),
+                                                    std::move(prefix), std::move(callback),
+                                                    std::move(on_loaded));
+    }
+
+    /// Calls `callback` for every object that changes or expires. A removed object is reported with an empty state.
+    [[nodiscard]] subscription on_change(change_callback callback);
+
+    /// Returns the member's time in microseconds since 1970, late by the delay of the link; 0 before the first link.
+    [[nodiscard]] std::uint64_t cluster_time() const noexcept;
+
+    /// Compares the copy with the member's objects as soon as it is current, and replaces those that differ. Does nothing
+    /// with client_options::space.
+    void repair_now() noexcept;
+
+    /// Uses other TLS credentials for later links. Throws like the constructor, and then changes nothing.
+    void replace_credentials(const net::tls_credentials& credentials);
+
+    [[nodiscard]] client_status status() const;
+
+private:
+    template <crdt::delta_crdt T>
+    friend class client_object;
+
+    [[nodiscard]] net::task<result<>> write(codec::client_write message, const client_write_options& options);
+    [[nodiscard]] change_feed& changes() noexcept;
+    /// Throws if the copy would lack this object even if it existed.
+    void expect_followed(const object_type& type, const std::string& key) const;
+
+    std::unique_ptr<detail::client_impl> impl_;
+};
+
+/// A typed handle on one object of a client. For a crdt::expiring<Value>, it reads and changes the inner Value.
+///
+/// A write is sent when its task is awaited. If the task is cancelled, the write may still be applied. A rejected
+/// write has the error errc::unavailable if it may succeed later, and errc::invalid_request otherwise. An unconfirmed
+/// one has errc::level_not_met, and an unknown one net::errc::timed_out, errc::closed or errc::interrupted.
+template <crdt::delta_crdt T>
+class client_object {
+public:
+    using value_type = detail::visible_type<T>;
+
+    [[nodiscard]] const std::string& key() const noexcept { return key_; }
+
+    /// Returns the state in the copy; bottom if the object is missing or has expired. Valid until the caller is
+    /// suspended. Throws errc::invalid_request for a key outside the selection of client_options, and
+    /// errc::unsupported_type if the member that has sent the copy does not know the type.
+    [[nodiscard]] const value_type& read() const {
+        static const value_type bottom;
+        const stored_object* const found = owner_->objects().find_object(*type_, key_);
+        if (found == nullptr) {
+            owner_->expect_followed(*type_, key_);
+        }
+        const std::uint64_t now = owner_->cluster_time();
+        if (found == nullptr || found->is_expired(now)) {
+            return bottom;
+        }
+        const auto& state = typed_object<stored_type<T>>::from(owner_->objects().use(*found)).state();
+        if constexpr (expirable<stored_type<T>>) {
+            return state.at(now);
+        } else {
+            return state;
+        }
+    }
+
+    [[nodiscard]] const value_type& operator*() const { return read(); }
+
+    [[nodiscard]] const value_type* operator->() const { return &read(); }
+
+    /// Like object::on_change(). After a switch to another member, it reports the difference between the two copies.
+    /// Throws like read().
+    template <class Callback>
+    [[nodiscard]] subscription on_change(Callback callback) const {
+        owner_->expect_followed(*type_, key_);
+        if constexpr (std::is_invocable_v<Callback&, const value_type&>) {
+            return detail::subscribe(
+                owner_->changes(), *type_, key_,
+                [handle = *this, call = std::move(callback)](const change&) mutable { call(handle.read()); });
+        } else {
+            return detail::watch_object<stored_type<T>>(owner_->changes(), *type_, key_,
+                                                        owner_->objects().read<stored_type<T>>(key_),
+                                                        owner_->cluster_time(), std::move(callback));
+        }
+    }
+
+    /// Lets the member apply an operation. The member replaces its timestamps, so they may be left empty.
+    template <class Value = value_type>
+    [[nodiscard]] net::task<result<>> update(const typename Value::operation& operation,
+                                             const client_write_options& options = {}) const {
+        return write({.operation = crdt::encode(operation)}, options);
+    }
+
+    /// These three act like the functions of object.hpp at the member. They succeed if there is no such object, and are
+    /// rejected if the type does not support them.
+    [[nodiscard]] net::task<result<>> remove(const client_write_options& options = {}) const {
+        return write({.action = codec::client_action::remove}, options);
+    }
+
+    [[nodiscard]] net::task<result<>> expire_after(std::chrono::microseconds time,
+                                                   const client_write_options& options = {}) const {
+        const auto lifetime = std::clamp<std::int64_t>(time.count(), 0, codec::client_write::lifetime_us_max);
+        return write(
+            {.action = codec::client_action::expire, .lifetime_us = static_cast<std::uint64_t>(lifetime)},
+            options);
+    }
+
+    [[nodiscard]] net::task<result<>> persist(const client_write_options& options = {}) const {
+        return write({.action = codec::client_action::persist}, options);
+    }
+
+private:
+    friend class client;
+
+    client_object(client& owner, std::string key)
+        : owner_(&owner), type_(&owner.objects().types().at<stored_type<T>>()), key_(std::move(key)) {}
+
+    [[nodiscard]] net::task<result<>> write(codec::client_write message,
+                                            const client_write_options& options) const {
+        message.type = type_->id();
+        message.key = key_;
+        return owner_->write(std::move(message), options);
+    }
+
+    client* owner_;
+    const object_type* type_;
+    std::string key_;
+};
+
+} // namespace phoenix::replication

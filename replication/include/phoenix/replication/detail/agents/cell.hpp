@@ -1,0 +1,451 @@
+// The object in a node's store that holds one field of one agent in the tiers `crdt` and `persistent`: the field's
+// state, a deadline, and the times of its last writes.
+//
+// A state that is not crdt::removable is removed by beginning a new generation. A join keeps only the states of the
+// highest generation, so such a removal also takes the updates that are concurrent with it. The generation is never
+// collected: a node that had forgotten it would write in an old one, and the other nodes would drop these writes.
+#pragma once
+
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/convert.hpp>
+#include <phoenix/crdt/detail/max_map.hpp>
+#include <phoenix/crdt/detail/slice.hpp>
+#include <phoenix/crdt/diff.hpp>
+#include <phoenix/crdt/expiring.hpp>
+#include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/detail/agents/policy_rules.hpp>
+
+#include <algorithm>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <span>
+#include <utility>
+
+namespace phoenix::replication::agents::detail {
+
+/// The time of each node's last write to a field, in nanoseconds of cluster time. Like the deadline, the entries of an
+/// empty field are first retired by a write, and then collected (crdt/gc.hpp).
+class write_times {
+public:
+    static constexpr std::uint64_t time_max = std::numeric_limits<std::int64_t>::max();
+
+    /// Sets the entry of a node to `time`, or to a later one if necessary to change it. Returns the delta.
+    write_times record(node_id node, std::uint64_t time);
+
+    /// Returns the entries that are not retired.
+    [[nodiscard]] write_times live() const;
+    /// Returns these entries as a vector whose replicas have the incarnation 0.
+    [[nodiscard]] crdt::version_vector to_vector() const;
+
+    /// Retires all entries, and returns the delta.
+    write_times retire();
+    [[nodiscard]] bool has_garbage() const noexcept;
+    void collect(const write_times& stable);
+    void keep_only(std::span<const crdt::replica_id> writers);
+
+    void join(const write_times& theirs);
+    [[nodiscard]] bool leq(const write_times& theirs) const noexcept;
+
+    [[nodiscard]] bool is_bottom() const noexcept { return entries_.empty(); }
+
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const;
+
+    friend bool operator==(const write_times&, const write_times&) = default;
+
+    void write(crdt::byte_writer& out) const;
+    [[nodiscard]] static write_times read(crdt::byte_reader& in);
+
+private:
+    /// By node: twice the time, plus 1 if the entry is retired.
+    crdt::max_map<std::uint64_t, 1> entries_;
+};
+
+/// An entry for write_times. The node is that of the program, which need not be the replica that applies the write.
+struct write_time {
+    node_id node = 0;
+    std::uint64_t nanoseconds = 0;
+};
+
+/// True if readers see nothing in a state.
+template <class State>
+[[nodiscard]] bool is_empty_state(const State& state) {
+    if constexpr (crdt::removable<State>) {
+        return state.is_removed();
+    } else {
+        return crdt::is_bottom(state);
+    }
+}
+
+/// Calls work(), and then after(), even if the former throws.
+template <class Work, class After>
+void run_then(const Work& work, const After& after) {
+    try {
+        work();
+    } catch (...) {
+        after();
+        throw;
+    }
+    after();
+}
+
+template <class State>
+struct cell_body {
+    using type = State;
+};
+
+template <expirable_field State>
+struct cell_body<State> {
+    using type = crdt::expiring<State>;
+};
+
+template <crdt::delta_crdt State>
+class cell {
+    using body = typename cell_body<State>::type;
+    static constexpr bool can_expire = expirable_field<State>;
+    /// Every cell collects its times, and the store packs a collectable type only if it is removable. So a cell whose
+    /// state has nothing to collect meets those requirements, too.
+    static constexpr bool has_start = crdt::removable<body> || !crdt::collectable<body>;
+
+public:
+    using wrapped_type = State;
+
+    static constexpr bool has_tombstones = crdt::keeps_tombstones<State>;
+    static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
+
+    /// The argument of the function that object_store::edit() calls.
+    struct editor {
+        cell& mine;
+        const crdt::replica_id& here;
+        cell& delta;
+
+        /// Calls change(state, state_delta), which changes the state and joins the change into `state_delta`. If the
+        /// cell has expired at `now`, it is cleared first. Afterwards, it expires at `deadline`. `time` goes into the
+        /// write_times, unless it is 0. The changes that were made before an exception stay.
+        ///
+        /// A change without an effect leaves the cell and the delta as they were. Its deadline would prolong the
+        /// values of others, and its delta would mislead field_host::acknowledge_writes().
+        template <class Change>
+        void change(std::uint64_t now, std::uint64_t deadline, write_time time, Change&& change) const {
+            const bool starts_anew = can_expire && (mine.is_empty() || now >= mine.deadline());
+            if (!starts_anew && deadline == mine.deadline() && mine.generation_ == 0) [[likely]] {
+                // The common case saves a delta of its own, since only the time depends on the effect.
+                run_then([&] { update(mine.body_, now, delta.body_, change); }, [&] { record(time); });
+                return;
+            }
+            std::optional<body> restarted;
+            body& target = starts_anew ? restarted.emplace(mine.body_) : mine.body_;
+            body made;
+            State effect;
+            State* made_state = nullptr;
+            const auto apply = [&](State& state, State& state_delta) {
+                made_state = &state_delta;
+                change(state, effect);
+            };
+            const auto keep_if_effective = [&] {
+                if (crdt::is_bottom(effect)) {
+                    return;
+                }
+                if (restarted) {
+                    mine.body_ = std::move(*restarted);
+                }
+                made_state->join(effect);
+                delta.join(mine.with_body(std::move(made)));
+                set_deadline(deadline);
+                record(time);
+            };
+            run_then([&] { update(target, now, made, apply); }, keep_if_effective);
+        }
+
+        /// Removes a state of any type, together with all concurrent changes.
+        void begin_generation() const {
+            cell next;
+            next.generation_ = mine.generation_ + 1;
+            mine.join(next);
+            delta.join(next);
+        }
+
+        void add_times(const write_times& added) const {
+            mine.times_.join(added);
+            delta.times_.join(added);
+        }
+
+        void set_deadline([[maybe_unused]] std::uint64_t deadline) const {
+            if constexpr (can_expire) {
+                if (mine.body_.deadline() != deadline) {
+                    delta.join(mine.expire_at(here, deadline));
+                }
+            }
+        }
+
+        template <class Change>
+        void update(body& target, [[maybe_unused]] std::uint64_t now, body& target_delta,
+                    Change& change) const {
+            if constexpr (can_expire) {
+                target.update(here, now, target_delta, change);
+            } else {
+                change(target, target_delta);
+            }
+        }
+
+        void record(write_time time) const {
+            if (time.nanoseconds != 0 && !crdt::is_bottom(delta.body_)) {
+                delta.times_.join(mine.times_.record(time.node, time.nanoseconds));
+            }
+        }
+    };
+
+    [[nodiscard]] const write_times& times() const noexcept { return times_; }
+
+    /// Ignores the deadline.
+    [[nodiscard]] bool is_empty() const { return is_empty_state(body_); }
+
+    /// Returns the state, even if its deadline has passed.
+    [[nodiscard]] const State& state() const {
+        if constexpr (can_expire) {
+            return body_.at(0);
+        } else {
+            return body_;
+        }
+    }
+
+    [[nodiscard]] std::uint64_t deadline() const {
+        if constexpr (can_expire) {
+            return body_.deadline();
+        } else {
+            return never;
+        }
+    }
+
+    /// Returns a cell of another version with its state converted by crdt::convert().
+    template <class From, class Function>
+    [[nodiscard]] static cell converted(const cell<From>& from, const Function& function) {
+        cell made;
+        made.generation_ = from.generation_;
+        made.body_ = crdt::convert<body>(from.body_, function);
+        made.times_ = from.times_;
+        return made;
+    }
+
+    // --- The requirements of expirable, retiring and foldable. The store calls them.
+
+    cell expire_at(const crdt::replica_id& here, std::uint64_t time)
+        requires can_expire
+    {
+        return with_body(body_.expire_at(here, time));
+    }
+
+    cell remove_all([[maybe_unused]] const crdt::replica_id& here)
+        requires has_start
+    {
+        if constexpr (crdt::removable<body>) {
+            return with_body(body_.remove_all(here));
+        }
+        return cell();
+    }
+
+    /// The store would try again and again to collect a generation.
+    [[nodiscard]] bool is_removed() const noexcept
+        requires has_start
+    {
+        return generation_ == 0 && is_empty();
+    }
+
+    [[nodiscard]] crdt::used_numbers start() const noexcept {
+        if constexpr (crdt::removable<body>) {
+            return body_.start();
+        }
+        return {};
+    }
+
+    void start_above([[maybe_unused]] const crdt::used_numbers& used) noexcept {
+        if constexpr (crdt::removable<body>) {
+            body_.start_above(used);
+        }
+    }
+
+    void write_start(crdt::byte_writer& out) const { crdt::write_start(out, body_); }
+
+    void read_start(crdt::byte_reader& in) { crdt::read_start(in, body_); }
+
+    void keep_only(std::span<const crdt::replica_id> writers) {
+        times_.keep_only(writers);
+        if constexpr (crdt::removable<body>) {
+            body_.keep_only(writers);
+        }
+    }
+
+    [[nodiscard]] bool has_garbage() const {
+        if constexpr (crdt::collectable<body>) {
+            if (body_.has_garbage()) {
+                return true;
+            }
+        }
+        return times_.has_garbage() || (is_empty() && !times_.is_bottom());
+    }
+
+    [[nodiscard]] bool has_writes_of(const crdt::replica_id& writer) const
+        requires crdt::attributable<body>
+    {
+        return body_.has_writes_of(writer);
+    }
+
+    void collect(const cell& stable, [[maybe_unused]] const crdt::replica_id& here) {
+        if constexpr (crdt::collectable<body>) {
+            if (generation_ == stable.generation_) {
+                body_.collect(stable.body_, here);
+            }
+        }
+        times_.collect(stable.times_);
+    }
+
+    cell retire([[maybe_unused]] const crdt::replica_id& here, const cell& stable) {
+        cell delta;
+        if constexpr (crdt::retiring<body>) {
+            if (generation_ == stable.generation_) {
+                delta = with_body(body_.retire(here, stable.body_));
+            }
+        }
+        if (is_empty() && times_ == stable.times_) {
+            delta.times_ = times_.retire();
+        }
+        return delta;
+    }
+
+    cell prepare_fold(const crdt::replica_id& here)
+        requires crdt::foldable<body>
+    {
+        return with_body(body_.prepare_fold(here));
+    }
+
+    cell complete_fold(const crdt::replica_id& here)
+        requires crdt::foldable<body>
+    {
+        return with_body(body_.complete_fold(here));
+    }
+
+    // --- The requirements of keeps_rights.
+
+    void find_rights(std::vector<crdt::held_rights>& found) const
+        requires crdt::keeps_rights<body>
+    {
+        body_.find_rights(found);
+    }
+
+    cell take_over(const crdt::replica_id& here, const crdt::replica_id& ended)
+        requires crdt::keeps_rights<body>
+    {
+        return with_body(body_.take_over(here, ended));
+    }
+
+    cell transfer(const crdt::replica_id& here, const crdt::replica_id& to, std::int64_t amount)
+        requires requires(body& held) { held.transfer(here, to, amount); }
+    {
+        return with_body(body_.transfer(here, to, amount));
+    }
+
+    // --- The requirements of sliceable.
+
+    [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const
+        requires crdt::sliceable<body>
+    {
+        return body_.is_large(purpose);
+    }
+
+    [[nodiscard]] cell slice(crdt::slice_cursor& cursor) const
+        requires crdt::sliceable<body>
+    {
+        cell part = with_body(body_.slice(cursor));
+        part.generation_ = generation_;
+        if (cursor.needs_small_members() && cursor.purpose != crdt::slice_purpose::hash) {
+            part.times_ = times_;
+        }
+        return part;
+    }
+
+    // --- The requirements of delta_crdt.
+
+    void join(const cell& theirs) {
+        times_.join(theirs.times_);
+        if (theirs.generation_ > generation_) [[unlikely]] {
+            generation_ = theirs.generation_;
+            body_ = theirs.body_;
+        } else if (theirs.generation_ == generation_) {
+            body_.join(theirs.body_);
+        }
+    }
+
+    /// Like join(), and returns the change of state().
+    [[nodiscard]] crdt::diff<body> join_and_diff(const cell& theirs) {
+        if (theirs.generation_ != generation_) [[unlikely]] {
+            auto difference = theirs.generation_ > generation_ ? crdt::diff_between(body_, theirs.body_)
+                                                               : crdt::diff<body>();
+            join(theirs);
+            return difference;
+        }
+        times_.join(theirs.times_);
+        return crdt::join_and_diff(body_, theirs.body_);
+    }
+
+    [[nodiscard]] bool leq(const cell& theirs) const {
+        return times_.leq(theirs.times_) &&
+               (generation_ == theirs.generation_ ? body_.leq(theirs.body_)
+                                                  : generation_ < theirs.generation_);
+    }
+
+    [[nodiscard]] bool is_bottom() const {
+        return generation_ == 0 && times_.is_bottom() && crdt::is_bottom(body_);
+    }
+
+    [[nodiscard]] std::size_t heap_bytes(crdt::heap_meter meter) const {
+        return meter(times_) + meter(body_);
+    }
+
+    friend bool operator==(const cell&, const cell&) = default;
+
+    void write(crdt::byte_writer& out) const {
+        out.write_varint(generation_);
+        times_.write(out);
+        crdt::write_value(out, body_);
+    }
+
+    void write_content(crdt::byte_writer& out) const {
+        out.write_varint(generation_);
+        // Nodes retire and collect at different times. Only for a removable state do they agree on is_empty().
+        (crdt::removable<body> && !is_empty() ? times_.live() : write_times()).write(out);
+        crdt::write_content(out, body_);
+    }
+
+    [[nodiscard]] static cell read(crdt::byte_reader& in) {
+        cell made;
+        made.generation_ = in.read_varint(write_times::time_max, "a generation");
+        made.times_ = write_times::read(in);
+        made.body_ = crdt::read_value<body>(in);
+        return made;
+    }
+
+    template <class Edit>
+    void edit(const crdt::replica_id& here, cell& delta, Edit&& edit) {
+        std::forward<Edit>(edit)(editor{*this, here, delta});
+    }
+
+private:
+    template <crdt::delta_crdt>
+    friend class cell;
+
+    /// Wraps a delta of the present state.
+    [[nodiscard]] cell with_body(body delta) const {
+        cell made;
+        made.generation_ = crdt::is_bottom(delta) ? 0 : generation_;
+        made.body_ = std::move(delta);
+        return made;
+    }
+
+    std::uint64_t generation_ = 0;
+    write_times times_;
+    body body_;
+};
+
+} // namespace phoenix::replication::agents::detail

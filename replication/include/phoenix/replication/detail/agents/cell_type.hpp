@@ -1,0 +1,147 @@
+// The operations on cells (cell.hpp) whose callers need not know the type of the state.
+#pragma once
+
+#include <phoenix/replication/detail/agents/cell.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::agents::detail {
+
+/// A state in the form of crdt::encode(). No bytes stand for bottom.
+using encoded_state = std::vector<std::byte>;
+using encoded_view = std::span<const std::byte>;
+
+[[nodiscard]] inline encoded_view view_of(std::string_view text) noexcept {
+    return std::as_bytes(std::span(text));
+}
+
+[[nodiscard]] inline std::string_view text_of(encoded_view bytes) noexcept {
+    return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+}
+
+template <class State>
+[[nodiscard]] State decode_state(encoded_view bytes) {
+    return bytes.empty() ? State() : crdt::decode<State>(bytes);
+}
+
+/// The parts that cell_type::amend() adds to a cell. Both are optional.
+struct cell_amendment {
+    std::optional<std::uint64_t> deadline = {};
+    write_times times = {};
+};
+
+class cell_type {
+public:
+    struct summary {
+        /// In cluster time.
+        std::uint64_t deadline;
+        /// Ignores the deadline.
+        bool is_empty = true;
+    };
+
+    virtual ~cell_type() = default;
+
+    /// Registers the type unless it is registered already. Returns its entry.
+    virtual const object_type& register_in(type_registry& types, std::string name,
+                                           std::uint32_t version) const = 0;
+
+    /// The object may be packed.
+    [[nodiscard]] virtual summary summarize(const stored_object& object) const = 0;
+
+    [[nodiscard]] virtual bool has_delta(const stored_object& object) const = 0;
+
+    [[nodiscard]] virtual const write_times& times(const stored_object& object) const = 0;
+
+    /// Makes one local change. Throws like object_store::edit().
+    virtual void amend(object_store& store, std::string_view key, const cell_amendment& added) const = 0;
+
+    /// Makes an encoded cell, which is a delta under the store's identity, a local change. Throws like amend().
+    virtual void adopt(object_store& store, std::string_view key, encoded_view delta) const = 0;
+
+    /// Empties a cell of the store. Throws like amend().
+    virtual void remove(object_store& store, const stored_object& object) const = 0;
+
+    /// False if remove() begins a new generation.
+    [[nodiscard]] virtual bool is_removable() const noexcept = 0;
+
+    [[nodiscard]] virtual bool is_empty(encoded_view state) const = 0;
+
+    /// Returns the cell's state, even if its deadline has passed.
+    [[nodiscard]] virtual encoded_state state_of(const stored_object& object) const = 0;
+};
+
+template <crdt::delta_crdt State>
+class cell_type_of final : public cell_type {
+public:
+    [[nodiscard]] static const cell<State>& cell_in(const stored_object& object) noexcept {
+        return typed_object<cell<State>>::from(object).state();
+    }
+
+    const object_type& register_in(type_registry& types, std::string name,
+                                   std::uint32_t version) const override {
+        if (types.find<cell<State>>() == nullptr) {
+            // Fields with different policies share the type. Each field refuses a full disk by itself.
+            types.add<cell<State>>(std::move(name), version, durability::memory);
+        }
+        return types.at<cell<State>>();
+    }
+
+    [[nodiscard]] summary summarize(const stored_object& object) const override {
+        const state_view<cell<State>> found(object);
+        return {found->deadline(), found->is_empty()};
+    }
+
+    [[nodiscard]] bool has_delta(const stored_object& object) const override {
+        return typed_object<cell<State>>::from(object).has_delta();
+    }
+
+    [[nodiscard]] const write_times& times(const stored_object& object) const override {
+        return cell_in(object).times();
+    }
+
+    void amend(object_store& store, std::string_view key, const cell_amendment& added) const override {
+        store.edit<cell<State>>(key, [&](const typename cell<State>::editor& target) {
+            if (added.deadline) {
+                target.set_deadline(*added.deadline);
+            }
+            target.add_times(added.times);
+        });
+    }
+
+    void adopt(object_store& store, std::string_view key, encoded_view delta) const override {
+        const auto added = crdt::decode<cell<State>>(delta);
+        store.edit<cell<State>>(key, [&](const typename cell<State>::editor& target) {
+            target.mine.join(added);
+            target.delta.join(added);
+        });
+    }
+
+    void remove(object_store& store, const stored_object& object) const override {
+        if constexpr (crdt::removable<State>) {
+            store.remove(object.index());
+        } else {
+            store.edit<cell<State>>(
+                object.key(), [](const typename cell<State>::editor& target) { target.begin_generation(); });
+        }
+    }
+
+    [[nodiscard]] bool is_removable() const noexcept override { return crdt::removable<State>; }
+
+    [[nodiscard]] bool is_empty(encoded_view state) const override {
+        return is_empty_state(decode_state<State>(state));
+    }
+
+    [[nodiscard]] encoded_state state_of(const stored_object& object) const override {
+        return crdt::encode(cell_in(object).state());
+    }
+};
+
+} // namespace phoenix::replication::agents::detail

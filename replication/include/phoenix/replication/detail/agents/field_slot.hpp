@@ -1,0 +1,325 @@
+// One field of one agent on one node: passes reads and updates to the backend of the field's tier (tier_backend.hpp).
+//
+// This class does not know the field's type. crdt_slot and value_slot derive from it, and hold the value of the tier
+// `local`.
+#pragma once
+
+#include <phoenix/crdt/conflict/strategy.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/detail/frame_pool.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/agents/policy.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/agents/cell_type.hpp>
+#include <phoenix/replication/field_conflict.hpp>
+#include <phoenix/replication/result.hpp>
+#include <phoenix/replication/trace_context.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+
+namespace phoenix::replication::agents::detail {
+
+class field_cell;
+class field_slot;
+class tier_backend;
+struct field_context;
+
+/// A value in the form of crdt::write_value().
+using encoded_value = std::string;
+
+/// The call that has written a plain value.
+enum class write_kind : std::uint8_t { set, update, resolve, restore };
+
+/// The conversions of a field's plain value, or of its encoded state if it is a CRDT.
+struct field_conversion {
+    std::string previous_shape;
+    std::function<encoded_value(std::string_view)> up;
+    std::function<encoded_value(std::string_view)> down;
+
+    /// Like `down`, but throws `refusal` if the previous version cannot express the value.
+    [[nodiscard]] encoded_value down_exactly(std::string_view latest) const;
+};
+
+/// The type and the strategy of a field, in terms of bytes.
+struct value_rules {
+    std::uint32_t version = 1;
+    std::optional<field_conversion> conversion;
+    // --- Only for a plain value.
+    /// The values of written_value::type for the two versions. The second is 0 without a conversion.
+    std::uint64_t type = 0;
+    std::uint64_t previous_type = 0;
+    conflict_strategy kind = conflict_strategy::last_writer;
+    /// True if the type is crdt::conflict::value.
+    bool has_semantics = false;
+    /// Used for all kinds but `last_writer`, `first_writer` and `manual`.
+    crdt::conflict::strategy<encoded_value> strategy;
+    /// At most one of these is true, and only in the tiers with concurrent writes. See value_register.hpp.
+    bool is_merged = false;
+    bool keeps_history = false;
+    /// The default value of the type.
+    encoded_value initial;
+    /// Returns a value as readable text.
+    std::function<std::string(const encoded_value&)> show;
+
+    /// True if the strategy may leave a conflict unresolved.
+    [[nodiscard]] bool may_conflict() const noexcept {
+        return is_merged || (keeps_history && kind != conflict_strategy::first_writer);
+    }
+};
+
+/// Everything that a node knows about one field of one kind of agent. schema::add() creates it.
+struct field_definition {
+    /// The kind of the agent and the name of the member, such as "worker.settings".
+    std::string name;
+    /// The position among all fields of the schema.
+    std::size_t index = 0;
+    policy declared;
+    /// The name of the field's C++ type (reflection.hpp).
+    std::string type;
+    /// The name and the shape in the format_catalog.
+    std::string format;
+    std::string shape;
+    /// The type of the field's cells, and its entry in the node's type registry. The tier `consensus` uses both, too.
+    std::unique_ptr<const cell_type> cells;
+    const object_type* stored = nullptr;
+    value_rules values;
+    /// See restore_traits.
+    bool is_restore_idempotent = true;
+    std::unique_ptr<field_slot> (*make_slot)(field_context&, const field_definition&,
+                                             std::string_view agent) = nullptr;
+
+    /// True in the tiers that keep their values in cells.
+    [[nodiscard]] bool has_cells() const noexcept {
+        return declared.consistency() == tier::crdt || declared.consistency() == tier::persistent;
+    }
+};
+
+/// Ends a read or an update before it has had any effect. It never reaches the user's code.
+struct refusal : std::runtime_error {
+    refusal(std::error_code code, const std::string& reason) : runtime_error(reason), error(code) {}
+
+    std::error_code error;
+};
+
+/// The circumstances of a change of a cell.
+struct cell_change {
+    object_store& store;
+    /// The cell before the change; null if there is none.
+    const stored_object* before;
+    /// In cluster time: see cell::editor::change().
+    std::uint64_t now;
+    std::uint64_t deadline;
+    write_time time = {};
+};
+
+/// An update, in the form that each tier needs. The functions may throw `refusal`.
+class field_operation : public net::detail::pooled {
+public:
+    virtual ~field_operation() = default;
+
+    virtual void apply_locally(const crdt::replica_id& writer) = 0;
+    virtual void apply_to_cell(const cell_change& context) = 0;
+    [[nodiscard]] virtual encoded_state apply_to_raft(encoded_view state, const crdt::replica_id& writer) = 0;
+
+    /// `entry` is empty if the cache has none.
+    [[nodiscard]] virtual encoded_state apply_to_cached(encoded_view /*entry*/) { return {}; }
+
+    /// True if the result does not depend on the present value.
+    [[nodiscard]] virtual bool is_blind() const noexcept { return false; }
+
+    /// False if the operation is accepted even while the memory is full.
+    [[nodiscard]] virtual bool may_add_data() const noexcept { return true; }
+
+    [[nodiscard]] virtual bool is_removal() const noexcept { return false; }
+
+    /// True if the operation is a part of the removal of the whole agent.
+    [[nodiscard]] virtual bool removes_agent() const noexcept { return false; }
+
+    shared_trace trace;
+    /// False if the last application has left the value as readers saw it. It then renews no TTL, and leaves the
+    /// agent's version as it is. A cell does not rely on this for a CRDT, since it sees the delta.
+    bool is_modification = true;
+};
+
+template <class Operation>
+class shrinking_operation final : public Operation {
+public:
+    using Operation::Operation;
+
+    [[nodiscard]] bool may_add_data() const noexcept override { return false; }
+};
+
+/// The place of a field's present value. Valid until the caller is suspended.
+struct field_source {
+    /// Sources with equal revisions have equal values.
+    struct revision {
+        tier where = tier::local;
+        bool is_empty = true;
+        std::uint64_t number = 0;
+
+        friend bool operator==(const revision&, const revision&) = default;
+    };
+
+    revision at;
+    /// For the tiers `crdt` and `persistent`.
+    const stored_object* object = nullptr;
+    /// For the tiers `consensus` and `cache`.
+    encoded_view bytes = {};
+};
+
+enum class removal_scope : std::uint8_t { field, agent };
+
+class field_slot {
+public:
+    field_slot(field_context& context, const field_definition& field, std::string_view agent);
+    field_slot(const field_slot&) = delete;
+    field_slot& operator=(const field_slot&) = delete;
+    virtual ~field_slot();
+
+    /// The key of the field in the store, the group and the cache, such as "worker.settings/7".
+    [[nodiscard]] static std::string key_of(std::string_view field, std::string_view agent);
+
+    [[nodiscard]] static std::string_view field_in(std::string_view key) noexcept {
+        return key.substr(0, key.find('/'));
+    }
+
+    [[nodiscard]] static std::string_view agent_in(std::string_view key) noexcept {
+        return key.substr(key.find('/') + 1);
+    }
+
+    [[nodiscard]] const std::string& key() const noexcept { return key_; }
+
+    [[nodiscard]] std::string_view agent() const noexcept {
+        return std::string_view(key_).substr(field_.name.size() + 1);
+    }
+
+    [[nodiscard]] const field_definition& definition() const noexcept { return field_; }
+
+    [[nodiscard]] tier where() const noexcept { return field_.declared.consistency(); }
+
+    [[nodiscard]] field_context& context() const noexcept { return context_; }
+
+    [[nodiscard]] tier_backend& backend() const noexcept { return *backend_; }
+
+    /// Returns null unless field_definition::has_cells().
+    [[nodiscard]] field_cell* find_cell() const noexcept { return cell_; }
+
+    // --- Updates. Exceptions of the user's function propagate.
+
+    [[nodiscard]] net::task<result<>> update(std::unique_ptr<field_operation> change,
+                                             consistency_level wanted, net::nanoseconds timeout);
+
+    /// See field_base::remove() and agent::remove(). The latter ignores `wanted` in the tiers that have no levels.
+    [[nodiscard]] net::task<result<>> remove(removal_scope scope, consistency_level wanted,
+                                             net::nanoseconds timeout, shared_trace trace);
+
+    /// See field_base::expire_after(). Without `time`, removes the deadline.
+    [[nodiscard]] net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
+                                                       consistency_level wanted, net::nanoseconds timeout,
+                                                       shared_trace trace);
+
+    /// See field::acquire().
+    [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, net::nanoseconds timeout);
+
+    /// Returns the context of the enclosing node::traced(), if there is one.
+    [[nodiscard]] const shared_trace& current_trace() const noexcept;
+
+    /// Puts the key in front of the reason of a failure.
+    result<> named(result<> status) const;
+
+    // --- Reads.
+
+    /// Returns nothing if locate() must be awaited.
+    [[nodiscard]] std::optional<field_source> try_locate(const consistency_level& wanted);
+
+    [[nodiscard]] net::task<result<field_source>> locate(consistency_level wanted, net::nanoseconds timeout);
+
+    /// Returns the value that this node holds, without asking other nodes. Returns nothing if until_held() must be
+    /// awaited first.
+    [[nodiscard]] std::optional<field_source> held();
+
+    /// Also fetches the present value, if only other nodes keep it.
+    [[nodiscard]] net::task<result<>> until_held(net::monotonic_time deadline);
+
+    /// True if this node holds a value of the field. Ignores the cache.
+    [[nodiscard]] bool has_value();
+
+    /// True in the tiers whose values converge on all replicas: not in `local` and `cache`.
+    [[nodiscard]] bool is_shared() const noexcept { return where() != tier::local && where() != tier::cache; }
+
+    /// Throws the error for a stored value that does not have the field's type.
+    [[noreturn]] void throw_wrong_type() const;
+
+    // --- Conflicts. Only plain values have them.
+
+    [[nodiscard]] virtual std::optional<field_conflict> conflict(const field_source& /*source*/) {
+        return std::nullopt;
+    }
+
+    /// Resolves a conflict in favour of one of its writes.
+    [[nodiscard]] virtual net::task<result<>> keep(std::uint64_t ticket, std::size_t write,
+                                                   net::nanoseconds timeout);
+
+    /// Returns an update that replaces the value by that of a saved state; null if the type is not restorable. Throws
+    /// `refusal` and crdt::decode_error.
+    [[nodiscard]] virtual std::unique_ptr<field_operation> write_again(encoded_view saved) = 0;
+
+    // --- Subscribers (field_watch.hpp).
+
+    [[nodiscard]] bool is_watched() const noexcept { return is_watched_; }
+
+    void set_watched(bool is_watched) noexcept { is_watched_ = is_watched; }
+
+    /// Passes on the delta of an update in the tier `local`. It has the field's type.
+    void report_local(const void* delta);
+
+    // --- For operations.
+
+    [[nodiscard]] node_id node() const noexcept;
+
+    /// Returns a timestamp above those in the field.
+    [[nodiscard]] crdt::timestamp stamp();
+
+    /// True if the previous version of the field must still be written.
+    [[nodiscard]] bool writes_previous() const noexcept { return field_.values.conversion && is_pending(); }
+
+    /// A buffer that all fields of the node share. Its contents last until the next operation.
+    [[nodiscard]] crdt::byte_writer& buffer() noexcept;
+
+    static constexpr const char* wrong_type_advice =
+        "the stored value has another type: restore that type or its type_name, or rename the field";
+
+    // --- For the tier `local`.
+
+    virtual void clear_local() = 0;
+    [[nodiscard]] virtual bool has_local_value() const = 0;
+
+    /// Estimates the bytes of the derived object and its local value.
+    [[nodiscard]] virtual std::size_t local_memory() const = 0;
+
+private:
+    [[nodiscard]] bool is_pending() const noexcept;
+    /// True while updates must wait for the node to load. Only then does it know the field's cell, and its disputes.
+    [[nodiscard]] bool must_load() const noexcept;
+    void check_declaration() const;
+    void check_level(const consistency_level& wanted) const;
+    result<> failed_read(const refusal& why) const;
+
+    field_context& context_;
+    const field_definition& field_;
+    const std::string key_;
+    const std::unique_ptr<tier_backend> backend_;
+    field_cell* const cell_;
+    bool is_watched_ = false;
+};
+
+} // namespace phoenix::replication::agents::detail

@@ -1,0 +1,312 @@
+// Copies of objects that follow their originals, at a cost in proportion to the changes. Events and views use them.
+//
+//   T copy = objects.read<T>("guests");
+//   subscription following = follow(changes, {.type = &type, .key = "guests", .snapshot = &snapshot_of<T>},
+//                                   [&](const shared_patch& patch) { apply_patch(copy, *patch); });
+//
+// A copy also repeats the garbage collection of its original, so the two stay equal. A copy of something other than an
+// object overloads apply_patch(), apply_and_diff(), value_in(), end_of() and has_conflict().
+#pragma once
+
+#include <phoenix/crdt/detail/byte_rope.hpp>
+#include <phoenix/crdt/detail/key_hash.hpp>
+#include <phoenix/crdt/diff.hpp>
+#include <phoenix/replication/detail/store/store_observers.hpp>
+#include <phoenix/replication/events.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <functional>
+#include <limits>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+class change_feed;
+
+namespace detail {
+
+/// The steps from one state of an object to a later one.
+struct object_patch {
+    /// A call of object_store::collect() or compact().
+    struct cleanup {
+        cleanup_kind kind;
+        /// Empty for the state after the first step.
+        crdt::byte_rope stable;
+        crdt::replica_id here;
+    };
+
+    std::string key;
+    /// The first step: a typed_delta that is joined, or that replaces the state. May be null.
+    std::unique_ptr<object_delta> delta;
+    bool is_replacement = false;
+    std::optional<cleanup> then;
+    /// The cluster times of the first and the last change; 0 for a type without deadlines.
+    std::uint64_t first_time = 0;
+    std::uint64_t last_time = 0;
+
+    /// Precondition: `delta` is not null, and the object is a T.
+    template <class T>
+    [[nodiscard]] const T& state() const noexcept {
+        return static_cast<const typed_delta<T>&>(*delta).delta;
+    }
+};
+
+/// A patch that no longer changes, so that any thread may read it.
+using shared_patch = std::shared_ptr<const object_patch>;
+using patch_callback = std::function<void(const shared_patch&)>;
+
+struct follow_request {
+    const object_type* type = nullptr;
+    std::string key = {};
+    /// If set, the patches cover all objects whose keys begin with `key`, and start from bottom. Otherwise, they start
+    /// from the present state of the object, which the subscriber copies itself.
+    bool is_prefix = false;
+    /// Asks for a patch, possibly without steps, whenever a deadline passes.
+    bool wants_expiry = false;
+    std::unique_ptr<object_delta> (*snapshot)(const stored_object&) = nullptr;
+    /// Called once all objects under the prefix have had their first patch. May be empty.
+    std::function<void()> on_loaded = {};
+};
+
+// These two call change_feed, whose header is not installed.
+[[nodiscard]] subscription subscribe(change_feed& changes, const object_type& type, std::string key,
+                                     change_callback callback);
+[[nodiscard]] subscription follow(change_feed& changes, follow_request request, patch_callback callback);
+
+template <class T>
+[[nodiscard]] std::unique_ptr<object_delta> snapshot_of(const stored_object& object) {
+    auto copy = std::make_unique<typed_delta<T>>();
+    copy->delta = *state_view<T>(object);
+    return copy;
+}
+
+template <class T>
+void apply_cleanup(T& copy, const object_patch::cleanup& step) {
+    const T decoded = step.stable.size() == 0 ? T() : crdt::decode<T>(step.stable);
+    const T& stable = step.stable.size() == 0 ? copy : decoded;
+    if (step.kind == cleanup_kind::compact) {
+        crdt::compact(copy, stable);
+    } else if constexpr (crdt::collectable<T>) {
+        copy.collect(stable, step.here);
+    }
+}
+
+template <class T>
+void apply_patch(T& copy, const object_patch& patch) {
+    if (patch.is_replacement) {
+        copy = patch.state<T>();
+    } else if (patch.delta != nullptr) {
+        copy.join(patch.state<T>());
+    }
+    if (patch.then) {
+        apply_cleanup(copy, *patch.then);
+    }
+}
+
+// --- A stored state, as readers see it.
+
+inline constexpr std::uint64_t no_expiry = std::numeric_limits<std::uint64_t>::max();
+
+/// Ignores the deadline.
+template <class T>
+[[nodiscard]] const auto& value_in(const T& state) noexcept {
+    if constexpr (expirable<T>) {
+        return state.value();
+    } else {
+        return state;
+    }
+}
+
+/// The type that readers see of an object that was opened as a T.
+template <class T>
+using visible_type = std::remove_cvref_t<decltype(value_in(std::declval<const stored_type<T>&>()))>;
+
+/// Returns the cluster time from which the object does not exist; 0 if it was removed or never written.
+template <class T>
+[[nodiscard]] std::uint64_t end_of(const T& state) {
+    if constexpr (expirable<T>) {
+        return state.is_removed() ? 0 : std::max<std::uint64_t>(state.deadline(), 1);
+    } else if constexpr (crdt::removable<T>) {
+        return state.is_removed() ? 0 : no_expiry;
+    } else {
+        return crdt::is_bottom(state) ? 0 : no_expiry;
+    }
+}
+
+template <class T>
+[[nodiscard]] constexpr bool has_conflict(const T& /*state*/) noexcept {
+    return false;
+}
+
+template <class Value>
+[[nodiscard]] const Value& empty_value() {
+    static const Value empty{};
+    return empty;
+}
+
+// --- Events.
+
+template <class Diff>
+[[nodiscard]] std::optional<Diff> unless_empty(Diff difference) {
+    return difference.empty() ? std::nullopt : std::optional(std::move(difference));
+}
+
+/// Like apply_patch(), and returns the change of value_in(), if there is one.
+template <class T>
+[[nodiscard]] auto apply_and_diff(T& copy, const object_patch& patch) {
+    crdt::diff<visible_type<T>> difference;
+    if (patch.is_replacement) {
+        difference = crdt::diff_between(value_in(copy), value_in(patch.state<T>()));
+        copy = patch.state<T>();
+    } else if (patch.delta != nullptr) {
+        difference = crdt::join_and_diff(copy, patch.state<T>());
+    }
+    if (patch.then) {
+        apply_cleanup(copy, *patch.then);
+    }
+    return unless_empty(std::move(difference));
+}
+
+/// Turns the patches of one object into events, with the help of a copy of the state that was reported last.
+template <class T>
+class event_source {
+public:
+    using value_type = visible_type<T>;
+    using callback = std::function<void(const value_type&, const change_event<value_type>&)>;
+
+    event_source() = default;
+
+    event_source(const T& state, std::uint64_t now) : state_(state), exists_(now < end_of(state)) {}
+
+    /// True if the source is as good as new.
+    [[nodiscard]] bool is_bottom() const { return crdt::is_bottom(state_); }
+
+    /// Applies the whole patch even if `notify` throws, and then rethrows the first exception.
+    void apply(const object_patch& patch, const callback& notify) {
+        std::exception_ptr failure;
+        const auto report = [&](change_kind kind, event_diff<value_type>&& difference) {
+            exists_ = kind == change_kind::added || kind == change_kind::changed;
+            try {
+                notify(exists_ ? value_in(state_) : empty_value<value_type>(),
+                       {std::move(difference), kind, patch.key, exists_ && has_conflict(state_)});
+            } catch (...) {
+                failure = failure != nullptr ? failure : std::current_exception();
+            }
+        };
+        const auto expire = [&](std::uint64_t now) {
+            if (exists_ && end_of(state_) <= now) {
+                report(change_kind::expired, between(value_in(state_), empty_value<value_type>()));
+            }
+        };
+
+        expire(patch.first_time);
+        if (!exists_) {
+            apply_patch(state_, patch);
+            if (patch.last_time < end_of(state_)) {
+                report(change_kind::added, between(empty_value<value_type>(), value_in(state_)));
+            }
+        } else if (auto difference = apply_and_diff(state_, patch); end_of(state_) == 0) {
+            report(change_kind::removed, difference ? *std::move(difference) : event_diff<value_type>());
+        } else if (difference) {
+            report(change_kind::changed, *std::move(difference));
+        }
+        expire(patch.last_time);
+        if (failure != nullptr) {
+            std::rethrow_exception(failure);
+        }
+    }
+
+private:
+    [[nodiscard]] static event_diff<value_type> between(const value_type& before, const value_type& after) {
+        if constexpr (crdt::lattice<value_type>) {
+            return crdt::diff_between(before, after);
+        } else {
+            return {before, after};
+        }
+    }
+
+    T state_;
+    /// True if the subscriber has last seen the value in `state_`, and false if it has seen bottom.
+    bool exists_ = false;
+};
+
+/// The owner of an event callback. One patch may cause several events, and any of them may end the subscription.
+template <class T>
+struct event_subscriber {
+    using callback = typename event_source<T>::callback;
+
+    /// start(guarded) subscribes to patches. `guarded` calls `notify` until the returned subscription ends.
+    template <class Start>
+    [[nodiscard]] static subscription make(callback notify, Start start) {
+        auto owner = std::make_shared<event_subscriber>();
+        owner->notify = std::move(notify);
+        owner->patches = start(callback([weak = std::weak_ptr(owner)](const auto& value, const auto& event) {
+            if (const auto alive = weak.lock()) {
+                alive->notify(value, event);
+            }
+        }));
+        return subscription(std::move(owner));
+    }
+
+    callback notify;
+    subscription patches;
+};
+
+/// Reports the later changes of one object, whose state is `present` at the cluster time `now`.
+template <class T>
+[[nodiscard]] subscription watch_object(change_feed& changes, const object_type& type, std::string key,
+                                        const T& present, std::uint64_t now,
+                                        typename event_source<T>::callback callback) {
+    return event_subscriber<T>::make(std::move(callback), [&](auto guarded) {
+        return follow(
+            changes,
+            {.type = &type, .key = std::move(key), .wants_expiry = true, .snapshot = &snapshot_of<T>},
+            [source = event_source<T>(present, now), guarded](const shared_patch& patch) mutable {
+                source.apply(*patch, guarded);
+            });
+    });
+}
+
+/// Returns a function that turns the patches of any number of objects into events. The patches start from bottom.
+template <class T>
+[[nodiscard]] patch_callback events_by_key(typename event_source<T>::callback callback) {
+    using source_table =
+        std::unordered_map<std::string, event_source<T>, crdt::detail::key_hash<std::string>>;
+    return [sources = source_table(), notify = std::move(callback)](const shared_patch& patch) mutable {
+        const auto found = sources.try_emplace(patch->key).first;
+        found->second.apply(*patch, notify);
+        if (found->second.is_bottom()) {
+            sources.erase(found);
+        }
+    };
+}
+
+/// Reports the present objects under a prefix, and their changes.
+template <class T>
+[[nodiscard]] subscription watch_prefix(change_feed& changes, const object_type& type, std::string prefix,
+                                        typename event_source<T>::callback callback,
+                                        std::function<void()> on_loaded) {
+    return event_subscriber<T>::make(std::move(callback), [&](auto guarded) {
+        return follow(changes,
+                      {.type = &type,
+                       .key = std::move(prefix),
+                       .is_prefix = true,
+                       .wants_expiry = true,
+                       .snapshot = &snapshot_of<T>,
+                       .on_loaded = std::move(on_loaded)},
+                      events_by_key<T>(std::move(guarded)));
+    });
+}
+
+} // namespace detail
+
+} // namespace phoenix::replication

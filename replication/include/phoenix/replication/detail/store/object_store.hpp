@@ -1,0 +1,582 @@
+// All objects of one node, by type and key.
+//
+//   object_store objects(types, self);
+//   objects.edit<crdt::or_set<std::string>>("basket", [](auto set) { set.add("tea"); });
+//   objects.edit<crdt::pn_counter>("hits", [](auto counter) { counter.increment(3); });
+//   objects.read<crdt::or_set<std::string>>("basket").contains("tea");
+//
+// An object exists from its first change until collect() erases it. Local
+// changes are joined into the object's state and into its pending delta. That delta is later sent to other nodes in a
+// batch (shard/delta/replicator.hpp). Deltas from other nodes are joined only into the state. All changes, local and
+// remote, are numbered in one sequence, so that a state transfer can be limited to recent changes. References into a
+// state are valid until the next change or turn of the event loop. Use only on the thread of its node.
+#pragma once
+
+#include <phoenix/crdt/detail/reclaimer.hpp>
+#include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/detail/store/object_table.hpp>
+#include <phoenix/replication/detail/store/provisional_deadlines.hpp>
+#include <phoenix/replication/detail/store/store_observers.hpp>
+#include <phoenix/replication/detail/store/stored_object.hpp>
+#include <phoenix/replication/detail/store/tentative_change.hpp>
+#include <phoenix/replication/detail/store/typed_object.hpp>
+#include <phoenix/replication/detail/store/wire_versions.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/type_registry.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+class working_set;
+
+struct store_options {
+    /// Local changes of objects with longer keys are refused.
+    std::size_t key_bytes_max = 64UL * 1024;
+
+    crdt::hybrid_clock_options clock;
+
+    /// Limits for the number of recently used objects that stay unpacked (docs/guides/memory.md). Between them, the
+    /// number follows the demand. A store with at most `unpacked_objects_min` objects packs none.
+    std::size_t unpacked_objects_min = 4096;
+    std::size_t unpacked_objects_max = 256UL * 1024;
+
+    /// Throws errc::invalid_options with the name of the first invalid field.
+    void validate() const;
+};
+
+class object_store {
+public:
+    /// `types` must outlive the store. `self` is the origin of local changes.
+    object_store(const type_registry& types, const crdt::replica_id& self, const store_options& options = {});
+
+    object_store(const object_store&) = delete;
+    object_store& operator=(const object_store&) = delete;
+    ~object_store();
+
+    [[nodiscard]] const crdt::replica_id& self() const noexcept { return self_; }
+
+    [[nodiscard]] const store_options& options() const noexcept { return options_; }
+
+    [[nodiscard]] const type_registry& types() const noexcept { return types_; }
+
+    /// Returns null if there is no such object. Throws errc::unknown_type if T is not registered.
+    template <class T>
+    [[nodiscard]] const T* find(std::string_view key) const {
+        const stored_object* const found = find_object(types_.at<T>(), key);
+        return found != nullptr ? &static_cast<const typed_object<T>&>(use(*found)).state() : nullptr;
+    }
+
+    /// Returns the object's state, or the empty state (bottom) if there is no such object.
+    template <class T>
+    [[nodiscard]] const T& read(std::string_view key) const {
+        static const T bottom;
+        const T* const found = find<T>(key);
+        return found != nullptr ? *found : bottom;
+    }
+
+    /// Calls `edit(editor)`. The methods of the editor change the object. Throws errc::stopping, fenced, reloading,
+    /// storage_full, unsupported_type or limit_exceeded if the node cannot accept a change of this object.
+    template <class T, class Edit>
+    void edit(std::string_view key, Edit&& edit) {
+        change_object<T>(key, [&](T& state, T& pending) {
+            crdt::edit(state, std::as_const(self_), pending, std::forward<Edit>(edit));
+        });
+    }
+
+    /// Calls change(state, self), which changes the state and returns its delta:
+    /// `change<lap_times>("race", [](auto& times, auto& self) { return times.add(self, 71'300); })`.
+    /// change() must not throw after it has changed the state, since other nodes would never get that change. Throws
+    /// like edit().
+    template <class T, class Change>
+    void change(std::string_view key, Change&& change) {
+        if constexpr (std::is_void_v<std::invoke_result_t<Change, T&, const crdt::replica_id&>>) {
+            static_assert(sizeof(T) == 0,
+                          "change() expects a function that returns the delta of its change, as in "
+                          "`return counter.increment(self);`: add `return`, or use edit()");
+        } else {
+            change_object<T>(key, [&](T& state, T& pending) {
+                pending.join(std::forward<Change>(change)(state, std::as_const(self_)));
+            });
+        }
+    }
+
+    /// Joins a received delta. Creates the object if needed, and returns the object's index. If the type is unknown,
+    /// adds the type to skipped_types() and returns nothing. Throws crdt::decode_error without changing any object.
+    std::optional<std::size_t> join(std::uint64_t type, std::string_view key,
+                                    std::span<const std::byte> delta);
+    /// Like the overload above, but the object shares large strings with `delta`.
+    std::optional<std::size_t> join(std::uint64_t type, std::string_view key, const crdt::byte_rope& delta);
+
+    /// Like join(), but for a whole state. Returns the object's index if the state contained anything new.
+    std::optional<std::size_t> join_state(std::uint64_t type, std::string_view key,
+                                          const crdt::byte_source& state);
+
+    /// Replaces an object's state with one from a snapshot or a peer. Creates the object if needed. This counts as a
+    /// change made elsewhere. Pending changes are kept. Returns the object's index.
+    /// Throws errc::unknown_type or crdt::decode_error without changing anything. Precondition: `state` contains all
+    /// writes of this node's current incarnation to the object, except for pending changes.
+    std::size_t restore(std::uint64_t type, std::string_view key, std::span<const std::byte> state);
+
+    /// Like the overload above, but takes the state of `copy`, which object_type::create() made and stage() filled.
+    std::size_t restore(std::unique_ptr<stored_object> copy);
+
+    /// Writes the content and the deadline of `saved`, an unpacked object outside the store, as a new local change. They
+    /// replace those of the object with its key. A type that cannot be removed is joined instead. Throws like edit().
+    /// Returns false if the type is not `restorable`.
+    [[nodiscard]] bool write_again(const stored_object& saved);
+
+    /// Joins a slice, in the version with the id `type`, into an object outside the store. Returns true if the slice
+    /// had anything new. Ignores a slice that `known`, an unpacked object, contains. Throws crdt::decode_error.
+    bool stage(stored_object& copy, std::uint64_t type, const crdt::byte_source& slice,
+               const stored_object* known = nullptr) const;
+
+    /// Like join_state(), for an object that stage() has filled with slices in the version with the id `type`.
+    std::optional<std::size_t> join_staged(std::uint64_t type, std::unique_ptr<stored_object> copy);
+
+    /// Drops an object's tombstones, and other data that only lagging nodes need. Readers see no difference, and this
+    /// does not count as a change. `stable` is the object's state (stored_object::write_state) at an earlier moment.
+    /// Each member must have joined `stable`. This node must have joined all writes that a member made before that
+    /// member joined `stable`. No bytes stand for the current state.
+    void compact(std::size_t index, std::span<const std::byte> stable = {});
+
+    /// Returns the ids of the types for which this node has skipped objects or changes, in ascending order. Data is
+    /// skipped if its type is not registered here, or if it exceeds this node's limits.
+    [[nodiscard]] const std::vector<std::uint64_t>& skipped_types() const noexcept { return skipped_types_; }
+
+    /// Adds a type to skipped_types(). Throws errc::limit_exceeded if there are too many.
+    void skip_type(std::uint64_t id);
+
+    /// Selects the version in which each type is sent and stored. If a member lacks that version, changing an object of
+    /// the type throws errc::unsupported_type. A change that the version cannot express is undone (tentative_change.hpp),
+    /// or held back until find_unsent() finds it. Call this when the members or the formats have changed.
+    void select_versions(const wire_versions::member_search& find_without,
+                         const wire_versions::type_filter& is_pending);
+
+    /// Returns the id of the selected version.
+    [[nodiscard]] std::uint64_t version_of(const object_type& type) const noexcept {
+        return versions_.id_of(type);
+    }
+
+    /// Sets the types whose objects some members hash differently, so that is_comparable() is false for them.
+    void set_mixed_types(const wire_versions::type_filter& is_mixed);
+
+    /// A number that grows whenever a journal of this store's changes may have gained a version that is no longer selected.
+    [[nodiscard]] std::uint64_t outdated_changes() const noexcept { return outdated_changes_; }
+
+    /// Appends the indices of objects whose data was held back because the previously selected version could not
+    /// express it. Each call continues the search, and checks up to `count` objects. Pass the indices to publish().
+    void find_unsent(std::size_t count, std::vector<std::size_t>& indices);
+
+    /// True until find_unsent() has checked all objects.
+    [[nodiscard]] bool may_have_unsent() const noexcept { return !upgraded_.empty(); }
+
+    /// True if all members know the type, and hash equal objects of it alike.
+    [[nodiscard]] bool is_comparable(const object_type& type) const noexcept;
+
+    /// True if the type is comparable, and its latest version is selected.
+    [[nodiscard]] bool is_current_everywhere(const object_type& type) const noexcept;
+
+    /// Makes local changes throw errc::limit_exceeded if the object's key is longer than `bytes`.
+    void limit_keys(std::size_t bytes) noexcept { key_bytes_max_ = std::min(bytes, options_.key_bytes_max); }
+
+    /// The size of the largest encoded delta that all members accept, in bytes. The store learns a delta's size only
+    /// after the change, so a program that takes values of any size must refuse larger ones itself.
+    [[nodiscard]] std::uint64_t delta_bytes_max() const noexcept { return delta_bytes_max_; }
+
+    void set_delta_bytes_max(std::uint64_t bytes) noexcept { delta_bytes_max_ = bytes; }
+
+    /// Writes the object's pending delta in the selected version (select_versions), and returns that version's id.
+    std::uint64_t write_pending(const stored_object& object, crdt::byte_writer& out) const;
+
+    /// Writes the object's whole state in the selected version, and returns that version's id.
+    std::uint64_t write_state(const stored_object& object, crdt::byte_writer& out) const;
+
+    /// Writes the object's whole state in the version with this id, which must be a version of the object's type.
+    static void write_state(const stored_object& object, std::uint64_t version, crdt::byte_writer& out);
+
+    /// Adds `part` to the object's pending delta, for data that other nodes might otherwise never get. `part` is the
+    /// object itself, or a result of calling part_of() on it.
+    void publish(std::size_t index, const stored_object& part);
+
+    [[nodiscard]] std::size_t pending() const noexcept { return pending_.size(); }
+
+    /// Approximate number of changes in the pending deltas.
+    [[nodiscard]] std::size_t pending_changes() const noexcept { return pending_changes_; }
+
+    /// Returns the objects with pending changes, sorted by type id and key; valid until a change or sweep_pending().
+    [[nodiscard]] std::span<stored_object* const> sorted_pending();
+
+    /// settle() clears an object's pending delta once a batch contains it. set_aside() keeps the delta out of batches
+    /// until the object changes. Call sweep_pending() after either.
+    void settle(stored_object& object) noexcept;
+    void set_aside(stored_object& object) noexcept;
+
+    /// Makes the changes of an object pending again after set_aside().
+    void resume(std::size_t index);
+
+    /// Removes from sorted_pending() the objects that were settled or set aside.
+    void sweep_pending() noexcept;
+
+    /// Makes every other node apply all pending changes in one step. The step also includes any further changes that
+    /// are made before the batch is sent. node::batch describes the exceptions.
+    void keep_together() noexcept { is_kept_together_ = !pending_.empty(); }
+
+    [[nodiscard]] bool is_kept_together() const noexcept { return is_kept_together_; }
+
+    [[nodiscard]] crdt::hybrid_clock& timestamps() noexcept { return clock_; }
+
+    [[nodiscard]] const crdt::hybrid_clock& timestamps() const noexcept { return clock_; }
+
+    /// Returns a timestamp greater than any that this node has issued or accepted, for types that order writes by time.
+    [[nodiscard]] crdt::timestamp stamp() { return clock_.now(std::min(wall_time(), stamp_limit_us_)); }
+
+    /// Makes stamp() treat later wall times as `wall_us`. An empty value lifts the limit.
+    void limit_stamps(std::optional<std::uint64_t> wall_us) noexcept {
+        stamp_limit_us_ = wall_us.value_or(~std::uint64_t{0});
+    }
+
+    /// Sets the wall time, in microseconds since 1970 UTC: to a fixed value, or to the results of a function.
+    void set_wall_time(std::uint64_t wall_us);
+
+    void set_wall_clock(std::function<std::uint64_t()> wall_us) noexcept { wall_us_ = std::move(wall_us); }
+
+    [[nodiscard]] std::uint64_t wall_time() const { return wall_us_(); }
+
+    /// See node::is_time_provisional().
+    [[nodiscard]] bool is_time_provisional() const noexcept { return deadlines_.is_time_provisional(); }
+
+    [[nodiscard]] provisional_deadlines& deadlines() noexcept { return deadlines_; }
+
+    /// Continues as a later incarnation of the same node. Precondition: nothing is pending.
+    void set_self(const crdt::replica_id& self) noexcept;
+
+    /// Makes local changes throw `why`, errc::fenced, banned or stopping, until thaw(). Deltas are still joined.
+    void freeze(errc why) noexcept;
+    void thaw() noexcept;
+
+    [[nodiscard]] bool is_frozen() const noexcept { return frozen_by_.has_value(); }
+
+    /// While this is set, local changes throw errc::reloading.
+    void set_reloading(bool is_reloading) noexcept;
+
+    /// Unless `reason` is empty, local changes throw errc::members_absent with this text.
+    void set_absence_error(std::string reason) noexcept;
+
+    /// While this is set, changing objects throws errc::storage_full, except for types with durability::memory.
+    void set_disk_full(bool is_full) noexcept;
+
+    [[nodiscard]] bool is_disk_full() const noexcept { return is_disk_full_; }
+
+    /// Records that the objects exceed their share of node_options::memory_max, which is `share` bytes; 0 if they fit.
+    void set_exceeded_share(std::size_t share) noexcept { exceeded_share_ = share; }
+
+    [[nodiscard]] bool is_memory_full() const noexcept { return exceeded_share_ != 0 && !allows_excess_; }
+
+    /// While this is set, is_memory_full() is false. Returns the previous setting.
+    bool allow_excess(bool allows) noexcept { return std::exchange(allows_excess_, allows); }
+
+    /// Throws errc::memory_full if is_memory_full(). Call it before a change that may add data: edit() and change()
+    /// cannot tell such a change from a removal.
+    void check_memory() const {
+        if (is_memory_full()) [[unlikely]] {
+            refuse_growth();
+        }
+    }
+
+    /// True if an object with durability::disk has had a local or remote change since reset_strict_changes().
+    [[nodiscard]] bool has_strict_changes() const noexcept { return has_strict_changes_; }
+
+    void reset_strict_changes() noexcept { has_strict_changes_ = false; }
+
+    /// Returns false if changing an object with this type and key would throw. check_change() throws that error.
+    [[nodiscard]] bool can_change(const object_type& type, std::string_view key) const noexcept;
+    void check_change(const object_type& type, std::string_view key) const;
+
+    /// The number of the last change; 0 before the first. Joining a delta, publish() and resume() count as changes even
+    /// if the state stays the same. So an object's last change is never older than the last batch containing it.
+    [[nodiscard]] std::uint64_t changes() const noexcept { return changes_; }
+
+    /// The objects, for searches by index. Only the store may change them.
+    [[nodiscard]] const object_table& table() const noexcept { return objects_; }
+
+    /// One more than the highest index in use. Indices below it may be free.
+    [[nodiscard]] std::size_t indices() const noexcept { return objects_.indices(); }
+
+    /// Precondition: the index is in use.
+    [[nodiscard]] const stored_object& at(std::size_t index) const noexcept { return objects_.at(index); }
+
+    /// The number of objects, including removed ones that are not collected yet.
+    [[nodiscard]] std::size_t size() const noexcept { return objects_.size(); }
+
+    /// Returns null if there is no such object.
+    [[nodiscard]] const stored_object* find_object(const object_type& type, std::string_view key) const {
+        return objects_.find(type, key);
+    }
+
+    // --- Changes that another node computes under this store's identity.
+
+    /// Unpacks an object. Its is_lent() is then true until its next local change, or until it is packed or relocated.
+    const stored_object& lend(std::size_t index);
+
+    /// Counts this node's answers to barriers. Each promises that later writes have seen the removals in the store.
+    void note_barrier() noexcept { ++barriers_; }
+
+    [[nodiscard]] std::uint64_t barriers_answered() const noexcept { return barriers_; }
+
+    /// The numbers above which the dots and shares of a new object start.
+    [[nodiscard]] const crdt::used_numbers& erased_numbers() const noexcept { return used_; }
+
+    // --- The compact form. Reading or changing a state unpacks its object; at() and find_object() do not.
+
+    /// Returns an object of this store as a typed_object, and keeps it in that form for a while.
+    [[nodiscard]] const stored_object& use(const stored_object& object) const {
+        return object.is_used_ ? object : begin_use(object.index());
+    }
+
+    /// Like use(), but the object does not count as being in demand.
+    [[nodiscard]] const stored_object& unpack(std::size_t index) const;
+
+    /// Packs a limited number of objects that are not in use, which invalidates references to objects and states.
+    /// Returns the time for the next call. Also call this after pending changes were settled.
+    net::monotonic_time pack(net::monotonic_time now) noexcept;
+
+    /// Sets a function that asks for an early call of pack(), after many objects were unpacked. It must not throw.
+    void set_packing_alert(std::function<void()> alert) noexcept;
+
+    // --- Garbage collection. `stable` is an encoded stable state (crdt/gc.hpp); empty means the current state.
+
+    /// Removes all of an object's content that this node has seen. Throws like edit().
+    void remove(std::size_t index);
+
+    /// The number of the last change that left an object in the removed state.
+    [[nodiscard]] std::uint64_t last_removal() const noexcept { return last_removal_; }
+
+    /// Drops the object's tombstones. If `stable` is empty and nothing is left, also erases the object and returns
+    /// true. If `stable` is empty, the object's last change must be earlier than first_change_in_use().
+    bool collect(std::size_t index, const crdt::byte_source& stable = {});
+
+    [[nodiscard]] std::uint64_t first_change_in_use() const noexcept;
+
+    /// These four make a change that leaves the value as it is, without notifying observers. They return false if there
+    /// is nothing to change, or if the object cannot be changed now.
+    bool retire(std::size_t index, const crdt::byte_source& stable = {});
+    bool fold(std::size_t index, fold_step step);
+    bool take_over(std::size_t index, const crdt::replica_id& ended);
+    bool give_rights(std::size_t index, const crdt::held_rights& gift);
+
+    /// See crdt::keeps_rights.
+    [[nodiscard]] std::vector<crdt::held_rights> find_rights(std::size_t index) const;
+
+    /// Frees memory after many objects were erased.
+    void shrink();
+
+    /// The large tables that changes have dropped. The replicator frees a part of them in each tick.
+    [[nodiscard]] crdt::reclaimer& reclaimer() noexcept { return reclaimer_; }
+
+    /// Moves an object to new memory, which invalidates references. Returns the old copy; null if the object is in use.
+    [[nodiscard]] std::unique_ptr<stored_object> relocate(std::size_t index);
+
+    /// Resets all objects to bottom, without telling other nodes. Preconditions: nothing is pending, and the present
+    /// incarnation has written nothing.
+    void drop_all();
+
+    /// Frees some objects from the index `next` on, and advances it. Returns true if work remains. Observers are not told,
+    /// so use this only right before the store is destroyed.
+    [[nodiscard]] bool dismantle_some(std::size_t& next);
+
+    /// Notifies an observer of all later changes. Observers are called in the order in which they were added. Remove
+    /// them before they are destroyed, but not during a notification.
+    void add_observer(change_observer& added);
+
+    void remove_observer(change_observer& gone) noexcept;
+
+    void add_erasure_observer(erasure_observer& added);
+    void remove_erasure_observer(erasure_observer& gone) noexcept;
+
+    /// Sets the store's only delta observer; null removes it.
+    void set_delta_observer(delta_observer* observer) noexcept { delta_observer_ = observer; }
+
+    /// Sets the store's only watcher; null removes it.
+    void set_watcher(store_watcher* watcher) noexcept { watcher_ = watcher; }
+
+    void set_watched(std::size_t index, bool is_watched) noexcept {
+        objects_.at(index).is_watched_ = is_watched;
+    }
+
+private:
+    template <crdt::delta_crdt Value, class T>
+    friend class object;
+
+    /// A guard whose destructor completes a local change and notifies the observers, even if the change throws.
+    template <class Object>
+    struct notification {
+        ~notification() {
+            store.note_removal(object, object.shows_nothing());
+            for (change_observer* const each : store.observers_) {
+                each->changed_locally(object);
+            }
+        }
+
+        object_store& store;
+        Object& object;
+    };
+
+    template <class T, class Change>
+    void change_object(std::string_view key, Change&& change) {
+        const object_type& type = types_.at<T>();
+        std::unique_ptr<tentative_change> trial;
+        if (is_restricted_ || key.size() > key_bytes_max_) [[unlikely]] {
+            trial = begin_restricted_change(type, key);
+        }
+        auto& object = static_cast<typed_object<T>&>(find_or_create(type, key));
+        // Recorded before the change: if an edit throws halfway, the changes that it has made must still be sent.
+        note_pending(object);
+        note_change(object);
+        const crdt::reclaimer::scope deferring(reclaimer_);
+        const notification<typed_object<T>> at_end{*this, object};
+        if constexpr (expirable<T>) {
+            const bool is_recording = deadlines_.is_recording();
+            const std::uint64_t before = is_recording ? deadline_of(object) : 0;
+            object.change(std::forward<Change>(change), delta_of(object));
+            if (is_recording && deadline_of(object) != before) [[unlikely]] {
+                deadlines_.record(object, deadline_of(object), {deadline_of, replace_deadline<T>});
+            }
+        } else {
+            object.change(std::forward<Change>(change), delta_of(object));
+        }
+        if (trial != nullptr) [[unlikely]] {
+            trial->commit();
+        }
+    }
+
+    /// Throws like check_change(). Returns null unless the previous version of the type is selected.
+    [[nodiscard]] std::unique_ptr<tentative_change> begin_restricted_change(const object_type& type,
+                                                                            std::string_view key);
+
+    /// Must be called before data in the version `id` is joined.
+    void note_version(const object_type& type, std::uint64_t id) noexcept {
+        if (id != type.id() && id != versions_.id_of(type)) [[unlikely]] {
+            ++outdated_changes_;
+        }
+    }
+
+    [[nodiscard]] static std::uint64_t deadline_of(const stored_object& object) { return object.deadline(); }
+
+    template <class T>
+    static void replace_deadline(object_store& objects, std::string_view key, std::uint64_t deadline);
+
+    using writer = void (stored_object::*)(crdt::byte_writer& out) const;
+
+    std::uint64_t write(const stored_object& object, writer write, crdt::byte_writer& out) const;
+    static void write(const stored_object& object, writer write, std::uint64_t version,
+                      crdt::byte_writer& out);
+
+    /// Returns null if no subscriber needs a delta of the object's changes.
+    [[nodiscard]] object_delta* delta_of(const stored_object& object) const {
+        return is_watched(object) ? watcher_->delta_for(object) : nullptr;
+    }
+
+    [[nodiscard]] bool is_watched(const stored_object& object) const noexcept {
+        return object.is_watched() && watcher_ != nullptr;
+    }
+
+    void note_replacement(const stored_object& object) const noexcept;
+    void note_pending(stored_object& object);
+    void update_restriction() noexcept;
+    [[noreturn]] void refuse_growth() const;
+
+    void note_change(stored_object& object) noexcept {
+        objects_.set_changed(object, ++changes_);
+        has_strict_changes_ = has_strict_changes_ || object.type().kept() == durability::disk;
+    }
+
+    void note_removal(stored_object& object, bool is_removed) noexcept {
+        objects_.set_removed(object, is_removed);
+        last_removal_ = is_removed ? changes_ : last_removal_;
+    }
+
+    /// These two return an unpacked object.
+    [[nodiscard]] stored_object& find_or_create(const object_type& type, std::string_view key);
+    [[nodiscard]] stored_object& begin_use(std::size_t index) const;
+
+    void erase(stored_object& object) noexcept;
+
+    /// Calls `write(object)`, which returns true if it has made a pending change.
+    template <class Write>
+    bool write_invisibly(std::size_t index, Write&& write);
+    /// Returns the type with this id. If there is none, calls skip_type() and returns null.
+    [[nodiscard]] const object_type* find_or_skip(std::uint64_t id);
+
+    /// Calls `change(object)`, which returns true if the object has changed. Returns the object in that case, otherwise
+    /// null. If `change` throws, an object that was created for this call is removed.
+    template <class Change>
+    stored_object* change_from_bytes(const object_type& type, std::string_view key, Change&& change);
+    std::optional<std::size_t> notify_elsewhere(const stored_object* changed) noexcept;
+
+    const type_registry& types_;
+    crdt::replica_id self_;
+    store_options options_;
+    object_table objects_;
+    std::vector<erasure_observer*> erasure_observers_;
+    const std::unique_ptr<working_set> working_set_;
+    std::vector<stored_object*> pending_;
+    std::size_t pending_changes_ = 0;
+    bool is_kept_together_ = false;
+    /// A buffer that sorted_pending() reuses.
+    std::vector<object_order> order_;
+    std::uint64_t changes_ = 0;
+    crdt::hybrid_clock clock_;
+    std::function<std::uint64_t()> wall_us_;
+    std::uint64_t stamp_limit_us_ = ~std::uint64_t{0};
+    provisional_deadlines deadlines_{*this};
+    /// True if a change may be refused even if the key is short enough.
+    bool is_restricted_ = false;
+    std::optional<errc> frozen_by_;
+    std::string absence_error_;
+    std::size_t exceeded_share_ = 0;
+    bool allows_excess_ = false;
+    bool is_reloading_ = false;
+    bool is_disk_full_ = false;
+    bool has_strict_changes_ = false;
+    /// The maximum key length that is acceptable to this node and to all members.
+    std::size_t key_bytes_max_;
+    std::uint64_t delta_bytes_max_ = UINT64_MAX;
+    wire_versions versions_;
+    std::vector<const object_type*> mixed_types_;
+    undo_logs undo_;
+    crdt::reclaimer reclaimer_;
+    std::uint64_t outdated_changes_ = 0;
+    std::vector<std::uint64_t> skipped_types_;
+    /// The types whose objects find_unsent() checks, and the index from which it continues.
+    std::vector<const object_type*> upgraded_;
+    std::size_t unchecked_ = 0;
+    std::uint64_t last_removal_ = 0;
+    /// The highest dot and counter total that this replica used in erased objects. New objects start above them.
+    crdt::used_numbers used_;
+    std::uint64_t barriers_ = 0;
+    std::vector<change_observer*> observers_;
+    delta_observer* delta_observer_ = nullptr;
+    store_watcher* watcher_ = nullptr;
+};
+
+template <class T>
+void object_store::replace_deadline(object_store& objects, std::string_view key, std::uint64_t deadline) {
+    objects.change<T>(
+        key, [deadline](T& state, const crdt::replica_id& here) { return state.expire_at(here, deadline); });
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,594 @@
+// The implementation of stored_object for one C++ type.
+#pragma once
+
+#include <phoenix/crdt/convert.hpp>
+#include <phoenix/crdt/detail/assign_in_place.hpp>
+#include <phoenix/crdt/expiring.hpp>
+#include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/lattice.hpp>
+#include <phoenix/net/detail/frame_pool.hpp>
+#include <phoenix/replication/detail/store/stored_object.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <functional>
+#include <limits>
+#include <memory>
+#include <span>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace phoenix::crdt {
+class enable_wins_flag;
+}
+
+namespace phoenix::replication {
+
+/// A type that crdt::edit() accepts.
+template <class T>
+concept has_editor = requires { typename T::editor; } || requires(T& state, const crdt::replica_id& here) {
+    state.edit(here, state, std::identity());
+};
+
+template <crdt::delta_crdt T>
+struct typed_delta final : object_delta {
+    T delta;
+};
+
+/// True if T has digests (crdt::decomposable). A digest that is just a copy of the state does not count.
+template <class T>
+inline constexpr bool has_digests = [] {
+    if constexpr (crdt::decomposable<T>) {
+        return !std::is_same_v<typename T::digest_type, T>;
+    }
+    return false;
+}();
+
+/// True for crdt::expiring.
+template <class T>
+concept expirable =
+    crdt::removable<T> && requires(T& state, const crdt::replica_id& here, std::uint64_t time) {
+        { state.expire_at(here, time) } -> std::same_as<T>;
+    };
+
+/// True for crdt::bounded_counter.
+template <class T>
+concept gives_rights =
+    crdt::keeps_rights<T> && requires(T& state, const crdt::replica_id& replica, std::int64_t amount) {
+        { state.transfer(replica, replica, amount) } -> std::same_as<T>;
+    };
+
+template <class T>
+struct stored_type_of : std::type_identity<T> {};
+
+template <class T>
+    requires(T::is_expiring)
+struct stored_type_of<T> : std::type_identity<crdt::expiring<T>> {};
+
+/// The state that a store keeps for an object that is opened as a T. It is a crdt::expiring<T> if T declares
+/// `static constexpr bool is_expiring = true`, as the default types do, and otherwise a T.
+template <class T>
+using stored_type = typename stored_type_of<T>::type;
+
+/// Tells a restore (backup.hpp) how to write the content of a saved T again. A removable type needs this, since the
+/// removal would cancel a join with the saved state. Specialize it in a header that every user of the type
+/// includes:
+///
+///   template <>
+///   struct phoenix::replication::restore_traits<cart> {
+///       static constexpr bool is_idempotent = true;     // no harm is done if two nodes write the same content
+///       static void write(auto editor, const cart& saved) { ... }
+///   };
+///
+/// The editor belongs to an empty state. For a type without an editor, write(state, writer, saved) returns the delta.
+template <class T>
+struct restore_traits;
+
+template <>
+struct restore_traits<crdt::enable_wins_flag> {
+    static constexpr bool is_idempotent = true;
+
+    static void write(auto editor, const auto& saved) {
+        if (saved.is_enabled()) {
+            editor.enable();
+        }
+    }
+};
+
+template <class Entry>
+struct restore_traits<crdt::append_log<Entry>> {
+    static constexpr bool is_idempotent = false;
+
+    static void write(auto editor, const crdt::append_log<Entry>& saved) { editor.append_all(saved); }
+};
+
+/// A type that a restore can write. One that cannot be removed is joined with its saved state.
+template <class T>
+concept restorable = !crdt::removable<T> || requires { restore_traits<T>::is_idempotent; };
+
+namespace detail {
+
+/// Like crdt::edit(). If T has a `timed_editor`, passes that to `edit`, with the time of `clock.stamp()`.
+template <class T, class Clock, class Edit>
+void edit_with_clock(Clock& clock, T& state, const crdt::replica_id& here, T& delta, Edit&& edit) {
+    if constexpr (requires { typename T::timed_editor; }) {
+        state.edit(here, delta, [&](auto editor) { edit(typename T::timed_editor(editor, clock.stamp())); });
+    } else {
+        crdt::edit(state, here, delta, std::forward<Edit>(edit));
+    }
+}
+
+template <class T>
+[[nodiscard]] constexpr bool is_restore_idempotent() noexcept {
+    if constexpr (crdt::removable<T> && restorable<T>) {
+        return restore_traits<T>::is_idempotent;
+    }
+    return true;
+}
+
+/// The part of a stored_type that a restore writes.
+template <class T>
+struct restored_part : std::type_identity<T> {};
+
+template <class T>
+struct restored_part<crdt::expiring<T>> : std::type_identity<T> {};
+
+/// Replaces the content of `state` by that of `saved`, and joins the change into `delta`.
+template <restorable T, class Clock>
+void write_again(Clock& clock, T& state, const crdt::replica_id& here, T& delta, const T& saved) {
+    if constexpr (!crdt::removable<T>) {
+        state.join(saved);
+        delta.join(saved);
+    } else {
+        if (!state.is_removed()) {
+            delta.join(state.remove_all(here));
+        }
+        if constexpr (has_editor<T>) {
+            edit_with_clock(clock, state, here, delta,
+                            [&saved](auto editor) { restore_traits<T>::write(editor, saved); });
+        } else {
+            delta.join(restore_traits<T>::write(state, here, saved));
+        }
+    }
+}
+
+} // namespace detail
+
+/// Pooled, since a busy store frees one of these by packing for each one that it creates.
+template <crdt::delta_crdt T>
+class typed_object final : public unpacked_object, public net::detail::pooled {
+public:
+    using unpacked_object::unpacked_object;
+
+    /// Precondition: the object's state is a T.
+    [[nodiscard]] static const typed_object& from(const stored_object& object) noexcept {
+        PHOENIX_ASSERT(!object.is_packed(), "an object is unpacked before its state is read");
+        return static_cast<const typed_object&>(object);
+    }
+
+    [[nodiscard]] std::size_t block_bytes() const noexcept override { return sizeof(*this); }
+
+    [[nodiscard]] bool is_packable() const noexcept override {
+        // Without start(), the numbers that collect() leaves in a state cannot be saved.
+        return pending_ == nullptr && (crdt::removable<T> || !crdt::collectable<T>);
+    }
+
+    void write_start(crdt::byte_writer& out) const override { crdt::write_start(out, state_); }
+
+    void read_packed(std::span<const std::byte> state, std::span<const std::byte> start) override {
+        crdt::detail::assign_in_place(state_, [&] { return crdt::decode<T>(state); });
+        if (!start.empty()) {
+            crdt::byte_reader in(start);
+            crdt::read_start(in, state_);
+        }
+    }
+
+    [[nodiscard]] const T& state() const noexcept { return state_; }
+
+    /// True if the pending delta is not bottom.
+    [[nodiscard]] bool has_delta() const { return pending_ != nullptr && !crdt::is_bottom(pending_->state); }
+
+    /// Calls `change(state, pending)`, which changes the state and joins the effect into `pending`. If `change` throws,
+    /// other nodes get whatever `pending` contains by then. If `effect` is not null, also adds the change to `effect`.
+    template <class Change>
+    void change(Change&& change, object_delta* effect) {
+        pending_state* earlier = nullptr;
+        if (effect != nullptr) [[unlikely]] {
+            // Starts with an empty pending delta, to collect the effect of this change alone.
+            earlier = pending_.release();
+        }
+        try {
+            std::forward<Change>(change)(state_, pending());
+        } catch (...) {
+            if (effect != nullptr) {
+                add_effect(std::unique_ptr<pending_state>(earlier), *effect);
+            }
+            throw;
+        }
+        if (effect != nullptr) [[unlikely]] {
+            add_effect(std::unique_ptr<pending_state>(earlier), *effect);
+        }
+    }
+
+    void join(std::span<const std::byte> delta, object_delta* effect) override {
+        if (effect == nullptr && changed() == 0) {
+            // The object is new, so the delta is its state.
+            const crdt::used_numbers used = start();
+            read_packed(delta, {});
+            start_above(used);
+        } else {
+            join_state(crdt::decode<T>(delta), effect);
+        }
+    }
+
+    bool join_if_new(const crdt::byte_source& state, object_delta* effect) override {
+        T theirs = crdt::decode<T>(state);
+        if (theirs.leq(state_)) {
+            return false;
+        }
+        join_state(std::move(theirs), effect);
+        return true;
+    }
+
+    [[nodiscard, gnu::cold]] bool contains(const stored_object& other) const override {
+        return from(other).state_.leq(state_);
+    }
+
+    [[gnu::cold]] void absorb(stored_object& other, object_delta* effect) override {
+        T& theirs = static_cast<typed_object&>(other).state_;
+        constexpr crdt::slice_purpose purpose = crdt::slice_purpose::transfer;
+        // Without start(), replace() would lose the numbers that collect() has left in the state.
+        const bool is_replaceable = crdt::removable<T> || !crdt::collectable<T> || changed() == 0;
+        if (effect != nullptr) {
+            join_state(std::move(theirs), effect);
+        } else if (crdt::sliceable<T> && is_replaceable && other.is_large(purpose) && !is_large(purpose)) {
+            theirs.join(state_);
+            replace(std::move(theirs));
+        } else {
+            state_.join(theirs);
+        }
+    }
+
+    [[gnu::cold]] void restore(stored_object& copy,
+                               [[maybe_unused]] const crdt::replica_id* writer) override {
+        T& restored = static_cast<typed_object&>(copy).state_;
+        if (pending_ != nullptr) {
+            restored.join(pending_->state);
+        }
+        copy.start_above(start());
+        if constexpr (crdt::removable<T>) {
+            // Don't reuse the old state's dots, even those that `copy` lacks: other nodes may treat them as removed.
+            if (writer != nullptr) {
+                // A join rebuilds the indexes of a damaged state, but would take too long for a large one.
+                T old;
+                if (is_large(crdt::slice_purpose::transfer)) {
+                    old = std::move(state_);
+                } else {
+                    old.join(state_);
+                }
+                state_ = std::move(restored);
+                (void)old.remove_all(*writer);
+                old.collect(old, *writer);
+                // A higher dot counter must be corrupt. Continuing from such a value could exhaust the counter.
+                constexpr std::uint64_t dots_max = std::uint64_t{1} << 40;
+                start_above({.dots = old.start().dots <= dots_max ? old.start().dots : 0,
+                             .totals = old.start().totals});
+                return;
+            }
+        }
+        state_ = std::move(restored);
+    }
+
+    void compact(std::span<const std::byte> stable) override {
+        if constexpr (crdt::compactable<T>) {
+            crdt::compact(state_, crdt::decode<T>(stable));
+        }
+    }
+
+    void compact() override { crdt::compact(state_, state_); }
+
+    bool write_content(crdt::byte_writer& out) const override {
+        static const std::vector<std::byte> nothing = [] {
+            crdt::byte_writer bottom;
+            crdt::write_content(bottom, T());
+            return std::vector<std::byte>(bottom.bytes().begin(), bottom.bytes().end());
+        }();
+        out.clear();
+        crdt::write_content(out, state_);
+        const std::size_t size = nothing.size();
+        return out.size() != size || (size > 0 && std::memcmp(out.bytes().data(), nothing.data(), size) != 0);
+    }
+
+    void write_state(crdt::byte_writer& out) const override { crdt::encode(out, state_); }
+
+    [[nodiscard]] bool is_large(crdt::slice_purpose purpose) const override {
+        if constexpr (crdt::sliceable<T>) {
+            return state_.is_large(purpose);
+        }
+        return false;
+    }
+
+    [[nodiscard, gnu::cold]] std::unique_ptr<stored_object> slice(crdt::slice_cursor& cursor) const override {
+        if constexpr (crdt::sliceable<T>) {
+            std::unique_ptr<stored_object> made(new typed_object(type(), key()));
+            static_cast<typed_object&>(*made).state_ = state_.slice(cursor);
+            return made;
+        }
+        return stored_object::slice(cursor);
+    }
+
+    bool write_digest(std::uint64_t seed, crdt::byte_writer& out) const override {
+        if constexpr (has_digests<T>) {
+            crdt::encode_digest(out, state_, seed);
+        }
+        return has_digests<T>;
+    }
+
+    bool write_delta_since(std::span<const std::byte> digest, crdt::byte_writer& out) const override {
+        if constexpr (has_digests<T>) {
+            crdt::encode_delta_since(out, state_, digest);
+        }
+        return has_digests<T>;
+    }
+
+    void write_pending(crdt::byte_writer& out) const override {
+        if (pending_ != nullptr) {
+            crdt::encode(out, pending_->state);
+        } else {
+            crdt::encode(out, T());
+        }
+    }
+
+    void clear_pending() noexcept override { pending_.reset(); }
+
+    [[gnu::cold]] void publish(const stored_object& part) override { pending().join(from(part).state_); }
+
+    [[nodiscard]] bool shows_nothing() const noexcept override {
+        if constexpr (crdt::removable<T>) {
+            return state_.is_removed();
+        } else if constexpr (requires { state_.is_bottom(); }) {
+            return state_.is_bottom();
+        }
+        return false;
+    }
+
+    [[nodiscard]] crdt::used_numbers start() const noexcept override {
+        if constexpr (crdt::removable<T>) {
+            return state_.start();
+        }
+        return {};
+    }
+
+    void start_above(const crdt::used_numbers& used) noexcept override {
+        if constexpr (crdt::removable<T>) {
+            state_.start_above(used);
+        }
+    }
+
+    [[nodiscard]] bool has_garbage() const override {
+        if constexpr (crdt::collectable<T>) {
+            return state_.has_garbage();
+        }
+        return false;
+    }
+
+    [[nodiscard, gnu::cold]] bool has_writes_of(const crdt::replica_id& writer) const override {
+        if constexpr (crdt::attributable<T>) {
+            return state_.has_writes_of(writer);
+        }
+        // A type that cannot tell may have such writes.
+        return true;
+    }
+
+    bool collect(const crdt::byte_source& stable, const crdt::replica_id& here) override {
+        if constexpr (crdt::collectable<T>) {
+            with_state(stable, [&](const T& earlier) { state_.collect(earlier, here); });
+        }
+        return crdt::is_bottom(state_);
+    }
+
+    bool retire(const crdt::replica_id& here, const crdt::byte_source& stable,
+                object_delta* effect) override {
+        if constexpr (crdt::retiring<T>) {
+            return with_state(
+                stable, [&](const T& earlier) { return add_pending(state_.retire(here, earlier), effect); });
+        }
+        return false;
+    }
+
+    bool fold(const crdt::replica_id& here, fold_step step, object_delta* effect) override {
+        if constexpr (crdt::foldable<T>) {
+            return add_pending(
+                step == fold_step::prepare ? state_.prepare_fold(here) : state_.complete_fold(here), effect);
+        }
+        return false;
+    }
+
+    void find_rights([[maybe_unused]] std::vector<crdt::held_rights>& found) const override {
+        if constexpr (crdt::keeps_rights<T>) {
+            state_.find_rights(found);
+        }
+    }
+
+    bool take_over(const crdt::replica_id& here, const crdt::replica_id& ended,
+                   object_delta* effect) override {
+        if constexpr (crdt::keeps_rights<T>) {
+            return add_pending(state_.take_over(here, ended), effect);
+        }
+        return false;
+    }
+
+    bool give_rights(const crdt::replica_id& here, const crdt::held_rights& gift,
+                     object_delta* effect) override {
+        if constexpr (gives_rights<T>) {
+            return add_pending(state_.transfer(here, gift.holder, static_cast<std::int64_t>(gift.amount)),
+                               effect);
+        }
+        return false;
+    }
+
+    [[gnu::cold]] void remove_all(const crdt::replica_id& here, object_delta* effect) override {
+        if constexpr (crdt::removable<T>) {
+            change([&](T& state, T& delta) { delta.join(state.remove_all(here)); }, effect);
+        }
+    }
+
+    [[gnu::cold]] bool write_again(const stored_object& saved, const fixed_time& now,
+                                   const crdt::replica_id& here, object_delta* effect) override {
+        using part = typename detail::restored_part<T>::type;
+        if constexpr (restorable<part>) {
+            const T& whole = from(saved).state_;
+            change(
+                [&](T& state, T& delta) {
+                    if constexpr (std::is_same_v<part, T>) {
+                        detail::write_again(now, state, here, delta, whole);
+                    } else {
+                        // After a removal, update() writes the deadline `never`, which outlasts concurrent ones.
+                        delta.join(state.remove_all(here));
+                        state.update(here, now.wall_us, delta, [&](part& value, part& value_delta) {
+                            detail::write_again(now, value, here, value_delta, whole.value());
+                        });
+                        if (whole.deadline() != T::never && state.exists(now.wall_us)) {
+                            delta.join(state.expire_at(here, whole.deadline()));
+                        }
+                    }
+                },
+                effect);
+        }
+        return restorable<part>;
+    }
+
+    [[nodiscard, gnu::cold]] std::unique_ptr<stored_object>
+    part_of(std::span<const crdt::replica_id> writers) const override {
+        std::unique_ptr<stored_object> part;
+        if constexpr (crdt::removable<T>) {
+            part = copy();
+            static_cast<typed_object&>(*part).state_.keep_only(writers);
+        }
+        return part;
+    }
+
+    [[nodiscard]] std::unique_ptr<stored_object> clone() const override {
+        return pending_ == nullptr ? copy() : nullptr;
+    }
+
+    [[gnu::cold]] void drop() override { state_ = T(); }
+
+    [[nodiscard]] std::uint64_t deadline() const override {
+        if constexpr (expirable<T>) {
+            return state_.deadline();
+        }
+        return std::numeric_limits<std::uint64_t>::max();
+    }
+
+    [[nodiscard, gnu::cold]] std::size_t heap_bytes(crdt::heap_meter meter) const override {
+        return meter(state_);
+    }
+
+    [[nodiscard]] bool is_expired(std::uint64_t cluster_time) const override {
+        if constexpr (requires { state_.is_expired(cluster_time); }) {
+            return state_.is_expired(cluster_time);
+        }
+        return deadline() <= cluster_time;
+    }
+
+private:
+    struct pending_state;
+
+    /// Returns a new object with the same state and without pending changes.
+    [[nodiscard]] std::unique_ptr<stored_object> copy() const {
+        std::unique_ptr<stored_object> made(new typed_object(type(), key()));
+        static_cast<typed_object&>(*made).state_.join(state_);
+        made->start_above(start());
+        return made;
+    }
+
+    /// Replaces the state, but keeps start(), the lower bound for new dots and counter totals.
+    void replace(T&& other) {
+        const crdt::used_numbers used = start();
+        state_ = std::move(other);
+        start_above(used);
+    }
+
+    /// Calls `use` with the decoded state, or with the current state if `encoded` is empty.
+    template <class Use>
+    auto with_state(const crdt::byte_source& encoded, Use&& use) {
+        return encoded.empty() ? use(state_) : use(crdt::decode<T>(encoded));
+    }
+
+    /// Returns false if the delta is bottom.
+    bool add_pending(const T& delta, object_delta* effect) {
+        if (crdt::is_bottom(delta)) {
+            return false;
+        }
+        pending().join(delta);
+        if (effect != nullptr) {
+            static_cast<typed_delta<T>*>(effect)->delta.join(delta);
+        }
+        return true;
+    }
+
+    void join_state(T&& theirs, object_delta* effect) {
+        if (effect == nullptr && changed() == 0) {
+            replace(std::move(theirs)); // the object is new
+        } else if (effect == nullptr) {
+            state_.join(theirs);
+        } else {
+            static_cast<typed_delta<T>*>(effect)->delta.join(crdt::delta_and_merge(state_, theirs));
+        }
+    }
+
+    [[gnu::cold, gnu::noinline]] void add_effect(std::unique_ptr<pending_state> earlier,
+                                                 object_delta& effect);
+
+    [[nodiscard]] T& pending() {
+        if (pending_ == nullptr) {
+            pending_ = std::make_unique<pending_state>();
+        }
+        return pending_->state;
+    }
+
+    /// Pooled, since an object frees its pending state with each batch, and allocates a new one on the next write.
+    struct pending_state : net::detail::pooled {
+        pending_state() : state() {}
+
+        T state;
+    };
+
+    /// Null if nothing is pending. Declared first to be near the base class's members, which every change also reads.
+    std::unique_ptr<pending_state> pending_;
+    T state_;
+};
+
+template <crdt::delta_crdt T>
+void typed_object<T>::add_effect(std::unique_ptr<pending_state> earlier, object_delta& effect) {
+    const std::unique_ptr<pending_state> latest = std::exchange(pending_, std::move(earlier));
+    if (latest != nullptr) {
+        // Update the pending delta first, so that other nodes get the change even if updating `effect` throws.
+        pending().join(latest->state);
+        static_cast<typed_delta<T>&>(effect).delta.join(latest->state);
+    }
+}
+
+/// The state of an object in either form, for work that visits many objects and should leave them packed. Valid until
+/// the object changes or the turn of the loop ends.
+template <crdt::delta_crdt T>
+class state_view {
+public:
+    /// Precondition: the object's state is a T.
+    explicit state_view(const stored_object& object)
+        : decoded_(object.is_packed() ? object.clone() : nullptr),
+          state_(&typed_object<T>::from(decoded_ != nullptr ? *decoded_ : object).state()) {}
+
+    [[nodiscard]] const T& operator*() const noexcept { return *state_; }
+
+    [[nodiscard]] const T* operator->() const noexcept { return state_; }
+
+private:
+    std::unique_ptr<const stored_object> decoded_;
+    const T* state_;
+};
+
+} // namespace phoenix::replication

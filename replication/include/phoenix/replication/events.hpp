@@ -1,0 +1,77 @@
+// Notifications that an object has changed.
+//
+//   subscription one = guests.on_change([](const set<std::string>& all, const auto& event) {
+//       for (const std::string& name : event.removed) { ... }
+//       if (event.kind == change_kind::expired) { ... }
+//   });
+//   subscription any = node.on_change([](const change& seen) { ... seen.state<counter>() ... });
+//
+// docs/guides/events.md describes when callbacks run.
+#pragma once
+
+#include <phoenix/crdt/diff.hpp>
+#include <phoenix/replication/detail/store/typed_object.hpp>
+#include <phoenix/replication/subscription.hpp>
+#include <phoenix/replication/type_registry.hpp>
+
+#include <cstdint>
+#include <functional>
+#include <string_view>
+#include <type_traits>
+
+namespace phoenix::replication {
+
+/// The effect of a change on an object as a whole.
+enum class change_kind : std::uint8_t {
+    added,   ///< the object is new, has returned, or existed when a subscription to its prefix began
+    changed, ///< the object existed before, and still exists
+    removed, ///< the object was removed, or has lost its last element
+    expired, ///< the deadline has passed
+};
+
+namespace detail {
+template <class Value>
+using event_diff = std::conditional_t<crdt::lattice<Value>, crdt::diff<Value>, crdt::value_diff<Value>>;
+}
+
+/// The difference (crdt/diff.hpp) between an object's value and the value that the subscriber has seen last. After a
+/// removal or an expiry, it lists the whole former content. For a field with a plain value, it has `before` and
+/// `after`. Valid during the callback.
+template <class Value>
+struct change_event : detail::event_diff<Value> {
+    change_kind kind = change_kind::changed;
+    std::string_view key;
+    /// Only for a field with a plain value: true while its conflict is unresolved. A conflict that opens, changes or
+    /// ends is an event, even if the value stays the same.
+    bool has_conflict = false;
+};
+
+/// A change of an object of any type. Valid during the callback.
+struct change {
+    /// The object as it is now.
+    const stored_object& object;
+    /// True if a local write changed the object.
+    bool here = false;
+    /// True if a delta or a state from another node changed the object.
+    bool elsewhere = false;
+    /// True if the object's deadline has passed.
+    bool is_expired = false;
+
+    /// Returns the object's state; null if the state is not a `T`. Ignores the deadline.
+    template <class T>
+    [[nodiscard]] const T* state() const noexcept {
+        if (object.is_packed() || !object.type().is<stored_type<T>>()) {
+            return nullptr;
+        }
+        const stored_type<T>& stored = typed_object<stored_type<T>>::from(object).state();
+        if constexpr (std::is_same_v<stored_type<T>, T>) {
+            return &stored;
+        } else {
+            return &stored.value();
+        }
+    }
+};
+
+using change_callback = std::function<void(const change&)>;
+
+} // namespace phoenix::replication

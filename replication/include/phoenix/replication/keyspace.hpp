@@ -1,0 +1,549 @@
+// A set of objects that are spread over the nodes by their keys. Any node can read, write, list and watch any key.
+//
+//   using cart = set<std::string>;
+//   placement::keyspace& carts = node.open_keyspace({.name = "carts", .shards = 64, .factor = 3});
+//   const auto add = carts.define<cart, std::string>("add", [](auto set, const auto& item) { set.add(item); });
+//   const auto written = co_await carts.update(add, "cart:17", "tea", consistency_level::majority, 1s);
+//   written.throw_if_failed();
+//   const result<cart> found = co_await carts.read<cart>("cart:17", consistency_level::majority, 1s);
+//   if (found) { std::cout << found.value.contains("tea"); }
+//
+// A write may be carried out by another node, so it consists of a named operation and an argument.
+// A request is carried out by this node if it holds the key's shard, and otherwise by a linked replica. Levels count
+// the replicas of that shard: docs/guides/keyspaces.md. Functions that name a type throw errc::unknown_type if the
+// node's registry lacks it. Use a keyspace only on the loop's thread, and end all of its tasks before its node is
+// destroyed.
+#pragma once
+
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/object.hpp>
+#include <phoenix/replication/placement_options.hpp>
+#include <phoenix/replication/placement_status.hpp>
+#include <phoenix/replication/result.hpp>
+#include <phoenix/replication/trace_context.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::detail {
+class shard;
+}
+
+namespace phoenix::replication::placement {
+
+/// Numbers of shards, each below space_options::shards.
+using shard_list = std::vector<std::uint32_t>;
+
+struct request_options {
+    /// The token of a client, which must outlive the task. The replica first waits until it has everything that the
+    /// token names in its shard. Afterwards, the token also names what the request has written or read. If no replica
+    /// reaches the token, the request is rejected like node::reach().
+    causal_token* token = nullptr;
+    /// Makes update() and shrink() also call object::expire_after(), in the same step.
+    std::optional<std::chrono::microseconds> lifetime = {};
+    /// The replica that gets the first attempt, unless it is unreachable, is suspected or has disk trouble; 0 for the
+    /// usual choice.
+    node_id preferred = 0;
+    /// Makes call_raw() or a listing use this shard, whatever the key. It must be below space_options::shards.
+    std::optional<std::uint32_t> shard = {};
+    /// The context under which a write is traced. By default, that of the node::traced() in which its task is created.
+    const trace_context* trace = nullptr;
+};
+
+/// State that a program keeps beside one copy of a shard, such as an index of the objects. See
+/// keyspace::set_companions().
+class shard_companion {
+public:
+    virtual ~shard_companion() = default;
+
+    /// Removes expired data, for a type that implements expiry by itself. All copies have every change that was made
+    /// before `stable_time`. Called within a second of each change, and repeatedly while a deadline has passed, even if
+    /// the shard was idle. Returns the earliest remaining deadline, nothing if there is none, or 0 to be called again
+    /// in the next turn of the loop. All times are cluster times in microseconds.
+    [[nodiscard]] virtual std::optional<std::uint64_t> sweep(std::uint64_t stable_time) = 0;
+};
+
+using companion_factory = std::function<std::unique_ptr<shard_companion>(object_store&)>;
+
+/// The input of an operation on the replica that carries it out.
+struct operation_call {
+    /// The shard. An operation may use all keys that have the same tag as `key`.
+    object_store& objects;
+    change_feed& changes;
+    std::string_view key;
+    std::span<const std::byte> argument;
+    std::optional<std::chrono::microseconds> lifetime;
+    /// Null unless keyspace::set_companions() was called.
+    shard_companion* companion = nullptr;
+};
+
+struct operation_effect {
+    /// False if the operation may have changed nothing. Its level then covers everything that the replica has.
+    bool has_own_delta = false;
+    /// The result for the caller.
+    std::vector<std::byte> value = {};
+    /// Makes a write also wait for the disk of the replica that has carried it out, if there is one.
+    bool awaits_disk = false;
+};
+
+struct operation_reply {
+    acknowledgements acknowledged = {};
+    std::vector<std::byte> value = {};
+};
+
+using operation_body = std::function<operation_effect(const operation_call&)>;
+
+enum class operation_kind : std::uint8_t {
+    update,
+    shrink, ///< a write that only removes data
+    query,  ///< a read, which runs once its level is met, and may run on several replicas
+};
+
+namespace detail {
+
+class keyspace_clients;
+class request_client;
+class space_machine;
+class watch_client;
+struct service_state;
+
+/// True for a refusal that another replica may not repeat: it may run a later release, or hold the rights.
+[[nodiscard]] inline bool is_specific_to_replica(std::error_code refusal) noexcept {
+    return refusal == crdt::errc::unknown_members || refusal == crdt::errc::insufficient_rights;
+}
+
+/// An error of an operation that has begun to edit its object, but has changed nothing.
+struct refused_edit : std::system_error {
+    explicit refused_edit(const std::system_error& cause) noexcept : system_error(cause) {}
+};
+
+/// Calls object::expire_at(). Returns nothing if the function is meant for another type.
+using deadline_setter = std::optional<bool> (*)(const operation_call&, const object_type&, std::uint64_t);
+
+} // namespace detail
+
+/// A named change of objects of type T, which every node can carry out. Made by keyspace::define().
+template <class T, class Argument>
+class operation {
+    friend class keyspace;
+
+    explicit operation(std::uint64_t id) noexcept : id_(id) {}
+
+    std::uint64_t id_;
+};
+
+class keyspace {
+public:
+    using bytes = std::vector<std::byte>;
+
+    /// The type that readers see: T itself, or the type that a crdt::expiring wraps.
+    template <class T>
+    using value_of = replication::detail::visible_type<T>;
+
+    /// Called only by placement_service::add_space().
+    keyspace(detail::service_state& shared, detail::space_machine& space, detail::request_client& client,
+             detail::watch_client& watches) noexcept
+        : shared_(shared), space_(space), client_(client), watches_(watches) {}
+
+    keyspace(const keyspace&) = delete;
+    keyspace& operator=(const keyspace&) = delete;
+
+    // --- Writes.
+
+    /// Defines an operation for all keyspaces of the node: `edit(editor, argument)` changes an object of type T, as in
+    /// object::update(). For types of crdt/ that order writes by time, `edit` may take a crdt::timestamp as its third
+    /// parameter. Define the operation under the same name on all members before one of them uses it. `edit` runs once
+    /// for each write, on one replica. If it throws, its changes stay, and the outcome is `unknown`. Throws
+    /// errc::invalid_options if the name is in use.
+    ///
+    /// A replica refuses an argument with members that its release lacks, unless they have their defaults. It also
+    /// refuses an edit that cannot keep such members (crdt::kept::update()). If nothing has changed by then, the other
+    /// replicas are asked. If they all refuse, the write is rejected with crdt::errc::unknown_members. The same holds for
+    /// crdt::errc::insufficient_rights, so a step of a bounded_counter goes to a replica that has the rights for it.
+    template <crdt::delta_crdt T, crdt::byte_value Argument, class Edit>
+    [[nodiscard]] operation<T, Argument> define(const std::string& name, Edit edit) {
+        return add_operation<T, Argument>(name, [edit](object_store& objects, value_of<T>& state,
+                                                       value_of<T>& delta, const Argument& argument) {
+            replication::detail::edit_with_clock(objects, state, objects.self(), delta,
+                                                 [&](auto editor) { call(edit, objects, editor, argument); });
+        });
+    }
+
+    /// Like define(), for types without an editor: `change(state, self, argument)` changes the state, and returns the
+    /// delta. It must not throw after it has changed the state.
+    template <crdt::delta_crdt T, crdt::byte_value Argument, class Change>
+    [[nodiscard]] operation<T, Argument> define_change(const std::string& name, Change change) {
+        return add_operation<T, Argument>(name, [change](object_store& objects, value_of<T>& state,
+                                                         value_of<T>& delta, const Argument& argument) {
+            delta = call(change, objects, state, objects.self(), argument);
+        });
+    }
+
+    /// Applies an operation to the object of type T with this key, on one node. Waits until the write meets a level, or
+    /// until `timeout` has passed. If the task is cancelled, the outcome is unknown. The task throws
+    /// errc::invalid_options if the level needs more nodes than space_options::factor.
+    ///
+    /// The value names the replicas that have acknowledged the write. The errors are those of object::update(), and
+    /// errc::unavailable or `invalid_request` (rejected), and `interrupted` (unknown).
+    template <class T, class Argument>
+    [[nodiscard]] net::task<result<acknowledgements>>
+    update(operation<T, Argument> what, std::string key, const std::type_identity_t<Argument>& argument,
+           consistency_level wanted, net::nanoseconds timeout, request_options extras = {}) {
+        return acknowledgements_of(call_raw(what.id_, operation_kind::update, std::move(key),
+                                            crdt::detail::encode_message(argument), wanted, timeout, extras));
+    }
+
+    /// Like update(), for an operation that only removes data. It is never rejected with errc::memory_full.
+    template <class T, class Argument>
+    [[nodiscard]] net::task<result<acknowledgements>>
+    shrink(operation<T, Argument> what, std::string key, const std::type_identity_t<Argument>& argument,
+           consistency_level wanted, net::nanoseconds timeout, request_options extras = {}) {
+        return acknowledgements_of(call_raw(what.id_, operation_kind::shrink, std::move(key),
+                                            crdt::detail::encode_message(argument), wanted, timeout, extras));
+    }
+
+    /// Like update(), but removes the content of the object, as far as the replica that carries it out has received it.
+    template <crdt::removable T>
+    [[nodiscard]] net::task<result<acknowledgements>>
+    remove(std::string key, consistency_level wanted, net::nanoseconds timeout, request_options extras = {}) {
+        return remove_raw(type_of<T>(), std::move(key), wanted, timeout, extras);
+    }
+
+    /// Like update(), but calls object::expire_at(). The value is false if the object is empty or has expired.
+    template <crdt::delta_crdt T>
+        requires expirable<stored_type<T>>
+    [[nodiscard]] net::task<result<bool>> expire_at(std::string key, std::uint64_t cluster_time,
+                                                    consistency_level wanted, net::nanoseconds timeout,
+                                                    request_options extras = {}) {
+        extras.lifetime.reset();
+        return change_deadline(type_of<T>(), std::move(key), cluster_time, wanted, timeout, extras);
+    }
+
+    /// Like expire_at(), but relative to the time at which the replica carries it out.
+    template <crdt::delta_crdt T>
+        requires expirable<stored_type<T>>
+    [[nodiscard]] net::task<result<bool>> expire_after(std::string key, std::chrono::microseconds time,
+                                                       consistency_level wanted, net::nanoseconds timeout,
+                                                       request_options extras = {}) {
+        extras.lifetime = time;
+        return change_deadline(type_of<T>(), std::move(key), 0, wanted, timeout, extras);
+    }
+
+    /// Like expire_at(), but removes the deadline.
+    template <crdt::delta_crdt T>
+    [[nodiscard]] net::task<result<bool>> persist(std::string key, consistency_level wanted,
+                                                  net::nanoseconds timeout, request_options extras = {}) {
+        return expire_at<T>(std::move(key), replication::detail::no_expiry, wanted, timeout, extras);
+    }
+
+    // --- Reads.
+
+    /// Returns a copy of an object, from a replica that has caught up with as many replicas as the level requires. The
+    /// read is rejected if this takes longer than `timeout`. The value is bottom then, and if the object does not exist
+    /// or has expired. The errors are those of update(). The task throws errc::invalid_options for a durable level.
+    template <crdt::delta_crdt T>
+    [[nodiscard]] net::task<result<value_of<T>>> read(std::string key, consistency_level wanted,
+                                                      net::nanoseconds timeout, request_options extras = {}) {
+        auto found = co_await read_raw(type_of<T>(), std::move(key), wanted, timeout, extras);
+        value_of<T> content = decode_value<T>(found.value);
+        co_return result<value_of<T>>(std::move(found), std::move(content));
+    }
+
+    /// Like read(), but returns object::deadline(). Subtract node::cluster_time() to get the time to live.
+    template <crdt::delta_crdt T>
+    [[nodiscard]] net::task<result<std::optional<std::uint64_t>>>
+    deadline(std::string key, consistency_level wanted, net::nanoseconds timeout,
+             request_options extras = {}) {
+        return read_deadline(type_of<T>(), std::move(key), wanted, timeout, extras);
+    }
+
+    /// Like node::list(), but a cursor is valid on all nodes and at any time. The level and the timeout apply to each
+    /// shard. A failure names the shard; try the same cursor again. A page examines all objects of the shards that it
+    /// reaches, so prefer large pages. A listing waits for a token, but does not extend it. The cursors of a listing
+    /// ascend, and one that was rounded down skips no key.
+    template <crdt::delta_crdt T>
+    [[nodiscard]] net::task<result<key_page>> list(std::string prefix, std::uint64_t cursor,
+                                                   std::size_t limit, consistency_level wanted,
+                                                   net::nanoseconds timeout, request_options extras = {}) {
+        return list_raw(&type_of<T>(), std::move(prefix), cursor, limit, wanted, timeout, extras);
+    }
+
+    /// Returns the object in this node's copy of its shard, which may be incomplete (see status()). Returns null if
+    /// there is no such copy or object, or if it has expired. The result is valid until the caller is suspended.
+    template <crdt::delta_crdt T>
+    [[nodiscard]] const value_of<T>* find_here(std::string_view key) const {
+        const object_store* const objects = find_store(shard_of(key));
+        const auto* const found = objects != nullptr ? objects->find<stored_type<T>>(key) : nullptr;
+        if constexpr (expirable<stored_type<T>>) {
+            return found != nullptr && objects->wall_time() < found->deadline() ? &found->value() : nullptr;
+        } else {
+            return found;
+        }
+    }
+
+    // --- Barriers. They ask all `shards` at once, so `timeout` bounds the whole call. If the cluster has fewer members
+    // than the level needs, all replicas are enough. A failure is `rejected`: its value lists the shards that have
+    // failed, in the given order, and its reason names them and the missing nodes. See request_options for `token`.
+
+    /// Like node::read_barrier(). Later requests with `token` see the writes that it has found, at any level.
+    [[nodiscard]] net::task<result<shard_list>> read_barrier(shard_list shards, consistency_level wanted,
+                                                             net::nanoseconds timeout,
+                                                             causal_token* token = nullptr);
+
+    /// Like node::write_barrier(): waits until everything that `token` names in these shards meets the level.
+    [[nodiscard]] net::task<result<shard_list>> write_barrier(shard_list shards, consistency_level wanted,
+                                                              net::nanoseconds timeout, causal_token* token);
+
+    // --- Events. A subscription makes this node keep a copy of the objects, which follows one replica of each shard.
+    // Subscribing throws errc::limit_exceeded beyond placement_options::watches_max, or if the key is too long.
+
+    /// Like object::on_change(), but first reports the present value, if there is one, with change_kind::added. Then
+    /// calls `on_loaded`, if given.
+    template <crdt::delta_crdt T, class Callback>
+    [[nodiscard]] subscription on_change(std::string key, Callback callback,
+                                         std::function<void()> on_loaded = {}) {
+        return report<T>({.key = std::move(key), .on_loaded = std::move(on_loaded)}, std::move(callback));
+    }
+
+    /// Like node::on_change() for a prefix. Events of different keys may come in any order.
+    template <crdt::delta_crdt T, class Callback>
+    [[nodiscard]] subscription on_change_prefix(std::string prefix, Callback callback,
+                                                std::function<void()> on_loaded = {}) {
+        return report<T>({.key = std::move(prefix), .is_prefix = true, .on_loaded = std::move(on_loaded)},
+                         std::move(callback));
+    }
+
+    /// Waits until a replica is ready for requests, for a key or for all keys with a prefix. Otherwise, the result is
+    /// `rejected` with errc::unavailable.
+    [[nodiscard]] net::task<result<>> until_served(std::string key, bool is_prefix, net::nanoseconds timeout);
+
+    // --- The layout.
+
+    [[nodiscard]] const space_options& options() const noexcept;
+
+    [[nodiscard]] std::uint32_t shard_of(std::string_view key) const noexcept;
+
+    /// Returns the shards that may have keys with this prefix, ascending.
+    [[nodiscard]] shard_list shards_with(std::string_view prefix) const;
+
+    /// Like node::repair_now(), for this node's copies of this keyspace alone.
+    void repair_now();
+
+    [[nodiscard]] space_status status() const;
+
+    /// Throws std::out_of_range unless `shard` is below space_options::shards.
+    [[nodiscard]] shard_status status(std::uint32_t shard) const;
+
+    // --- The same without C++ types, for layers on top of keyspaces.
+
+    /// Returns the id of the operation. If `body` throws before it has changed an object, the call is rejected.
+    [[nodiscard]] std::uint64_t define_raw(const std::string& name, operation_body body);
+
+    /// Gives each copy on this node a companion, whether the copy is new, has moved here or was restored from disk. The
+    /// store may have objects already. A companion is destroyed before its store, at the latest with the node. Call
+    /// this once, right after the keyspace was opened.
+    void set_companions(companion_factory factory);
+
+    [[nodiscard]] net::task<result<operation_reply>>
+    call_raw(std::uint64_t id, operation_kind kind, std::string key, bytes argument, consistency_level wanted,
+             net::nanoseconds timeout, request_options extras = {});
+
+    [[nodiscard]] net::task<result<acknowledgements>> remove_raw(const object_type& type, std::string key,
+                                                                 consistency_level wanted,
+                                                                 net::nanoseconds timeout,
+                                                                 request_options extras = {});
+
+    /// The value is the encoded state in the latest version of the type; empty if the object is absent or has expired.
+    [[nodiscard]] net::task<result<bytes>> read_raw(const object_type& type, std::string key,
+                                                    consistency_level wanted, net::nanoseconds timeout,
+                                                    request_options extras = {});
+
+    /// Lists the keys of all types, each key once, if `type` is null.
+    [[nodiscard]] net::task<result<key_page>> list_raw(const object_type* type, std::string prefix,
+                                                       std::uint64_t cursor, std::size_t limit,
+                                                       consistency_level wanted, net::nanoseconds timeout,
+                                                       request_options extras = {});
+
+    /// Calls `callback` with the present state, which may be bottom, and then after changes and at the deadline.
+    [[nodiscard]] subscription watch_raw(const object_type& type, std::string key, change_callback callback);
+
+    /// Subscribes to patches. For a single key, too, they start from bottom, and `on_loaded` is called.
+    [[nodiscard]] subscription follow(replication::detail::follow_request request,
+                                      replication::detail::patch_callback callback);
+
+    /// Returns this node's copy of a shard if it serves it, and otherwise null. Valid until the caller is suspended.
+    [[nodiscard]] replication::detail::shard* serving_copy(std::uint32_t shard);
+
+    /// True if the disk of this node has trouble, so that other replicas carry out the writes to a shard.
+    [[nodiscard]] bool passes_writes_on(std::uint32_t shard) const;
+
+    /// Returns the argument of causal_token::part() for a shard.
+    [[nodiscard]] std::uint64_t token_part(std::uint32_t shard) const noexcept;
+
+    /// Returns a token for the writes that this node's subscribers may have seen in the key's shard.
+    [[nodiscard]] causal_token watched_token(std::string_view key) const;
+
+private:
+    friend class detail::keyspace_clients;
+
+    /// The default types (types.hpp) need no registration. The program names all others itself.
+    template <class T>
+    static void declare_if_default() noexcept {
+        if constexpr (!std::is_same_v<stored_type<T>, T>) {
+            type_registry::declare_opened<T>();
+        }
+    }
+
+    template <class T>
+    [[nodiscard]] const object_type& type_of() const {
+        declare_if_default<T>();
+        return types().at<stored_type<T>>();
+    }
+
+    /// Calls `function`, with a timestamp as its last argument if it needs one.
+    template <class Function, class... Arguments>
+    static auto call(const Function& function, object_store& objects, Arguments&... arguments) {
+        if constexpr (std::is_invocable_v<const Function&, Arguments&...>) {
+            return function(arguments...);
+        } else {
+            return function(arguments..., objects.stamp());
+        }
+    }
+
+    /// True if the object has local changes that are not in a batch yet.
+    template <class T>
+    [[nodiscard]] static bool has_delta(const operation_call& input) {
+        const stored_object* const found =
+            input.objects.find_object(input.objects.types().at<T>(), input.key);
+        return found != nullptr && !found->is_packed() && typed_object<T>::from(*found).has_delta();
+    }
+
+    template <class T>
+    [[nodiscard]] static std::optional<bool> set_deadline(const operation_call& input,
+                                                          const object_type& type, std::uint64_t time) {
+        if (input.objects.types().find<stored_type<T>>() != &type) {
+            return std::nullopt;
+        }
+        return object<T>(input.objects, input.changes, std::string(input.key)).expire_at(time);
+    }
+
+    /// Calls change(state, delta) with a new delta, which shows whether an exception has come before the first change.
+    template <class T, class Change>
+    static void change_or_refuse(object<T>& target, const Change& change) {
+        std::exception_ptr failure;
+        target.shrink([&](value_of<T>& state, const crdt::replica_id& /*self*/) {
+            value_of<T> delta;
+            try {
+                change(state, delta);
+            } catch (const std::system_error& e) {
+                if (detail::is_specific_to_replica(e.code()) && crdt::is_bottom(delta)) {
+                    throw detail::refused_edit(e);
+                }
+                failure = std::current_exception();
+            } catch (...) {
+                failure = std::current_exception();
+            }
+            return delta;
+        });
+        if (failure) {
+            std::rethrow_exception(failure);
+        }
+    }
+
+    template <class T, class Argument, class Body>
+    [[nodiscard]] operation<T, Argument> add_operation(const std::string& name, Body body) {
+        using stored = stored_type<T>;
+        declare_if_default<T>();
+        if constexpr (expirable<stored>) {
+            add_deadline_setter(&set_deadline<T>);
+        }
+        return operation<T, Argument>(define_raw(name, [body](const operation_call& input) {
+            if (input.lifetime && !expirable<stored>) {
+                throw_error(errc::invalid_request,
+                            "a lifetime needs a counter, set, map, value or crdt::expiring");
+            }
+            const bool had_delta = has_delta<stored>(input);
+            object<T> target(input.objects, input.changes, std::string(input.key));
+            const auto argument = crdt::decode<Argument>(input.argument);
+            change_or_refuse(target, [&](value_of<T>& state, value_of<T>& delta) {
+                body(input.objects, state, delta, argument);
+            });
+            const bool has_own_delta = !had_delta && has_delta<stored>(input);
+            if constexpr (expirable<stored>) {
+                if (input.lifetime) {
+                    target.expire_after(*input.lifetime);
+                }
+            }
+            return operation_effect{has_own_delta};
+        }));
+    }
+
+    template <class T>
+    [[nodiscard]] static value_of<T> decode_value(const bytes& state) {
+        if (state.empty()) {
+            return value_of<T>();
+        }
+        if constexpr (expirable<stored_type<T>>) {
+            return crdt::decode<stored_type<T>>(state).value();
+        } else {
+            return crdt::decode<T>(state);
+        }
+    }
+
+    template <class T, class Callback>
+    [[nodiscard]] subscription report(replication::detail::follow_request request, Callback callback) {
+        using stored = stored_type<T>;
+        if constexpr (std::is_invocable_v<Callback&, const value_of<T>&>) {
+            return report<T>(
+                std::move(request),
+                [notify = std::move(callback)](const value_of<T>& now,
+                                               const change_event<value_of<T>>&) mutable { notify(now); });
+        } else {
+            request.type = &type_of<T>();
+            request.wants_expiry = true;
+            request.snapshot = &replication::detail::snapshot_of<stored>;
+            return replication::detail::event_subscriber<stored>::make(
+                std::move(callback), [&, this](auto guarded) {
+                    return this->follow(std::move(request),
+                                        replication::detail::events_by_key<stored>(std::move(guarded)));
+                });
+        }
+    }
+
+    void add_deadline_setter(detail::deadline_setter setter);
+    [[nodiscard]] const type_registry& types() const;
+    [[nodiscard]] const object_store* find_store(std::uint32_t shard) const;
+    [[nodiscard]] static net::task<result<acknowledgements>>
+    acknowledgements_of(net::task<result<operation_reply>> write);
+    /// Uses the lifetime of `extras` if there is one, and otherwise `cluster_time`.
+    [[nodiscard]] net::task<result<bool>> change_deadline(const object_type& type, std::string key,
+                                                          std::uint64_t cluster_time,
+                                                          consistency_level wanted, net::nanoseconds timeout,
+                                                          request_options extras);
+    [[nodiscard]] net::task<result<std::optional<std::uint64_t>>>
+    read_deadline(const object_type& type, std::string key, consistency_level wanted,
+                  net::nanoseconds timeout, request_options extras);
+
+    detail::service_state& shared_;
+    detail::space_machine& space_;
+    detail::request_client& client_;
+    detail::watch_client& watches_;
+};
+
+} // namespace phoenix::replication::placement

@@ -1,0 +1,333 @@
+// A node that runs on a thread of its own, for programs with worker threads, or without coroutines.
+//
+//   replication::node_thread node(options);
+//   node.wait_until_caught_up();
+//   const auto flags = node.view_of<map<std::string, bool>>("flags");
+//   // on any thread:
+//   const bool is_known = flags->contains("dark");                                       // see view.hpp
+//   node.increment("hits").throw_if_failed();                                            // does not wait
+//   node.update<map<std::string, bool>>("flags", [](auto map) { map.put("dark", true); }).throw_if_failed();
+//   node.flush().throw_if_failed();                                                      // `flags` shows it now
+//   const node_status status = node.call([](replication::node& n) { return n.status(); }).get();
+//
+// All member functions but the destructor are thread-safe. Those that block throw errc::invalid_request on the node's
+// own thread. The calls and writes of one thread begin in order, but an increment may be overtaken by later ones of
+// them, unless flush() comes between. docs/guides/threads.md is the guide. Link phoenix::threads.
+//
+// A forked child lacks the node's thread. There, writes, flush(), calls, views and all functions that block fail with
+// net::errc::loop_after_fork. The child may destroy the object, which does not affect the parent.
+#pragma once
+
+#include <phoenix/net/loop_options.hpp>
+#include <phoenix/replication/detail/job.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/view.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <future>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace detail {
+class thread_host;
+}
+
+namespace agents {
+template <class T>
+class field;
+
+namespace detail {
+template <class T>
+class field_copy;
+}
+} // namespace agents
+
+struct thread_options {
+    /// The number of calls and writes that may wait, from 2 to 2^24, rounded up to a power of two. It also limits the
+    /// tasks of calls that run at once, and the keys for which one thread's increments are combined.
+    std::size_t queue_capacity = 16'384;
+    /// The least time between two collections of increments, unless flush() asks for one.
+    net::nanoseconds increment_interval = std::chrono::milliseconds(1);
+    /// The number of changed objects by which a view may fall behind. Beyond that, it is copied anew.
+    std::size_t view_backlog_max = 262'144;
+    /// The time that the tasks of calls get to finish after a stop, before they are cancelled.
+    net::nanoseconds stop_grace = std::chrono::seconds(5);
+    /// Called on the node's thread before node::run(), for example to add services or to open keyspaces.
+    std::function<void(node&)> before_run = {};
+    /// Called on the node's thread before the node is destroyed, even after a failure of the node or of `before_run`.
+    /// It must destroy the agents and other handles that the program has kept. An exception is logged.
+    std::function<void(node&)> after_run = {};
+    /// Called on the node's thread for each queued write, or sum of increments, that has failed. It is logged, too.
+    std::function<void(std::string_view key, const result<>& failure)> on_write_failure = {};
+    net::loop_options loop = {};
+
+    /// Throws errc::invalid_options with the name of the invalid field.
+    void validate() const;
+};
+
+class node_thread {
+public:
+    /// Each constructor starts the thread, and returns once the node exists. It throws the exceptions of the matching
+    /// constructor of `node`, of net::loop, and of thread_options::before_run. The thread blocks all signals.
+    explicit node_thread(const node_options& options, thread_options thread = {});
+    node_thread(type_registry types, const node_options& options, thread_options thread = {});
+
+    /// A template, so that only programs with agents need their library.
+    template <std::same_as<agents::schema> Schema>
+    node_thread(const node_options& options, const Schema& schema, thread_options thread = {})
+        : node_thread(std::move(thread),
+                      [&](net::loop& loop) { return std::make_unique<node>(loop, options, schema); }) {}
+
+    node_thread(const node_thread&) = delete;
+    node_thread& operator=(const node_thread&) = delete;
+
+    /// Like stop(), but a failure is only logged. Must not run on the node's thread.
+    ~node_thread();
+
+    /// Blocks until node::caught_up() has returned, and the views show that state. Throws errc::stopping, or the
+    /// exception of node::run().
+    void wait_until_caught_up();
+
+    /// Refuses further calls and writes, carries out those that were accepted, and stops the node in an orderly way
+    /// (node::run). Blocks until then, and throws the exception of node::run(), if any. May be called again.
+    void stop();
+
+    /// Begins a stop, without waiting for it.
+    void request_stop() noexcept;
+
+    // --- Calls.
+
+    /// Calls function(node) on the node's thread. If that returns a net::task, runs the task, and keeps `function` alive
+    /// meanwhile. The future gets a copy of the value, or the exception. Handles such as `object` stay bound to the
+    /// node's thread, so don't return them. `function` must not block.
+    ///
+    /// Each call is answered. With errc::overloaded or errc::stopping, the function was not called, unless it has thrown
+    /// these itself. errc::interrupted means that a stop has cancelled its task.
+    template <std::invocable<node&> Function>
+    [[nodiscard]] std::future<detail::call_value<Function>> call(Function function) {
+        std::promise<detail::call_value<Function>> promise;
+        auto future = promise.get_future();
+        call(std::move(function), std::move(promise));
+        return future;
+    }
+
+    /// Like the function above, but calls callback(std::exception_ptr, value) once; without the value if it is void.
+    /// After a failure, the value is default-constructed. The callback runs on the node's thread, or within this function
+    /// if the call is refused at once. For Asio's completion tokens, use net::async_call().
+    template <std::invocable<node&> Function, class Callback>
+    void call(Function function, Callback callback) {
+        static_assert(!std::is_same_v<detail::call_value<Function>, subscription>,
+                      "a node's subscription must stay on its thread: use node_thread::subscribe()");
+        submit(std::unique_ptr<detail::call_job>(
+            new detail::typed_call<Function, Callback>(std::move(function), std::move(callback))));
+    }
+
+    /// Calls start(node) on the node's thread, and keeps the subscription there until the returned one ends or the node
+    /// stops. Blocks, and throws errc::stopping or the exception of `start`.
+    ///
+    /// The result may end on any thread, and may outlive this object. On another thread than the node's, ending it
+    /// blocks until the callback can no longer run, so don't hold a lock that a callback needs.
+    subscription subscribe(const std::function<subscription(node&)>& start);
+
+    // --- Views. Opening one blocks until the objects are copied, so open it once and keep it. Throws errc::stopping,
+    // and like node::open().
+
+    /// The node's thread copies the object once, in one turn.
+    template <crdt::delta_crdt T>
+    [[nodiscard]] view<T> view_of(std::string key) {
+        using stored = stored_type<T>;
+        type_registry::declare_opened<T>();
+        return view<T>(
+            open_view([key = std::move(key)](node& owner, change_feed& changes, detail::view_sink& sink) {
+                sink.begin(std::make_unique<detail::object_copy<stored>>(owner.objects().read<stored>(key)));
+                subscription following = feed<stored>(owner, changes, sink, {.key = key});
+                sink.complete();
+                return following;
+            }));
+    }
+
+    /// Views a field of any tier, as in `view_of(&worker_state::region, "7")`, and keeps it open. The result is a
+    /// view<T>. It shows the values that field::on_change() reports, so its reads are not linearizable.
+    ///
+    /// First calls wait_until_caught_up() and field::read(timeout), so that the view starts with a value that a read
+    /// could return. Throws their errors, such as errc::unavailable without a quorum, and like call() and
+    /// node::open_agent().
+    template <class State, class T>
+    [[nodiscard]] basic_view<pinned<T>> view_of(agents::field<T> State::* member, std::string agent_id,
+                                                net::nanoseconds timeout = std::chrono::seconds(30)) {
+        using copy = agents::detail::field_copy<T>;
+        wait_until_caught_up();
+        call([&](node& owner) {
+            return read_once(owner.open_agent<State>(agent_id).*member, timeout);
+        }).get();
+        // The source has a handle of its own, so that a local field keeps its value while the view starts anew.
+        return basic_view<pinned<T>>(
+            open_view([member, id = std::move(agent_id), field = std::optional<agents::field<T>>()](
+                          node& owner, change_feed&, detail::view_sink& sink) mutable {
+                field.emplace(owner.open_agent<State>(id).*member);
+                sink.begin(std::make_unique<detail::object_copy<copy>>(copy()));
+                return copy::follow(
+                    *field, [&sink](const detail::shared_patch& patch) { sink.add(patch); },
+                    [&sink] { sink.complete(); });
+            }));
+    }
+
+    /// Views all objects of type T whose keys begin with `prefix`. It shows the changes of a node::batch() together.
+    template <crdt::delta_crdt T>
+    [[nodiscard]] prefix_view<T> view_of_prefix(std::string prefix) {
+        using stored = stored_type<T>;
+        type_registry::declare_opened<T>();
+        return prefix_view<T>(open_view(
+            [prefix = std::move(prefix)](node& owner, change_feed& changes, detail::view_sink& sink) {
+                sink.begin(std::make_unique<detail::prefix_copy<stored>>());
+                return feed<stored>(owner, changes, sink,
+                                    {.key = prefix, .is_prefix = true, .on_loaded = [&sink] {
+                                         sink.complete();
+                                     }});
+            }));
+    }
+
+    /// Like the functions above, for objects of a keyspace of this node, whether it is their replica or not. Such a view
+    /// follows the replicas like keyspace::on_change(), and flush() does not wait for that. Throws errc::unavailable if
+    /// a shard has no replica within `timeout`.
+    template <crdt::delta_crdt T, std::same_as<placement::keyspace> Space>
+    [[nodiscard]] view<T> view_of(Space& space, std::string key,
+                                  net::nanoseconds timeout = std::chrono::seconds(30)) {
+        return view<T>(open_placed<T>(space, {.key = std::move(key)}, timeout, [] {
+            return std::make_unique<detail::object_copy<stored_type<T>>>(stored_type<T>());
+        }));
+    }
+
+    template <crdt::delta_crdt T, std::same_as<placement::keyspace> Space>
+    [[nodiscard]] prefix_view<T> view_of_prefix(Space& space, std::string prefix,
+                                                net::nanoseconds timeout = std::chrono::seconds(30)) {
+        return prefix_view<T>(
+            open_placed<T>(space, {.key = std::move(prefix), .is_prefix = true}, timeout,
+                           [] { return std::make_unique<detail::prefix_copy<stored_type<T>>>(); }));
+    }
+
+    // --- Writes that do not wait. The result is `ok` if the write is queued, and otherwise `rejected` with
+    // errc::overloaded or errc::stopping. flush() and thread_options::on_write_failure report later failures.
+
+    /// Queues object::update(). `change` runs later on the node's thread, so it must capture by value.
+    template <crdt::delta_crdt T, class Change>
+    result<> update(std::string key, Change change) {
+        return write<T>(std::move(key),
+                        [change = std::move(change)](object<T> target) mutable { target.update(change); });
+    }
+
+    /// Like the function above, and then calls object::expire_after() in the same turn.
+    template <crdt::delta_crdt T, class Change>
+    result<> update(std::string key, Change change, std::chrono::microseconds lifetime) {
+        return write<T>(std::move(key), [change = std::move(change), lifetime](object<T> target) mutable {
+            target.update(change);
+            target.expire_after(lifetime);
+        });
+    }
+
+    /// Queues object::shrink(), which works even while the memory is full.
+    template <crdt::delta_crdt T, class Change>
+    result<> shrink(std::string key, Change change) {
+        return write<T>(std::move(key),
+                        [change = std::move(change)](object<T> target) mutable { target.shrink(change); });
+    }
+
+    template <crdt::delta_crdt T>
+    result<> remove(std::string key) {
+        return write<T>(std::move(key), [](object<T> target) { target.remove(); });
+    }
+
+    template <crdt::delta_crdt T>
+    result<> expire_after(std::string key, std::chrono::microseconds lifetime) {
+        return write<T>(std::move(key), [lifetime](object<T> target) { target.expire_after(lifetime); });
+    }
+
+    /// Adds `amount`, which may be negative, to a counter. A thread's increments of a key are summed up until the node
+    /// collects them, which makes this much cheaper than update(). The counter accepts or refuses the sum as a whole.
+    template <crdt::delta_crdt Counter = counter>
+    result<> increment(std::string_view key, std::int64_t amount = 1) {
+        return submit(key, {&detail::apply_increment<Counter>, amount, detail::no_lifetime});
+    }
+
+    /// Like the function above, and lets the counter expire after `lifetime` unless it has a deadline already.
+    template <crdt::delta_crdt Counter = counter>
+        requires expirable<stored_type<Counter>>
+    result<> increment(std::string_view key, std::int64_t amount, std::chrono::microseconds lifetime) {
+        return submit(key, {&detail::apply_increment<Counter>, amount, lifetime});
+    }
+
+    /// Blocks until the node has made all writes that were queued before, and all views show them. It does not wait for
+    /// other nodes or for the disk. A full queue does not refuse it, so it also serves to wait for room.
+    ///
+    /// If writes of the calling thread have failed since its last flush(), returns the first failure; the other writes
+    /// were made. Returns `unknown` with net::errc::timed_out after `timeout`. During a stop, waits for its end.
+    result<> flush(net::nanoseconds timeout = std::chrono::seconds(30));
+
+private:
+    node_thread(thread_options thread, const std::function<std::unique_ptr<node>(net::loop&)>& make_node);
+
+    template <class T>
+    [[nodiscard]] static subscription feed(node& owner, change_feed& changes, detail::view_sink& sink,
+                                           detail::follow_request request) {
+        request.type = &owner.objects().types().at<T>();
+        request.snapshot = &detail::snapshot_of<T>;
+        return detail::follow(changes, std::move(request),
+                              [&sink](const detail::shared_patch& patch) { sink.add(patch); });
+    }
+
+    template <class T, class Space, class MakeCopy>
+    [[nodiscard]] std::shared_ptr<const detail::view_state>
+    open_placed(Space& space, const detail::follow_request& topic, net::nanoseconds timeout,
+                MakeCopy make_copy) {
+        type_registry::declare_opened<T>();
+        wait_until_caught_up();
+        call([&](node&) { return or_throw(space.until_served(topic.key, topic.is_prefix, timeout)); }).get();
+        return open_view([&space, topic, make_copy](node& owner, change_feed&, detail::view_sink& sink) {
+            detail::follow_request request = topic;
+            request.type = &owner.objects().types().at<stored_type<T>>();
+            request.snapshot = &detail::snapshot_of<stored_type<T>>;
+            request.on_loaded = [&sink] {
+                sink.complete();
+            };
+            sink.begin(make_copy());
+            return space.follow(std::move(request),
+                                [&sink](const detail::shared_patch& patch) { sink.add(patch); });
+        });
+    }
+
+    template <class T>
+    [[nodiscard]] static net::task<> read_once(agents::field<T> field, net::nanoseconds timeout) {
+        const auto ignore = [](const T&) {
+            return true;
+        };
+        const result<bool> found = co_await field.read(ignore, consistency_level::local, timeout);
+        found.throw_if_failed();
+    }
+
+    template <class T, class Use>
+    result<> write(std::string key, Use use) {
+        auto run = [use = std::move(use)](node& owner, const std::string& name) mutable {
+            use(owner.open<T>(name));
+        };
+        return submit(
+            std::unique_ptr<detail::write_job>(new detail::typed_write(std::move(key), std::move(run))));
+    }
+
+    void submit(std::unique_ptr<detail::call_job> call);
+    result<> submit(std::unique_ptr<detail::write_job> write);
+    result<> submit(std::string_view key, const detail::increment& added);
+    [[nodiscard]] std::shared_ptr<const detail::view_state> open_view(detail::view_source source);
+
+    /// Subscriptions have weak references to it.
+    const std::shared_ptr<detail::thread_host> host_;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,281 @@
+// A typed handle on one object of a node.
+//
+//   object<counter> hits = node.open<counter>("hits");
+//   hits.update([](auto counter) { counter.increment(3); });
+//   std::cout << hits->value();
+//   object<set<std::string>> names = node.open<set<std::string>>("names");
+//   names.update([](auto set) { set.add("ann"); });
+//   const subscription watching = names.on_change([](const auto& all, const auto& event) { ... });
+//   names.remove();
+//   const auto add_bob = [](auto set) { set.add("bob"); };
+//   const result<acknowledgements> written = co_await names.update(add_bob, consistency_level::majority, 50ms);
+//   written.throw_if_failed();
+//   auto visits = node.open<counter>("visits");
+//   visits.update([](auto counter) { counter.increment(); });
+//   visits.expire_after(std::chrono::minutes(1));
+//
+// The value of an object is bottom, the empty state of its type, if the object was removed, has expired or was never
+// written. Changes are visible on this node immediately, and are sent to other nodes within milliseconds. Handles are
+// cheap to copy, and valid as long as the node exists. Use them only on the thread of the node's loop.
+#pragma once
+
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/store/object_patch.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
+#include <phoenix/replication/events.hpp>
+#include <phoenix/replication/types.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+class node;
+
+/// One page of node::list() or keyspace::list().
+struct key_page {
+    std::vector<std::string> keys = {};
+    /// The cursor of the next page; 0 after the last page. That of node::list() is valid until the node stops.
+    std::uint64_t next = 0;
+};
+
+namespace detail {
+
+/// Marks the writes that `owner` has made so far, and returns a task that waits for their acknowledgements.
+/// `type` is write_mark::type. `has_own_delta` is false if the last write may have changed nothing.
+[[nodiscard]] net::task<result<acknowledgements>> acknowledge_writes(node* owner, std::uint64_t type,
+                                                                     bool has_own_delta,
+                                                                     const consistency_level& wanted,
+                                                                     net::nanoseconds timeout);
+
+/// Implements object::acquire().
+[[nodiscard]] net::task<result<>> acquire_rights(node* owner, const object_type& type, std::string key,
+                                                 std::int64_t amount, net::nanoseconds timeout);
+
+} // namespace detail
+
+/// A handle on an object that was opened as a `Value`. Leave T at its default.
+template <crdt::delta_crdt Value, class T = stored_type<Value>>
+class object {
+public:
+    /// Throws errc::unknown_type if T is not registered. `store`, `changes` and `owner` must outlive the handle.
+    object(object_store& store, change_feed& changes, std::string key, node* owner = nullptr)
+        : store_(&store), changes_(&changes), owner_(owner), type_(&store.types().at<T>()),
+          key_(std::move(key)) {}
+
+    [[nodiscard]] const std::string& key() const noexcept { return key_; }
+
+    /// Returns the object's state, which is valid until the object changes or the caller is suspended. If T is a
+    /// crdt::expiring<Value>, this function and those below work on the inner Value.
+    [[nodiscard]] const auto& read() const { return visible(state(), *store_); }
+
+    [[nodiscard]] const auto& operator*() const { return read(); }
+
+    [[nodiscard]] const auto* operator->() const { return &read(); }
+
+    /// Calls change(editor), whose methods change the object. Alternatively, and for types without an editor, calls
+    /// change(state, self), which changes the state and returns the delta. If the node cannot accept the change, throws
+    /// errc::stopping, `fenced`, `reloading`, `storage_full`, `members_absent`, `unsupported_type`, `limit_exceeded`,
+    /// `memory_full` or `provisional_time`.
+    template <class Change>
+    void update(Change&& change) {
+        store_->check_memory();
+        shrink(std::forward<Change>(change));
+    }
+
+    /// Like update(), for a change that only removes data, such as elements of a set. Never throws errc::memory_full.
+    template <class Change>
+    void shrink(Change&& change) {
+        using value_type = std::remove_cvref_t<decltype(read())>;
+        constexpr bool returns_delta = std::is_invocable_v<Change, value_type&, const crdt::replica_id&>;
+        if constexpr (!returns_delta && !has_editor<value_type>) {
+            static_assert(returns_delta, "update() of a CRDT without an editor expects a function that takes "
+                                         "the state and the writer, and returns the delta");
+        } else if constexpr (expirable<T>) {
+            update_expiring([&](auto& value, auto& delta) {
+                if constexpr (returns_delta) {
+                    delta.join(std::forward<Change>(change)(value, store_->self()));
+                } else {
+                    detail::edit_with_clock(*store_, value, store_->self(), delta,
+                                            std::forward<Change>(change));
+                }
+            });
+        } else if constexpr (returns_delta) {
+            store().template change<T>(key_, std::forward<Change>(change));
+        } else {
+            store().template edit<T>(key_, std::forward<Change>(change));
+        }
+    }
+
+    /// Like update(), but returns a task that waits until this write and all earlier ones of the node meet a level.
+    /// The call itself, not the task, makes the write. The result is `rejected` with one of the errors above, or
+    /// `unconfirmed` with errc::level_not_met after `timeout`. The write stays if the task is cancelled. Never call
+    /// this within node::batch().
+    template <class Change>
+    [[nodiscard]] net::task<result<acknowledgements>> update(Change&& change, const consistency_level& wanted,
+                                                             net::nanoseconds timeout) {
+        static_assert(
+            std::is_lvalue_reference_v<Change> || std::is_trivially_destructible_v<Change>,
+            "g++ 12.2 destroys a lambda's captures twice if the lambda is in the same expression as "
+            "co_await: capture by reference, or give the lambda a name first");
+        try {
+            if (!store_->can_change(*type_, key_)) {
+                store_->check_change(*type_, key_);
+            }
+            store_->check_memory();
+            check_time();
+        } catch (const std::system_error& e) {
+            return reject(e.code(), e.what());
+        }
+        const bool had_delta = has_delta();
+        update(std::forward<Change>(change));
+        return detail::acknowledge_writes(owner_, type_->id(), !had_delta && has_delta(), wanted, timeout);
+    }
+
+    /// Waits until this node holds `amount` rights of a crdt::bounded_counter, and asks the linked nodes for those that
+    /// it lacks. Use the rights before the next `co_await`, since another node may ask for them. Of competing calls,
+    /// the earliest is served first. The result is `rejected` with crdt::errc::insufficient_rights once all members
+    /// have confirmed that they hold too few. After `timeout`, it is `rejected` with errc::unavailable, which names the
+    /// nodes that could not be reached, or else with net::errc::timed_out. Throws crdt::errc::negative_amount.
+    [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, net::nanoseconds timeout) const {
+        static_assert(gives_rights<T>, "acquire() expects a crdt::bounded_counter");
+        return detail::acquire_rights(owner_, *type_, key_, amount, timeout);
+    }
+
+    /// Removes the object's content, as far as this node has received it. Concurrent changes on other nodes survive.
+    /// The object's memory is freed once all members know of the removal. Returns false if there was nothing to remove.
+    /// Throws like update().
+    bool remove() {
+        static_assert(crdt::removable<T>,
+                      "remove() expects a removable type (crdt/gc.hpp): a counter instead of a "
+                      "pn_counter, or a set instead of a grow_set, for example");
+        const stored_object* const found = store().find_object(*type_, key_);
+        if (found == nullptr || found->is_removed()) {
+            return false;
+        }
+        const bool is_visible = !has_expired();
+        // An object that a provisional time hides could otherwise reappear.
+        if (is_visible || store_->is_time_provisional()) {
+            store_->remove(found->index());
+        }
+        return is_visible;
+    }
+
+    /// Makes the object expire at this cluster time (node::cluster_time), in microseconds since 1970. From then on, all
+    /// nodes read it as bottom; its memory is freed later. T must be a crdt::expiring; see crdt/expiring.hpp for
+    /// details. Returns false, without any change, if the object is empty or has expired. Throws like update().
+    bool expire_at(std::uint64_t cluster_time) {
+        static_assert(expirable<T>, "a deadline needs a counter, set, map, value or crdt::expiring<T>");
+        if (!state().exists(store_->wall_time())) {
+            return false;
+        }
+        store().template change<T>(
+            key_, [&](T& all, const auto& here) { return all.expire_at(here, cluster_time); });
+        return true;
+    }
+
+    /// Like expire_at(), but relative to the current time.
+    bool expire_after(std::chrono::microseconds time) {
+        return expire_at(store_->wall_time() +
+                         static_cast<std::uint64_t>(std::max<std::int64_t>(time.count(), 0)));
+    }
+
+    /// Removes the deadline. The result and the errors are those of expire_at().
+    bool persist() { return expire_at(T::never); }
+
+    /// Returns the cluster time at which the object expires; nothing if it has no deadline, is empty or has expired.
+    [[nodiscard]] std::optional<std::uint64_t> deadline() const {
+        const T& all = state();
+        return all.exists(store_->wall_time()) && all.deadline() != T::never ? std::optional(all.deadline())
+                                                                             : std::nullopt;
+    }
+
+    /// Calls callback(value) or callback(value, change_event) after later changes, local or remote, and at the deadline.
+    /// Changes in quick succession share one call. With the second form, the subscription keeps a copy of the object,
+    /// and leaves out changes that readers cannot see.
+    template <class Callback>
+    [[nodiscard]] subscription on_change(Callback callback) const {
+        if constexpr (std::is_invocable_v<Callback&, decltype(read())>) {
+            return detail::subscribe(
+                *changes_, *type_, key_,
+                [callback = std::move(callback), store = store_](const replication::change& seen) mutable {
+                    callback(visible(typed_object<T>::from(seen.object).state(), *store));
+                });
+        } else {
+            return detail::watch_object<T>(*changes_, *type_, key_, state(), store_->wall_time(),
+                                           std::move(callback));
+        }
+    }
+
+private:
+    [[nodiscard]] static net::task<result<acknowledgements>> reject(std::error_code error,
+                                                                    std::string reason) {
+        co_return result<>::rejected(error, std::move(reason));
+    }
+
+    /// True if the object has local changes that are not in a batch yet.
+    [[nodiscard]] bool has_delta() const {
+        const stored_object* const found = store().find_object(*type_, key_);
+        return found != nullptr && !found->is_packed() && typed_object<T>::from(*found).has_delta();
+    }
+
+    /// Returns the store, prepared for a quick lookup of this object.
+    [[nodiscard]] object_store& store() const {
+        store_->table().locate(*type_, key_, index_);
+        return *store_;
+    }
+
+    [[nodiscard]] const T& state() const { return store().template read<T>(key_); }
+
+    [[nodiscard]] static const auto& visible(const T& state, const object_store& in) {
+        if constexpr (expirable<T>) {
+            return state.at(in.wall_time());
+        } else {
+            return state;
+        }
+    }
+
+    [[nodiscard]] bool has_expired() const {
+        if constexpr (expirable<T>) {
+            return !state().exists(store_->wall_time());
+        }
+        return false;
+    }
+
+    /// Throws errc::provisional_time if a write would start an object anew that only seems to have expired.
+    void check_time() const {
+        if (expirable<T> && store_->is_time_provisional()) [[unlikely]] {
+            if (const stored_object* const found = store().find_object(*type_, key_)) {
+                store_->deadlines().check_start_anew(*found, found->deadline());
+            }
+        }
+    }
+
+    /// Calls update(value, delta) for the value of a crdt::expiring.
+    template <class Update>
+    void update_expiring(Update&& update) {
+        check_time();
+        store().template change_object<T>(key_, [&](T& all, T& pending) {
+            all.update(store_->self(), store_->wall_time(), pending, std::forward<Update>(update));
+        });
+    }
+
+    object_store* store_;
+    change_feed* changes_;
+    node* owner_;
+    const object_type* type_;
+    std::string key_;
+    /// The object's index in the store at the last lookup; a hint for the next one.
+    mutable std::size_t index_ = no_index;
+};
+
+} // namespace phoenix::replication

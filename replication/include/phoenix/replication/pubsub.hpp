@@ -1,0 +1,78 @@
+// Publish and subscribe: messages for the present subscribers of a channel, on all nodes.
+//
+//   const subscription reading = node.subscribe("news", [](const channel_message& got) { show(got.payload); });
+//   co_await node.channels().until_subscribed();
+//   other.publish("news", "tea is ready");
+//
+// A message arrives at most once, and in the order of its publishing node. Nothing is stored or repeated: see
+// docs/guides/pubsub.md. Use this class only on the loop's thread.
+#pragma once
+
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/subscription.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication {
+
+struct pubsub_options {
+    /// Further messages for a node are dropped while this many bytes wait to be sent to it. At least 64 KiB.
+    std::size_t backlog_bytes_max = 32UL * 1024 * 1024;
+    /// The longest time for which an arrived message waits for the writes and messages that preceded it: at most 10 s.
+    /// pubsub::until_subscribed() waits twice as long.
+    net::nanoseconds wait_max = std::chrono::milliseconds(500);
+
+    /// Throws errc::invalid_options with the name of the invalid field.
+    void validate() const;
+};
+
+/// The views are valid until the callback returns. Both may hold any bytes.
+struct channel_message {
+    std::string_view channel;
+    std::string_view payload;
+};
+
+/// A subscription is for one channel, or for all channels whose names match a pattern (matches_glob).
+enum class topic_kind : std::uint8_t { channel, pattern };
+
+/// Matches a pattern as Redis does: `*`, `?`, `[a-z]`, `[^a]`, and a backslash to escape a character. The running time
+/// is at most proportional to `pattern.size() * text.size()`.
+[[nodiscard]] bool matches_glob(std::string_view pattern, std::string_view text) noexcept;
+
+class pubsub {
+public:
+    using callback = std::function<void(const channel_message&)>;
+
+    static constexpr std::size_t name_bytes_max = 4000;
+    static constexpr std::size_t payload_bytes_max = 16UL * 1024 * 1024;
+
+    virtual ~pubsub() = default;
+
+    /// Queues a message, and returns the number of subscriptions for which it was queued, on all nodes. Throws
+    /// errc::limit_exceeded if the name or the payload is too large.
+    virtual std::size_t publish(std::string_view channel, std::string_view payload) = 0;
+
+    /// Calls `handler` at the end of a turn for each message, until the subscription ends. The handler may use the
+    /// node, and its exceptions are logged. The subscription may outlive the node. Throws errc::limit_exceeded for a
+    /// long name, or beyond presence_options::own_bytes_max; errc::stopping and errc::fenced.
+    virtual subscription subscribe(topic_kind kind, std::string_view name, callback handler) = 0;
+
+    /// Waits until the linked nodes know the present subscriptions, and this node has the writes that they had made
+    /// until then. A node that does not confirm this in time is not awaited again before it does.
+    [[nodiscard]] virtual net::task<> until_subscribed() = 0;
+
+    /// Returns the number of subscriptions with exactly this name, on all reachable nodes.
+    [[nodiscard]] virtual std::size_t subscribers(topic_kind kind, std::string_view name) const = 0;
+    /// Returns the number of subscriptions that a message on this channel would reach, including patterns.
+    [[nodiscard]] virtual std::size_t receivers(std::string_view channel) const = 0;
+    /// Returns the names that have subscribers on a reachable node, ascending.
+    [[nodiscard]] virtual std::vector<std::string> topics(topic_kind kind) const = 0;
+};
+
+} // namespace phoenix::replication

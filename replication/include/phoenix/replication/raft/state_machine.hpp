@@ -1,0 +1,134 @@
+// The state that a Raft group agrees on: implement this interface.
+//
+//   class ledger final : public raft::state_machine {
+//       std::vector<std::byte> apply(const raft::command& next) override { ... }     // the same on every node
+//       void snapshot(crdt::byte_writer& out) const override { ... }
+//       void restore(crdt::byte_reader& in) override { ... }
+//   };
+//
+// apply() must depend on nothing but the commands so far. It must not read clocks or random numbers, or anything else
+// that differs between nodes. command::time may be used instead of a clock. All functions are called on the loop's
+// thread.
+//
+// snapshot() writes all of its output in one call. If the state is larger than a megabyte or so, keep the bulk of it in
+// a snapshot_map, and override stream_parts() and restore_part(). The state is then saved, sent and restored in small
+// parts, and is never held twice in memory.
+#pragma once
+
+#include <phoenix/crdt/byte_stream.hpp>
+#include <phoenix/replication/raft/ids.hpp>
+#include <phoenix/replication/raft/snapshot_parts.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <span>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+struct command {
+    /// The command's position in the log. It increases with each command, so it can serve as a fencing number.
+    log_index index;
+    /// The group's time, which advances only while the group has a leader. It never decreases (raft::entry::time).
+    std::chrono::microseconds time;
+    /// Valid until apply() returns.
+    std::span<const std::byte> data;
+};
+
+/// The versions of its snapshots that a state machine reads and writes: one, or two successive ones, from 1 on.
+struct version_range {
+    std::uint32_t oldest = 1;
+    std::uint32_t latest = 1;
+};
+
+/// The leader's view of the state after all commands in its log, including those that are not applied yet. The state
+/// machine applies these commands while the draft exists, so a draft keeps its own copy of everything that it changes.
+class draft {
+public:
+    virtual ~draft() = default;
+
+    /// Runs a command on the draft, and need not be deterministic. Called for each command that apply() will get, with
+    /// the same time and in the same order. Returns the commands that replace it in the log; none to leave it as it is.
+    ///
+    /// Several commands take the indexes from `next.index` on. All but the last are a preamble, such as the parts of
+    /// a large command: their results are dropped, no watch returns them, and the leader may fail after any of them.
+    /// If this throws, or a command is invalid or too large, the draft ends and `next` enters the log as it is.
+    [[nodiscard]] virtual std::vector<std::vector<std::byte>> prepare(const command& next) = 0;
+
+    /// Returns false if the draft may differ from the state that apply() will produce. The draft then ends.
+    [[nodiscard]] virtual bool is_exact() const noexcept { return true; }
+};
+
+class state_machine {
+public:
+    state_machine() = default;
+    state_machine(const state_machine&) = delete;
+    state_machine& operator=(const state_machine&) = delete;
+    virtual ~state_machine() = default;
+
+    /// Applies a committed command, and returns its result for the caller of propose(). If this throws, the node
+    /// applies no further commands of the group, so report an invalid command in the result instead. Changes made
+    /// before the exception remain in the state that backups and group::recover() use.
+    [[nodiscard]] virtual std::vector<std::byte> apply(const command& next) = 0;
+
+    /// Throws a std::exception if `data` is not a well-formed command. The proposal is then rejected, and never enters
+    /// the log. The proposer, the leader and the followers call this, so the verdict must not depend on the state. A
+    /// command that a majority has accepted reaches apply() even if this node would have refused it.
+    virtual void validate(std::span<const std::byte> /*data*/) const {}
+
+    /// Writes the state, except for the data of stream_parts(). Equal states must write equal bytes.
+    virtual void snapshot(crdt::byte_writer& out) const = 0;
+
+    /// Replaces the whole state with one written by snapshot(). Calls of restore_part() follow.
+    virtual void restore(crdt::byte_reader& in) = 0;
+
+    // --- For states with leases or other deadlines.
+
+    /// Advances the state to the group's time. Called before each command, and when next_deadline() has passed.
+    virtual void pass_time(std::chrono::microseconds /*now*/) {}
+
+    /// Returns the earliest time at which something in the state expires. While there is a deadline, the leader commits
+    /// an entry with the current time at least once per second, so that a new leader resumes at nearly the same time.
+    [[nodiscard]] virtual std::optional<std::chrono::microseconds> next_deadline() const {
+        return std::nullopt;
+    }
+
+    // --- For commands that only the leader evaluates, such as scripts (docs/guides/raft.md).
+
+    /// Returns true if a valid command must pass through a draft before it enters the log.
+    [[nodiscard]] virtual bool needs_draft(std::span<const std::byte> /*data*/) const noexcept {
+        return false;
+    }
+
+    /// Returns a draft that equals the present state. It lives for about a second, and is not used after restore().
+    [[nodiscard]] virtual std::unique_ptr<draft> begin_draft() const;
+
+    // --- For large states.
+
+    /// Returns the rest of the state as it is now, or null if there is none. Called right after snapshot(). Commands
+    /// are applied while the parts are written, and several of the returned objects may exist at once. They are all
+    /// destroyed before restore() is called.
+    [[nodiscard]] virtual std::unique_ptr<snapshot_parts> stream_parts() { return nullptr; }
+
+    /// Adds a part that stream_parts() has written. The parts arrive in order, and no command is applied meanwhile.
+    virtual void restore_part(crdt::byte_reader& /*in*/) {}
+
+    // --- For later releases (docs/guides/upgrading.md).
+
+    /// The result must not change.
+    [[nodiscard]] virtual version_range snapshot_versions() const { return {}; }
+
+    /// Returns the version that snapshot() and stream_parts() must write, and that restore() and restore_part() are
+    /// reading. node::finalize_upgrade() raises it at the same entry on all members, so apply() may depend on it, too.
+    [[nodiscard]] std::uint32_t snapshot_version() const noexcept { return snapshot_version_; }
+
+private:
+    friend class applied_state;
+
+    std::uint32_t snapshot_version_ = 1;
+};
+
+} // namespace phoenix::replication::raft

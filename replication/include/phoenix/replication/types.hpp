@@ -1,0 +1,308 @@
+// The default types of objects and of agents' fields.
+//
+//   node.open<counter>("hits").update([](auto hits) { hits.increment(); });
+//   node.open<set<std::string>>("guests").update([](auto guests) { guests.add("ann"); });
+//   node.open<value<std::string>>("motto").update([](auto motto) { motto.set("tea first"); });
+//   auto prices = node.open<map<std::string, int>>("prices");
+//   prices.update([](auto map) { map.put("tea", 3); });
+//   for (const auto& [name, price] : *prices) { ... }
+//   prices.expire_after(std::chrono::hours(1));
+//
+// Objects of these types can be removed and can expire (object.hpp). An object that becomes empty counts as removed,
+// and its next write starts it without a deadline. Removed data and restarts of nodes leave nothing behind once all
+// members know of them. A removal affects only the writes that its node has seen, so concurrent writes survive it.
+//
+// Elements, keys and values must be serializable (crdt/bytes.hpp, crdt/memberwise.hpp) and equal to themselves, which
+// excludes NaN. Elements and keys also need an order. Pointers and iterators are valid until the state changes or
+// the caller is suspended.
+#pragma once
+
+#include <phoenix/crdt/expiring.hpp>
+#include <phoenix/crdt/folding_counter.hpp>
+#include <phoenix/crdt/kept.hpp>
+#include <phoenix/crdt/memberwise.hpp>
+#include <phoenix/crdt/or_map.hpp>
+#include <phoenix/crdt/or_set.hpp>
+#include <phoenix/crdt/register.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
+#include <phoenix/replication/type_registry.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace detail {
+
+/// Precedes the compiler's error about an unsatisfied constraint by one with advice.
+template <class Element>
+struct check_element {
+    static_assert(crdt::byte_value<Element>,
+                  "the elements of a CRDT must be serializable: add `static constexpr bool is_memberwise = "
+                  "true;` to a struct (crdt/memberwise.hpp)");
+    using type = Element;
+};
+
+template <class Element>
+using checked = typename check_element<Element>::type;
+
+template <class Value>
+using register_store = crdt::causal_register_store<checked<Value>>;
+
+} // namespace detail
+
+/// A signed 64-bit count, which is read with value(). Its editor has increment(amount), decrement(amount) and reset().
+/// Concurrent changes add up.
+class counter : public crdt::folding_counter {
+public:
+    static constexpr bool is_expiring = true;
+    /// Many programs register a crdt::pn_counter as version 1 of "counter".
+    static constexpr std::uint32_t type_version = 2;
+
+    counter() = default;
+
+    counter(folding_counter state) noexcept : folding_counter(std::move(state)) {}
+
+    // --- The concepts of crdt/ require these functions to return the type itself.
+
+    counter apply(const crdt::replica_id& here, const operation& what) {
+        return folding_counter::apply(here, what);
+    }
+
+    counter remove_all(const crdt::replica_id& here) { return folding_counter::remove_all(here); }
+
+    counter prepare_fold(const crdt::replica_id& here) { return folding_counter::prepare_fold(here); }
+
+    counter complete_fold(const crdt::replica_id& here) { return folding_counter::complete_fold(here); }
+
+    counter retire(const crdt::replica_id& here, const counter& stable) {
+        return folding_counter::retire(here, stable);
+    }
+
+    [[nodiscard]] counter delta_and_merge(const counter& theirs) {
+        return folding_counter::delta_and_merge(theirs);
+    }
+
+    [[nodiscard]] static counter read(crdt::byte_reader& in) { return folding_counter::read(in); }
+};
+
+/// A set like crdt::or_set, with contains(), size(), empty() and iteration in unspecified order. Its editor has
+/// add(element), remove(element) and clear().
+template <class Element>
+class set
+    : public crdt::detail::causal_set<set<Element>, crdt::or_set_store<detail::checked<Element>>, Element> {
+public:
+    static constexpr bool is_expiring = true;
+};
+
+/// A single value, or none. A write replaces all values that its node has seen, whatever the clocks say. Of concurrent
+/// writes, the one with the latest node::stamp() wins on all nodes; at equal times, the one with the highest node id.
+template <class Value>
+class value : public crdt::causal<value<Value>, detail::register_store<Value>> {
+    using content = detail::register_store<Value>;
+
+public:
+    static constexpr bool keeps_values = true;
+    static constexpr bool is_expiring = true;
+
+    using operations = typename content::operations;
+
+    class timed_editor {
+    public:
+        timed_editor(typename content::editor editor, crdt::timestamp time) noexcept
+            : editor_(editor), time_(time) {}
+
+        void set(Value next) { editor_.set(std::move(next), time_); }
+
+        /// Writes the result of edit(Value&) on the value, or on Value() if there is none. Unlike set(), this keeps the
+        /// members that only a later release knows: see crdt::kept::update().
+        template <std::invocable<Value&> Edit>
+        void update(Edit&& edit) {
+            editor_.update(std::forward<Edit>(edit), time_);
+        }
+
+        void clear() { editor_.clear(); }
+
+    private:
+        friend restore_traits<value>;
+
+        typename content::editor editor_;
+        crdt::timestamp time_;
+    };
+
+    /// Returns null if there is no value.
+    [[nodiscard]] const Value* get() const {
+        return typename content::view(this->store(), this->context()).value();
+    }
+
+    [[nodiscard]] Value get_or(const Value& fallback) const { return empty() ? fallback : *get(); }
+
+    [[nodiscard]] bool empty() const noexcept { return this->is_removed(); }
+};
+
+/// A map in which each key behaves like a `value`.
+template <class Key, class Value>
+class map : public crdt::causal<map<Key, Value>,
+                                crdt::or_map_store<detail::checked<Key>, detail::register_store<Value>>> {
+    using content = crdt::or_map_store<Key, detail::register_store<Value>>;
+    using key_view = crdt::detail::sought<Key>;
+
+    struct projection {
+        [[nodiscard]] static bool wanted(const typename content::item& /*item*/) noexcept { return true; }
+
+        [[nodiscard]] static std::pair<const Key&, const Value&> show(const typename content::item& item) {
+            return {item.key, *item.value.value()};
+        }
+    };
+
+public:
+    static constexpr bool keeps_values = true;
+    static constexpr bool is_expiring = true;
+
+    using operations = typename content::operations;
+    using iterator = crdt::detail::projected_iterator<typename content::view::iterator, projection>;
+
+    class timed_editor {
+    public:
+        timed_editor(typename content::editor editor, crdt::timestamp time) noexcept
+            : editor_(editor), time_(time) {}
+
+        void put(key_view key, Value next) {
+            editor_.update(key, [&](auto entry) { entry.set(std::move(next), time_); });
+        }
+
+        /// Edits the key's value in place, like the update() of a `value`. `edit` must not change the map.
+        template <std::invocable<Value&> Edit>
+        void update(key_view key, Edit&& edit) {
+            editor_.update(key, [&](auto entry) { entry.update(std::forward<Edit>(edit), time_); });
+        }
+
+        /// Does nothing if the key is absent.
+        void remove(key_view key) { editor_.remove(key); }
+
+        void clear() { editor_.clear(); }
+
+    private:
+        friend restore_traits<map>;
+
+        typename content::editor editor_;
+        crdt::timestamp time_;
+    };
+
+    /// Returns null if the key is absent.
+    [[nodiscard]] const Value* find(key_view key) const {
+        const auto found = view().find(key);
+        return found ? found->value() : nullptr;
+    }
+
+    [[nodiscard]] bool contains(key_view key) const { return view().contains(key); }
+
+    [[nodiscard]] std::size_t size() const noexcept { return view().size(); }
+
+    [[nodiscard]] bool empty() const noexcept { return view().empty(); }
+
+    /// Iterates over pairs of key and value, in unspecified order.
+    [[nodiscard]] iterator begin() const { return {view().begin(), view().end()}; }
+
+    [[nodiscard]] iterator end() const { return {view().end(), view().end()}; }
+
+    /// Calls visit(pair) for about `count` keys, with the cursors and guarantees of crdt::or_set::scan().
+    template <class Visitor>
+    [[nodiscard]] std::uint64_t scan(std::uint64_t cursor, std::size_t count, Visitor&& visit) const {
+        return view().scan(cursor, count, [&](const auto& item) { visit(projection::show(item)); });
+    }
+
+private:
+    friend restore_traits<map>;
+
+    [[nodiscard]] typename content::view view() const noexcept { return {this->store(), this->context()}; }
+};
+
+template <>
+struct restore_traits<counter> {
+    static constexpr bool is_idempotent = false;
+
+    static void write(auto editor, const counter& saved) {
+        if (const std::int64_t total = saved.value(); total >= 0) {
+            editor.increment(total);
+        } else {
+            // Two steps, since the lowest total cannot be negated.
+            editor.decrement(-(total + 1));
+            editor.decrement(1);
+        }
+    }
+};
+
+template <class Element>
+struct restore_traits<set<Element>> {
+    static constexpr bool is_idempotent = true;
+
+    static void write(auto editor, const set<Element>& saved) {
+        for (const auto& each : saved) {
+            editor.add(each);
+        }
+    }
+};
+
+template <class Value>
+struct restore_traits<value<Value>> {
+    static constexpr bool is_idempotent = true;
+
+    static void write(auto editor, const value<Value>& saved) {
+        using store = detail::register_store<Value>;
+        if (const typename store::view content(saved.store(), saved.context()); !content.empty()) {
+            editor.editor_.apply(typename store::operations::set{content.slot(), editor.time_});
+        }
+    }
+};
+
+template <class Key, class Value>
+struct restore_traits<map<Key, Value>> {
+    static constexpr bool is_idempotent = true;
+
+    static void write(auto editor, const map<Key, Value>& saved) {
+        using assignment = typename detail::register_store<Value>::operations::set;
+        for (const auto& each : saved.view()) {
+            editor.editor_.update(
+                each.key, [&](auto entry) { entry.apply(assignment{each.value.slot(), editor.time_}); });
+        }
+    }
+};
+
+// Registering a type instantiates most of its code. For the common types, types.cpp does this once.
+extern template void type_registry::add<counter>(durability);
+extern template void type_registry::add<set<std::string>>(durability);
+extern template void type_registry::add<value<std::string>>(durability);
+extern template void type_registry::add<map<std::string, std::string>>(durability);
+extern template void typed_object<crdt::expiring<counter>>::add_effect(std::unique_ptr<pending_state>,
+                                                                       object_delta&);
+extern template void
+typed_object<crdt::expiring<set<std::string>>>::add_effect(std::unique_ptr<pending_state>, object_delta&);
+extern template void object_store::replace_deadline<crdt::expiring<counter>>(object_store&, std::string_view,
+                                                                             std::uint64_t);
+extern template void object_store::replace_deadline<crdt::expiring<set<std::string>>>(object_store&,
+                                                                                      std::string_view,
+                                                                                      std::uint64_t);
+
+} // namespace phoenix::replication
+
+namespace phoenix::crdt {
+
+extern template void expiring<replication::counter>::join(const expiring&);
+extern template void expiring<replication::counter>::start_anew(const replica_id&, expiring&);
+extern template expiring<replication::counter> expiring<replication::counter>::expire_at(const replica_id&,
+                                                                                         std::uint64_t);
+extern template void expiring<replication::set<std::string>>::join(const expiring&);
+extern template void expiring<replication::set<std::string>>::start_anew(const replica_id&, expiring&);
+extern template expiring<replication::set<std::string>>
+expiring<replication::set<std::string>>::expire_at(const replica_id&, std::uint64_t);
+extern template void
+causal<replication::set<std::string>, or_set_store<std::string>>::add_detached(const detail::dot_changes&,
+                                                                               causal_context&) const;
+extern template struct reclaimer::deleter<detail::entry_table<std::string, detail::dot_set>::tables>;
+extern template struct reclaimer::deleter<detail::dot_index>;
+extern template void detail::causal_edit::finish_broken(const or_set_store<std::string>&);
+
+} // namespace phoenix::crdt

@@ -1,0 +1,91 @@
+// The state that the parts of a cache_service share.
+#pragma once
+
+#include <phoenix/codec/detail/cache_messages.hpp>
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/protocol.hpp>
+
+#include "agents/cache/cache_observer.hpp"
+#include "agents/cache/cache_store.hpp"
+#include "keyspace/rendezvous.hpp"
+#include "transport/rpc_service.hpp"
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::agents::detail {
+
+struct cache_link {
+    crdt::replica_id peer;
+    /// See link_peer::round_trip.
+    std::function<net::nanoseconds()> round_trip = {};
+    /// True once the peer has sent its hello.
+    bool has_cache = false;
+    /// The time of the unanswered ask for a promise.
+    std::optional<net::monotonic_time> asked = {};
+    net::monotonic_time next_ask = {};
+};
+
+struct cache_context {
+    cache_context(net::loop& owner, const cache_options& settings)
+        : loop(owner), options(settings), store(settings, owner.random()) {}
+
+    /// Reads the clock. The loop's cached time would not show a stall within the current turn, which may outlast a
+    /// lease.
+    [[nodiscard]] net::monotonic_time now() const noexcept { return loop.backend().now(); }
+
+    /// Returns the end of a period that another node has granted, in answer to a request sent at `sent`.
+    [[nodiscard]] net::monotonic_time end_of(net::monotonic_time sent,
+                                             net::nanoseconds granted) const noexcept {
+        return net::later(sent, granted - std::chrono::ceil<net::nanoseconds>(granted * options.clock_drift));
+    }
+
+    /// Returns 0 if there are no members.
+    [[nodiscard]] node_id owner_of(std::string_view key) const noexcept {
+        const std::uint64_t hash = crdt::hash_bytes(key_bytes_of(key));
+        std::pair<std::uint64_t, std::uint64_t> best;
+        for (const node_id node : members) {
+            best = std::max(best, {placement::score_of(hash, 0, node), node});
+        }
+        return node_id(best.second);
+    }
+
+    [[nodiscard]] bool is_watched(std::string_view key) const {
+        return observer != nullptr && observer->watches(key);
+    }
+
+    [[nodiscard]] wire_method method() const noexcept { return {"phoenix.cache", options.requests_max}; }
+
+    /// Sends a message in order with the replies, so that a revocation follows the reply that has granted its lease.
+    template <class Message>
+    void send(link_id link, const Message& message) {
+        calls->send(link, codec::encode(message));
+    }
+
+    net::loop& loop;
+    const cache_options options;
+    /// The longest lease that this node grants or uses now. Only the authority changes it.
+    net::nanoseconds lease = options.lease;
+    cache_store store;
+    std::map<link_id, cache_link> links;
+    /// Null until the service is added to a node.
+    std::shared_ptr<rpc_service> calls;
+
+    crdt::replica_id self{};
+    /// Ascending.
+    std::vector<node_id> members;
+    bool is_stopping = false;
+    cache_observer* observer = nullptr;
+};
+
+} // namespace phoenix::replication::agents::detail

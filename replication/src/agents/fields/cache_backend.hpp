@@ -1,0 +1,33 @@
+// The tier `cache`, which keeps the value in the cache_service.
+#pragma once
+
+#include "agents/fields/tier_backend.hpp"
+
+namespace phoenix::replication::agents::detail {
+
+class cache_backend final : public tier_backend {
+public:
+    using tier_backend::tier_backend;
+
+    pending_update update(field_operation& change, consistency_level wanted,
+                          net::monotonic_time deadline) override;
+    net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
+                                         consistency_level wanted, net::monotonic_time deadline,
+                                         shared_trace trace) override;
+    std::optional<field_source> held() override;
+
+    bool has_value() override { return false; }
+
+    std::optional<field_source> try_read() override;
+    net::task<field_source> read(consistency_level wanted, net::monotonic_time deadline) override;
+    std::vector<node_id> replicas() const override;
+
+private:
+    [[nodiscard]] net::task<result<>> compare_and_swap(field_operation* change, net::nanoseconds ttl,
+                                                       net::monotonic_time deadline);
+
+    /// The bytes to which the result of read() refers.
+    encoded_state fetched_;
+};
+
+} // namespace phoenix::replication::agents::detail

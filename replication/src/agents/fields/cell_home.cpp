@@ -1,0 +1,267 @@
+#include "agents/fields/cell_home.hpp"
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/when_all.hpp>
+
+#include "agents/fields/watch_list.hpp"
+#include "shard/shard.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace phoenix::replication::agents::detail {
+
+using placement::operation_kind;
+
+namespace {
+
+constexpr std::chrono::milliseconds token_poll(1);
+constexpr std::size_t concurrent_scans = 8;
+
+/// Takes shards from `rest` until none is left.
+[[nodiscard]] net::task<> search_homes(field_context* context, const cell_search* search,
+                                       std::vector<cell_home>* rest) {
+    while (!rest->empty()) {
+        const cell_home home = rest->back();
+        rest->pop_back();
+        cell_scan cells = search->filter;
+        do {
+            cells.before = search->filter.before;
+            const net::monotonic_time deadline = net::later(context->loop.now(), search->timeout);
+            result<cell_page> page = co_await home.scan(cells, search->wanted, deadline);
+            if (!page && home.space() != nullptr) {
+                page.reason = fmt::format("shard {} of keyspace '{}': {}", home.shard(),
+                                          home.space()->options().name, page.reason);
+            }
+            page.throw_if_failed();
+            if (page.value.next != 0 && page.value.copy == cells.copy && page.value.next <= cells.next) {
+                throw_error(errc::protocol_violation, "expected a page that advances the search");
+            }
+            for (std::string& key : page.value.keys) {
+                co_await search->visit(std::move(key));
+            }
+            cells.copy = page.value.copy;
+            cells.next = page.value.next;
+            co_await net::next_turn();
+        } while (cells.next != 0);
+    }
+}
+
+} // namespace
+
+cell_home cell_home::of(field_context& context, const field_definition& field, std::string_view key) {
+    placement::keyspace* const space = context.spaces[field.index];
+    return {context, space, space != nullptr ? space->shard_of(key) : 0};
+}
+
+std::vector<cell_home> cell_home::all_of(field_context& context,
+                                         std::span<const field_definition* const> fields) {
+    std::vector<cell_home> homes;
+    for (const field_definition* const field : fields) {
+        placement::keyspace* const space = context.spaces[field->index];
+        if (field->has_cells() && std::ranges::find(homes, space, &cell_home::space) == homes.end()) {
+            for (std::uint32_t shard = 0; shard < (space != nullptr ? space->options().shards : 1); ++shard) {
+                homes.emplace_back(context, space, shard);
+            }
+        }
+    }
+    return homes;
+}
+
+object_store* cell_home::placed_store() const {
+    replication::detail::shard* const copy = space_->serving_copy(shard_);
+    return copy != nullptr ? &copy->objects() : nullptr;
+}
+
+change_feed* cell_home::changes() const {
+    if (space_ == nullptr) {
+        return &context_->watches.changes();
+    }
+    replication::detail::shard* const copy = space_->serving_copy(shard_);
+    return copy != nullptr ? &copy->subscribers().changes() : nullptr;
+}
+
+void cell_home::trace(const trace_context& context, const std::function<void()>& change) const {
+    (space_ != nullptr ? space_->serving_copy(shard_)->tracing() : context_->host.tracing())
+        .record(context, change);
+}
+
+bool cell_home::is_in_transit() const {
+    return store() == nullptr && space_->status(shard_).role != placement::shard_role::none;
+}
+
+std::vector<node_id> cell_home::replicas() const {
+    return space_ != nullptr ? space_->status(shard_).replicas : context_->schema.members();
+}
+
+// --- This node's copy.
+
+causal_token cell_home::token() const {
+    if (space_ == nullptr) {
+        return context_->host.token();
+    }
+    causal_token issued;
+    if (replication::detail::shard* const copy = space_->serving_copy(shard_)) {
+        issued.set_part(space_->token_part(shard_), copy->token());
+    }
+    return issued;
+}
+
+write_receipt cell_home::receipt() const {
+    try {
+        return {context_->store.self().node, space_ != nullptr ? token() : causal_token()};
+    } catch (const std::system_error&) {
+        return {};
+    }
+}
+
+bool cell_home::covers(const causal_token& written) const {
+    replication::detail::shard* const copy = space_ != nullptr ? space_->serving_copy(shard_) : nullptr;
+    if (copy == nullptr) {
+        return false;
+    }
+    const causal_token part = written.part(space_->token_part(shard_));
+    return copy->tokens().has_reached(part) || copy->tokens().is_outdated(part);
+}
+
+net::task<result<>> cell_home::reach(causal_token awaited, net::monotonic_time deadline) const {
+    if (space_ == nullptr) {
+        co_return co_await context_->host.reach(awaited, context_->time_left(deadline));
+    }
+    const causal_token part = awaited.part(space_->token_part(shard_));
+    // A copy can be freed at any time, so no task may wait inside it.
+    for (;;) {
+        replication::detail::shard* const copy = space_->serving_copy(shard_);
+        if (copy == nullptr || copy->tokens().has_reached(part)) {
+            co_return result<>();
+        }
+        if (copy->tokens().is_outdated(part)) {
+            co_return result<>::rejected(errc::invalid_token,
+                                         "expected a recent token, found one of retired incarnations");
+        }
+        if (context_->loop.now() >= deadline) {
+            co_return result<>::rejected(net::errc::timed_out, "this node lacks writes of other replicas");
+        }
+        co_await net::sleep_for(token_poll);
+    }
+}
+
+net::task<result<>> cell_home::read_barrier(consistency_level wanted, net::monotonic_time deadline) const {
+    if (space_ == nullptr) {
+        co_return co_await context_->host.read_barrier(wanted, context_->time_left(deadline));
+    }
+    // Usually this node answers. If another replica does, this node must catch up with it.
+    causal_token seen;
+    const placement::request_options extras{.token = &seen};
+    const encoded_state argument = crdt::encode(cell_barrier());
+    const std::string no_key;
+    const auto met = co_await call(context_->server.operations().barrier, operation_kind::query, no_key,
+                                   argument, wanted, deadline, extras);
+    if (!met) {
+        co_return met;
+    }
+    co_return co_await reach(seen, deadline);
+}
+
+// --- Any copy.
+
+net::task<result<>> cell_home::acknowledge(const object_type& type, write_receipt written, bool has_own_delta,
+                                           consistency_level wanted, net::monotonic_time deadline) const {
+    if (space_ == nullptr) {
+        co_return co_await context_->host.acknowledge_writes(type, has_own_delta, wanted,
+                                                             context_->time_left(deadline));
+    }
+    if (!written.token) {
+        co_return result<>::unconfirmed(errc::level_not_met, "the replica has a change that it cannot send");
+    }
+    // With the token, another replica can take over if the shard moves meanwhile.
+    const placement::request_options extras{.token = &*written.token, .preferred = written.replica};
+    const bool is_own_disk = wanted.which() == consistency_level::kind::local;
+    const consistency_level counted = is_own_disk ? consistency_level::local : wanted;
+    const encoded_state argument = crdt::encode(cell_barrier{has_own_delta, is_own_disk});
+    const std::string no_key;
+    const auto met = co_await call(context_->server.operations().barrier, operation_kind::shrink, no_key,
+                                   argument, counted, deadline, extras);
+    co_return met ? result<>() : result<>::unconfirmed(errc::level_not_met, met.reason);
+}
+
+net::task<result<cell_page>> cell_home::scan(const cell_scan& cells, consistency_level wanted,
+                                             net::monotonic_time deadline) const {
+    if (space_ != nullptr) {
+        const placement::request_options extras{.preferred = cells.copy.node};
+        const encoded_state argument = crdt::encode(cells);
+        const std::string no_key;
+        const auto reply = co_await call(context_->server.operations().scan, operation_kind::query, no_key,
+                                         argument, wanted, deadline, extras);
+        co_return decode_reply<cell_page>(reply);
+    }
+    result<> fresh;
+    if (cells.next == 0 && !wanted.is_local()) {
+        fresh = co_await read_barrier(wanted, deadline);
+    }
+    if (context_->host.is_loading()) {
+        fresh = result<>::rejected(errc::not_ready, "this node has begun to load again");
+    }
+    co_return result<cell_page>(fresh, context_->server.scan(context_->store, cells));
+}
+
+net::task<result<placement::operation_reply>> cell_home::call(std::uint64_t operation, operation_kind kind,
+                                                              std::string key, encoded_state argument,
+                                                              consistency_level wanted,
+                                                              net::monotonic_time deadline,
+                                                              placement::request_options extras) const {
+    const std::size_t factor = space_->options().factor;
+    if (!wanted.is_met_by(true, factor - 1, factor)) {
+        co_return result<>::rejected(
+            errc::level_not_met,
+            fmt::format("level not met: the field's replication factor is only {}", factor));
+    }
+    // A small cluster may once have been larger, so only the shard knows which copies a majority read must hear.
+    const bool is_majority_read =
+        kind == operation_kind::query && wanted.which() == consistency_level::kind::majority;
+    if (const std::size_t copies = context_->at_most_members(factor);
+        wanted.depends_on_members() && copies < factor && !is_majority_read) {
+        const consistency_level counted = consistency_level::nodes(
+            wanted.which() == consistency_level::kind::all ? copies : std::min(copies, factor / 2 + 1));
+        wanted = wanted.is_durable() ? counted.durable() : counted;
+    }
+    extras.shard = shard_;
+    co_return co_await space_->call_raw(operation, kind, std::move(key), std::move(argument), wanted,
+                                        context_->time_left(deadline), extras);
+}
+
+net::task<> cell_search::run(field_context& context) {
+    const std::vector<cell_home> homes = cell_home::all_of(context, fields);
+    std::vector<net::task<result<placement::shard_list>>> barriers;
+    for (const cell_home& home : homes) {
+        if (home.space() != nullptr && home.shard() == 0 &&
+            wanted.which() == consistency_level::kind::majority) {
+            barriers.push_back(home.space()->read_barrier(home.space()->shards_with({}), wanted, timeout));
+        }
+    }
+    const std::vector<result<placement::shard_list>> answers = co_await net::when_all(std::move(barriers));
+    result<> all;
+    for (const result<>& each : answers) {
+        if (!each) {
+            all = result<>::rejected(each.error, all ? each.reason : all.reason + "; " + each.reason);
+        }
+    }
+    all.throw_if_failed();
+    co_await run_in(context, homes);
+}
+
+net::task<> cell_search::run_in(field_context& context, std::vector<cell_home> rest) {
+    for (const field_definition* const field : fields) {
+        filter.fields.push_back(field->name);
+    }
+    std::vector<net::task<>> work;
+    while (work.size() < std::min(concurrent_scans, rest.size())) {
+        work.push_back(search_homes(&context, this, &rest));
+    }
+    co_await net::when_all(std::move(work));
+}
+
+} // namespace phoenix::replication::agents::detail

@@ -1,0 +1,125 @@
+// The shard in which a cell is kept: a shard of the keyspace for its field's factor, or the node's ordinary objects.
+//
+// This node may be a replica of the shard or not, and that can change whenever the caller is suspended. A home must
+// outlive its tasks.
+#pragma once
+
+#include <phoenix/replication/causal_token.hpp>
+
+#include "agents/fields/cell_server.hpp"
+#include "agents/fields/field_context.hpp"
+
+#include <functional>
+#include <optional>
+#include <span>
+#include <vector>
+
+namespace phoenix::replication::agents::detail {
+
+/// Names the writes that a copy of a shard had made at some moment.
+struct write_receipt {
+    node_id replica = 0;
+    /// Empty if the copy had a change that it cannot send. Ordinary objects have the token of a new client.
+    std::optional<causal_token> token = {};
+};
+
+class cell_home {
+public:
+    /// `space` is null for the ordinary objects.
+    cell_home(field_context& context, placement::keyspace* space, std::uint32_t shard) noexcept
+        : context_(&context), space_(space), shard_(shard) {}
+
+    [[nodiscard]] static cell_home of(field_context& context, const field_definition& field,
+                                      std::string_view key);
+    /// Returns each shard that may have cells of these fields.
+    [[nodiscard]] static std::vector<cell_home> all_of(field_context& context,
+                                                       std::span<const field_definition* const> fields);
+
+    [[nodiscard]] placement::keyspace* space() const noexcept { return space_; }
+
+    [[nodiscard]] std::uint32_t shard() const noexcept { return shard_; }
+
+    /// These two return null unless this node serves the shard. The results are valid until the caller is suspended.
+    [[nodiscard]] object_store* store() const {
+        return space_ != nullptr ? placed_store() : &context_->store;
+    }
+
+    [[nodiscard]] change_feed* changes() const;
+
+    /// Calls change(), and traces its changes of store(), which must not be null.
+    void trace(const trace_context& context, const std::function<void()>& change) const;
+
+    /// True if this node has a copy that it does not serve, because it is loading or handing it over.
+    [[nodiscard]] bool is_in_transit() const;
+
+    /// See keyspace::passes_writes_on().
+    [[nodiscard]] bool passes_writes_on() const {
+        return space_ != nullptr && space_->passes_writes_on(shard_);
+    }
+
+    [[nodiscard]] std::vector<node_id> replicas() const;
+
+    // --- This node's copy. The tasks also succeed if this node stops serving the shard.
+
+    /// Throws like node::token(). Returns the token of a new client if there is no such copy.
+    [[nodiscard]] causal_token token() const;
+    [[nodiscard]] write_receipt receipt() const;
+    /// True if a copy in a keyspace has all writes that a token names, or if their incarnations are retired.
+    [[nodiscard]] bool covers(const causal_token& written) const;
+    [[nodiscard]] net::task<result<>> reach(causal_token awaited, net::monotonic_time deadline) const;
+    [[nodiscard]] net::task<result<>> read_barrier(consistency_level wanted,
+                                                   net::monotonic_time deadline) const;
+
+    // --- Any copy.
+
+    /// Like field_host::acknowledge_writes(). The outcome is `ok` or `unconfirmed`.
+    [[nodiscard]] net::task<result<>> acknowledge(const object_type& type, write_receipt written,
+                                                  bool has_own_delta, consistency_level wanted,
+                                                  net::monotonic_time deadline) const;
+
+    [[nodiscard]] net::task<result<cell_page>> scan(const cell_scan& cells, consistency_level wanted,
+                                                    net::monotonic_time deadline) const;
+
+    /// Like keyspace::call_raw(), but `majority` and `all` count the replicas that exist. Precondition: space() is set.
+    [[nodiscard]] net::task<result<placement::operation_reply>>
+    call(std::uint64_t operation, placement::operation_kind kind, std::string key, encoded_state argument,
+         consistency_level wanted, net::monotonic_time deadline, placement::request_options extras) const;
+
+private:
+    [[nodiscard]] object_store* placed_store() const;
+
+    field_context* context_;
+    placement::keyspace* space_;
+    std::uint32_t shard_;
+};
+
+/// Returns the result of an operation. If that is malformed, the outcome is `unknown`.
+template <class Reply>
+[[nodiscard]] result<Reply> decode_reply(const result<placement::operation_reply>& reply) {
+    try {
+        const bool has_value = reply || reply.outcome == outcome::unconfirmed;
+        return {reply, has_value ? crdt::decode<Reply>(reply.value.value) : Reply()};
+    } catch (const crdt::decode_error& e) {
+        return result<>::unknown(errc::protocol_violation, e.what());
+    }
+}
+
+/// A search of all shards for the cells of some fields. It skips the fields that have no cells.
+struct cell_search {
+    std::vector<const field_definition*> fields;
+    /// run() sets the names of the fields. The visitor may lower `before`.
+    cell_scan filter;
+    consistency_level wanted;
+    /// For each request.
+    net::nanoseconds timeout;
+    /// Gets the keys in any order, and perhaps twice. Several calls run at the same time.
+    std::function<net::task<>(std::string key)> visit;
+
+    /// Throws std::system_error if a shard does not meet the level. For `majority`, the error names all such shards.
+    [[nodiscard]] net::task<> run(field_context& context);
+
+    /// Like run(), for some of the shards. An error names only the first that fails.
+    [[nodiscard]] net::task<> run_in(field_context& context, std::vector<cell_home> rest);
+};
+
+} // namespace phoenix::replication::agents::detail

@@ -1,0 +1,130 @@
+// The parts of a node that all of its fields share. field_service owns them.
+#pragma once
+
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/scope.hpp>
+#include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
+#include <phoenix/replication/raft/group.hpp>
+#include <phoenix/replication/result.hpp>
+
+#include "agents/cache/cache_service.hpp"
+#include "agents/exchange/commit_exchange.hpp"
+#include "agents/exchange/schema_exchange.hpp"
+#include "agents/fields/raft_fields.hpp"
+#include "cluster/format_catalog.hpp"
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+namespace phoenix::replication::detail {
+class write_tracing;
+}
+
+namespace phoenix::replication::placement {
+class keyspace;
+}
+
+namespace phoenix::replication::agents::detail {
+
+class cell_server;
+class field_slot;
+class watch_list;
+
+/// The functions of a node that fields need.
+class field_host {
+public:
+    virtual ~field_host() = default;
+
+    [[nodiscard]] virtual bool is_loading() const noexcept = 0;
+    [[nodiscard]] virtual net::task<> caught_up() = 0;
+    [[nodiscard]] virtual causal_token token() = 0;
+    [[nodiscard]] virtual replication::detail::write_tracing& tracing() const noexcept = 0;
+    [[nodiscard]] virtual net::task<result<>> reach(const causal_token& awaited,
+                                                    net::nanoseconds timeout) = 0;
+    [[nodiscard]] virtual net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
+                                                                           net::nanoseconds timeout) = 0;
+
+    /// Waits until the writes made so far meet a level. `has_own_delta` is false if the last write may have changed
+    /// nothing; the writes of other nodes must then meet the level, too.
+    [[nodiscard]] virtual net::task<result<acknowledgements>>
+    acknowledge_writes(const object_type& type, bool has_own_delta, const consistency_level& wanted,
+                       net::nanoseconds timeout) = 0;
+
+    /// See object::acquire().
+    [[nodiscard]] virtual net::task<result<>> acquire(const object_type& type, std::string key,
+                                                      std::int64_t amount, net::nanoseconds timeout) = 0;
+};
+
+struct field_context {
+    static constexpr std::size_t tiers = 5;
+    static constexpr std::size_t outcomes = 4;
+
+    net::loop& loop;
+    field_host& host;
+    /// The node's ordinary objects. cell_home finds the store of a cell.
+    object_store& store;
+    const raft_fields& agreed;
+    raft::group group;
+    cache_service& cache;
+    const schema_exchange& schema;
+    commit_exchange& commits;
+    watch_list& watches;
+    const cell_server& server;
+    bool has_disk = false;
+    /// Null until the service is attached.
+    const format_catalog* formats = nullptr;
+    /// Owns the work that several calls share, or that no call awaits. Null unless the service is running.
+    net::scope* tasks = nullptr;
+    /// By field_definition::index: the keyspace of the field's cells; null if they are ordinary objects, or absent.
+    std::vector<placement::keyspace*> spaces = {};
+
+    /// Awaited when an update has left a shared field empty.
+    std::function<net::task<>(field_slot*, net::monotonic_time deadline)> on_emptied = {};
+
+    /// The open fields, by key. A slot removes itself when it is closed.
+    std::map<std::string, std::weak_ptr<field_slot>, std::less<>> slots = {};
+    /// Reused for encoding values.
+    crdt::byte_writer buffer = {};
+    /// The numbers of updates, by tier and by outcome.
+    std::array<std::array<std::uint64_t, outcomes>, tiers> updates = {};
+
+    /// The state of the next two functions.
+    std::uint64_t last_write_time = 0;
+    std::uint64_t writers = 0;
+
+    /// Returns a time for write_times, which is later than all earlier results.
+    [[nodiscard]] std::uint64_t next_write_time() {
+        const std::uint64_t now = std::min(store.wall_time(), write_times::time_max / 1000) * 1000;
+        return last_write_time = std::max(now, last_write_time + 1);
+    }
+
+    /// Returns a new incarnation for writes outside the store. A subscriber that misses a removal thus cannot mistake
+    /// later writes for those that it has. Two results are equal with a probability of 2^-61.
+    [[nodiscard]] std::uint64_t next_writer() noexcept {
+        const std::array<std::uint64_t, 3> unique{store.self().node, store.self().incarnation, ++writers};
+        return (std::uint64_t{1} << 61) | (crdt::hash_bytes(std::as_bytes(std::span(unique))) >> 3);
+    }
+
+    /// Returns the number of nodes for which a replication factor stands.
+    [[nodiscard]] std::size_t at_most_members(std::size_t factor) const {
+        return schema.knows_members() ? std::min(factor, schema.members().size()) : factor;
+    }
+
+    [[nodiscard]] net::nanoseconds time_left(net::monotonic_time deadline) const noexcept {
+        return std::max(deadline - loop.now(), net::nanoseconds(0));
+    }
+
+    void count(tier where, outcome kind) noexcept {
+        ++updates[static_cast<std::size_t>(where)][static_cast<std::size_t>(kind)];
+    }
+};
+
+} // namespace phoenix::replication::agents::detail

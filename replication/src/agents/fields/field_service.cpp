@@ -1,0 +1,335 @@
+#include "agents/fields/field_service.hpp"
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/detail/agents/field_base.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "agents/fields/agent_search.hpp"
+#include "agents/fields/field_cell.hpp"
+#include "agents/fields/tier_backend.hpp"
+#include "agents/fields/value_register.hpp"
+#include "base/format_rules.hpp"
+#include "cluster/member_source.hpp"
+#include "keyspace/domain_settings.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <system_error>
+#include <tuple>
+#include <utility>
+
+namespace phoenix::replication::agents::detail {
+
+namespace {
+
+/// The interval at which a node looks for lapsed turns, and for copies of shards that have come or gone.
+constexpr std::chrono::milliseconds upkeep_interval(200);
+constexpr std::size_t agent_id_bytes_max = 256;
+
+[[nodiscard]] std::vector<field_description> describe(const schema& declared) {
+    std::vector<field_description> all;
+    for (const auto& each : declared.fields()) {
+        std::string rules = to_string(each->declared);
+        if (each->declared.conflicts() == conflict_strategy::custom) {
+            rules += ", strategy " + each->values.strategy.name;
+        }
+        const bool is_local = each->declared.consistency() == tier::local;
+        std::string type = each->values.version > 1
+                               ? fmt::format("{}{}", field_description::version_prefix, each->values.version)
+                               : each->type;
+        all.push_back({each->name, std::move(type), std::move(rules), is_local});
+    }
+    return all;
+}
+
+/// Returns the shape of the field's placement format. `space` is null unless the field has a keyspace.
+[[nodiscard]] std::string placement_of(const field_definition& field, const placement::keyspace* space) {
+
+    std::string where = fmt::format("tier={}", to_string(field.declared.consistency()));
+    if (field.values.is_merged) {
+        where += fmt::format(";merges={:x}", fingerprint_of(field.values.strategy.plan.get()));
+    }
+    if (space != nullptr) {
+        return fmt::format("{};factor={};field_shards={}", where, space->options().factor,
+                           space->options().shards);
+    }
+    return field.has_cells() ? where + ";on_all_nodes" : where;
+}
+
+[[nodiscard]] std::size_t highest_factor(const schema& declared) noexcept {
+    std::size_t highest = 1;
+    for (const auto& each : declared.fields()) {
+        highest = std::max(highest, each->declared.factor());
+    }
+    return highest;
+}
+
+} // namespace
+
+field_service::field_service(net::loop& owner, object_store& store, change_feed& changes,
+                             raft::raft_service& groups, schema declared, const cache_options& cache,
+                             bool has_disk)
+    : schema_(std::move(declared)), watches_(changes), agreed_(watches_),
+      group_(groups.open("phoenix.fields", agreed_)), cache_(owner, cache), announcements_(describe(schema_)),
+      commits_(owner, group_), conflict_server_(*this), server_(owner, schema_, has_disk),
+      context_{owner,          *this,    store,    agreed_, group_,  cache_,
+               announcements_, commits_, watches_, server_, has_disk} {
+    cache_.set_observer(watches_);
+    context_.on_emptied = std::bind_front(&field_service::pass_on_times, this);
+    const std::size_t voters = groups.options().bootstrap_expect != 0 ? groups.options().voters_max : 0;
+    group_.follow_members(std::max(voters, highest_factor(schema_)));
+}
+
+field_service::~field_service() {
+    PHOENIX_ASSERT(context_.slots.empty(),
+                   "agents, and subscriptions to fields, are destroyed before their node",
+                   context_.slots.size());
+}
+
+void field_service::place_fields(
+    std::uint32_t shards,
+    const std::function<placement::keyspace&(const placement::space_options&)>& open_keyspace) {
+    context_.spaces.resize(schema_.fields().size());
+    for (const auto& field : schema_.fields()) {
+        const policy& rules = field->declared;
+        if (rules.is_on_all_nodes() || !field->has_cells()) {
+            continue;
+        }
+        placement::keyspace*& space = spaces_[rules.factor()];
+        if (space == nullptr) {
+            // Fields never ask these keyspaces for a prefix, in which an id would be incomplete.
+            space = &open_keyspace({.name = fmt::format("phoenix.fields/{}", rules.factor()),
+                                    .shards = shards,
+                                    .factor = static_cast<std::uint32_t>(rules.factor()),
+                                    .tag_of = &field_slot::agent_in});
+            server_.serve(*space);
+        }
+        context_.spaces[field->index] = space;
+    }
+}
+
+void field_service::attach(const node_context& node) {
+    conflict_server_.serve(node.calls);
+    census_ = node.domains.census;
+    context_.formats = &node.host.formats();
+    converter_.declare(schema_, node.host.formats());
+    conflicts_.declare(schema_);
+    for (const auto& field : schema_.fields()) {
+        node.host.formats().declare({.name = std::string(placement_format_prefix) + field->name,
+                                     .shape = placement_of(*field, context_.spaces[field->index])});
+    }
+}
+
+net::task<> field_service::run() {
+    return net::with_scope(&field_service::serve, this);
+}
+
+net::task<> field_service::serve(net::scope& children, field_service* self) {
+    self->context_.tasks = &children;
+    const scope_exit guard([self] { self->context_.tasks = nullptr; });
+    co_await net::when_all(self->keep_up(), self->watches_.run(), self->converter_.run(),
+                           self->kept_.run(self->census_));
+}
+
+// --- Slots.
+
+std::shared_ptr<field_slot> field_service::open_slot(replication::detail::cpp_type state, std::size_t index,
+                                                     std::string_view id) {
+    const schema::kind& kind = schema_.kind_of(state);
+    if (id.empty() || id.size() > agent_id_bytes_max) {
+        throw_error(
+            errc::invalid_options,
+            fmt::format("opening a {}: expected an id of 1 to 256 bytes, found {}", kind.name, id.size()));
+    }
+    return open(*schema_.fields()[kind.first_field + index], id);
+}
+
+std::shared_ptr<field_slot> field_service::open(const field_definition& field, std::string_view agent) {
+    std::string key = field_slot::key_of(field.name, agent);
+    if (const auto found = context_.slots.find(key); found != context_.slots.end()) {
+        return found->second.lock();
+    }
+    const auto close = [this](field_slot* closed) {
+        context_.slots.erase(closed->key());
+        kept_.offer(std::unique_ptr<field_slot>(closed));
+    };
+    std::unique_ptr<field_slot> slot = kept_.take(key);
+    if (slot == nullptr) {
+        slot = field.make_slot(context_, field, agent);
+    }
+    std::shared_ptr<field_slot> made(slot.release(), close);
+    context_.slots.emplace(std::move(key), made);
+    return made;
+}
+
+std::shared_ptr<field_slot> field_service::open_key(std::string_view key) {
+    const std::size_t slash = key.find('/');
+    const field_definition* const field =
+        slash != key.npos ? schema_.find_field(key.substr(0, slash)) : nullptr;
+    return field != nullptr ? open(*field, key.substr(slash + 1)) : nullptr;
+}
+
+// --- Whole agents.
+
+std::vector<const field_definition*> field_service::fields_of(std::string_view kind) const {
+    std::vector<const field_definition*> found;
+    for (const auto& each : schema_.fields()) {
+        if (each->name.starts_with(kind) && each->name[kind.size()] == '.') {
+            found.push_back(each.get());
+        }
+    }
+    return found;
+}
+
+net::task<result<agent_page>> field_service::list_ids(replication::detail::cpp_type state, std::string prefix,
+                                                      std::string cursor, std::size_t limit,
+                                                      consistency_level wanted, net::nanoseconds timeout) {
+    if (limit == 0 || limit > agent_page::ids_max) {
+        throw_error(errc::invalid_options,
+                    fmt::format("listing agents: expected a limit from 1 to {}, found {}",
+                                agent_page::ids_max, limit));
+    }
+    agent_search search(context_, kept_, [this](std::string_view key) { return open_key(key); },
+                        {fields_of(schema_.kind_of(state).name), std::move(prefix), std::move(cursor), limit,
+                         wanted, timeout});
+    co_return co_await search.run();
+}
+
+net::task<> field_service::pass_on_times(field_slot* emptied, net::monotonic_time deadline) {
+    const std::string_view name = emptied->definition().name;
+    try {
+        write_times times = emptied->backend().times();
+        if (times.is_bottom()) {
+            co_return;
+        }
+        // The best heir keeps the times for ever, and takes them without a quorum.
+        std::shared_ptr<field_slot> heir;
+        std::pair<bool, bool> best;
+        for (const field_definition* const field : fields_of(name.substr(0, name.find('.')))) {
+            const std::shared_ptr<field_slot> slot = open(*field, emptied->agent());
+            field_cell* const cell = slot->find_cell();
+            if (slot.get() != emptied && cell != nullptr && !cell->is_here()) {
+                co_await cell->until_loaded(deadline);
+            }
+            if (!slot->is_shared() || !slot->has_value()) {
+                continue;
+            }
+            const bool expires = cell != nullptr ? cell->has_deadline()
+                                                 : agreed_.records().find(slot->key())->deadline.has_value();
+            if (const std::pair rank(!expires, cell != nullptr); heir == nullptr || rank > best) {
+                heir = slot;
+                best = rank;
+            }
+            if (best.first && best.second) {
+                break;
+            }
+        }
+        if (heir != nullptr) {
+            times.record(emptied->node(), context_.next_write_time());
+            co_await heir->backend().add_times(std::move(times), deadline);
+        }
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+    } catch (const std::runtime_error&) { // NOLINT(bugprone-empty-catch): the update itself has been applied
+    }
+}
+
+// --- Upkeep.
+
+net::task<> field_service::keep_up() {
+    for (;;) {
+        co_await net::sleep_for(upkeep_interval);
+        server_.drop_lapsed_turns();
+        conflicts_.follow_copies();
+        watch_copies();
+    }
+}
+
+void field_service::watch_copies() {
+    std::vector<std::uint64_t> copies;
+    for (const auto& [factor, space] : spaces_) {
+        for (std::uint32_t shard = 0; shard < space->options().shards && !watches_.empty(); ++shard) {
+            const object_store* const store = cell_home(context_, space, shard).store();
+            copies.push_back(store != nullptr ? store->self().incarnation : 0);
+        }
+    }
+    if (copies != copies_) {
+        copies_ = std::move(copies);
+        watches_.schedule_all();
+    }
+}
+
+// --- Conflicts.
+
+net::task<> field_service::find_conflict(std::string key, std::map<std::string, field_conflict>* found) {
+    const std::shared_ptr<field_slot> slot = open_key(key);
+    if (slot == nullptr) {
+        co_return;
+    }
+    const result<field_source> source = co_await slot->locate(consistency_level::majority, default_timeout);
+    if (std::optional<field_conflict> unresolved = slot->conflict(source.value_or_throw())) {
+        found->insert_or_assign(std::move(key), *std::move(unresolved));
+    }
+}
+
+net::task<std::vector<field_conflict>> field_service::conflicts() {
+    co_await net::with_deadline(context_.host.caught_up(), default_timeout);
+    std::map<std::string, field_conflict> found;
+    cell_search search{{}, {.wants_conflicts = true}, consistency_level::majority, default_timeout, {}};
+    search.visit = [this, &found](std::string key) {
+        return find_conflict(std::move(key), &found);
+    };
+    for (const auto& field : schema_.fields()) {
+        if (field->values.may_conflict()) {
+            search.fields.push_back(field.get());
+        }
+    }
+    co_await search.run(context_);
+    std::vector<field_conflict> all;
+    all.reserve(found.size());
+    for (auto& each : found) {
+        all.push_back(std::move(each.second));
+    }
+    std::ranges::sort(all, {}, [](const field_conflict& each) { return std::tie(each.field, each.agent); });
+    co_return all;
+}
+
+net::task<result<>> field_service::resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                           std::size_t write) {
+    const field_definition* const found = schema_.find_field(field);
+    if (found == nullptr) {
+        co_return result<>::rejected(errc::invalid_request, "expected a field such as kind.member, found \"" +
+                                                                field + "\", which this node does not have");
+    }
+    const std::shared_ptr<field_slot> slot = open(*found, agent);
+    co_return co_await slot->keep(ticket, write, default_timeout);
+}
+
+// --- Metrics.
+
+void field_service::write_metrics(telemetry::metric_writer& out) const {
+    auto updates = out.counter("phoenix_field_updates_total", "Updates of fields on this node.");
+    for (std::size_t where = 0; where < field_context::tiers; ++where) {
+        for (std::size_t kind = 0; kind < field_context::outcomes; ++kind) {
+            updates.add({{"tier", std::string(to_string(static_cast<tier>(where)))},
+                         {"outcome", std::string(to_string(static_cast<outcome>(kind)))}},
+                        context_.updates[where][kind]);
+        }
+    }
+    out.gauge("phoenix_fields_open", "Fields of the agents that are open on this node.")
+        .add(context_.slots.size());
+    out.gauge("phoenix_field_conflicts", "Open conflicts in the fields of which this node is a replica.")
+        .add(conflicts_.open_count());
+    out.gauge("phoenix_fields_kept_bytes", "Memory of the local fields that outlive their handles.")
+        .add(kept_.bytes());
+    out.gauge("phoenix_fields_in_group", "Fields that the Raft group holds.").add(agreed_.size());
+}
+
+} // namespace phoenix::replication::agents::detail

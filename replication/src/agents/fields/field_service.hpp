@@ -1,0 +1,122 @@
+// The parts of a node that serve fields, and the background work that they need.
+#pragma once
+
+#include <phoenix/replication/agents/agent_service.hpp>
+#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/metric_writer.hpp>
+
+#include "agents/exchange/conflict_server.hpp"
+#include "agents/fields/cell_home.hpp"
+#include "agents/fields/conflict_watch.hpp"
+#include "agents/fields/field_context.hpp"
+#include "agents/fields/field_converter.hpp"
+#include "agents/fields/kept_fields.hpp"
+#include "agents/fields/watch_list.hpp"
+#include "raft/group/raft_service.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication::agents::detail {
+
+/// The node derives from this class to implement field_host.
+class field_service : public service, public agent_service, private conflict_source, private field_host {
+public:
+    /// Opens the fields' group in `groups`. `store`, `changes` and `groups` are those of the node.
+    field_service(net::loop& owner, object_store& store, change_feed& changes, raft::raft_service& groups,
+                  schema declared, const cache_options& cache, bool has_disk);
+    ~field_service() override;
+
+protected:
+    /// Opens a keyspace for each replication factor. Call this once, before any field is opened.
+    void
+    place_fields(std::uint32_t shards,
+                 const std::function<placement::keyspace&(const placement::space_options&)>& open_keyspace);
+
+    [[nodiscard]] field_context& context() noexcept { return context_; }
+
+    [[nodiscard]] cell_server& server() noexcept { return server_; }
+
+    [[nodiscard]] const schema& declared() const noexcept { return schema_; }
+
+    /// Returns null if the schema has no field for this key.
+    [[nodiscard]] std::shared_ptr<field_slot> open_key(std::string_view key);
+
+private:
+    // --- service
+    void attach(const node_context& node) override;
+
+    std::vector<protocol*> protocols() override { return {&cache_, &announcements_, &commits_}; }
+
+    net::task<> run() override;
+    void write_metrics(telemetry::metric_writer& out) const override;
+
+    // --- agent_service and conflict_source
+    net::task<std::vector<field_conflict>> conflicts() override;
+    net::task<result<>> resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                std::size_t write) override;
+
+    net::task<result<>> resolve(const field_conflict& found, std::size_t write) override {
+        return resolve(found.field, found.agent, found.ticket, write);
+    }
+
+    subscription on_conflict(std::function<void(const field_conflict&)> callback) override {
+        return conflicts_.subscribe(std::move(callback));
+    }
+
+    std::vector<dispute> disputes() const override { return announcements_.disputes(); }
+
+    agents::cache_status cache_status() const override { return cache_.status(); }
+
+    raft::group group() noexcept override { return group_; }
+
+    std::shared_ptr<const void> layout_of(replication::detail::cpp_type state) const override {
+        return schema_.kind_of(state).layout;
+    }
+
+    std::shared_ptr<field_slot> open_slot(replication::detail::cpp_type state, std::size_t index,
+                                          std::string_view id) override;
+
+    net::task<result<agent_page>> list_ids(replication::detail::cpp_type state, std::string prefix,
+                                           std::string cursor, std::size_t limit, consistency_level wanted,
+                                           net::nanoseconds timeout) override;
+
+    [[nodiscard]] std::vector<const field_definition*> fields_of(std::string_view kind) const;
+    /// Copies the write_times of a field that has become empty to another field, so that the agent's version grows.
+    [[nodiscard]] net::task<> pass_on_times(field_slot* emptied, net::monotonic_time deadline);
+    /// Returns the slot of a field, and creates it if the field is not open.
+    [[nodiscard]] std::shared_ptr<field_slot> open(const field_definition& field, std::string_view agent);
+
+    [[nodiscard]] net::task<> find_conflict(std::string key, std::map<std::string, field_conflict>* found);
+    [[nodiscard]] static net::task<> serve(net::scope& children, field_service* self);
+    [[nodiscard]] net::task<> keep_up();
+    /// Schedules all watches if this node serves other copies of shards than at the last call.
+    void watch_copies();
+
+    const schema schema_;
+    /// By replication factor.
+    std::map<std::size_t, placement::keyspace*> spaces_;
+    /// For each shard of these keyspaces, the incarnation of the copy that this node serves, or 0.
+    std::vector<std::uint64_t> copies_;
+    memory_census* census_ = nullptr;
+    watch_list watches_;
+    raft_fields agreed_;
+    raft::group group_;
+    cache_service cache_;
+    schema_exchange announcements_;
+    commit_exchange commits_;
+    conflict_server conflict_server_;
+    cell_server server_;
+    field_context context_;
+    kept_fields kept_;
+    conflict_watch conflicts_{context_};
+    field_converter converter_{context_, [this](std::string_view key) {
+                                   return open_key(key);
+                               }};
+};
+
+} // namespace phoenix::replication::agents::detail

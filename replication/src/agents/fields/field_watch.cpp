@@ -1,0 +1,346 @@
+#include "agents/fields/field_watch.hpp"
+
+#include "agents/fields/field_cell.hpp"
+#include "agents/fields/local_backend.hpp"
+#include "agents/fields/raft_backend.hpp"
+#include "base/failure.hpp"
+#include "shard/store/change_feed.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <utility>
+
+namespace phoenix::replication::agents::detail {
+
+namespace {
+
+/// The interval at which a watch checks whether the node holds the field's value again.
+constexpr std::chrono::milliseconds held_poll(20);
+
+/// A subscriber that is further behind skips to the latest value.
+constexpr std::size_t watch_backlog_bytes_max = 16UL * 1024 * 1024;
+constexpr std::size_t patch_overhead_bytes = 256;
+
+} // namespace
+
+subscription follow_field(const field_base& field, const patch_maker& maker, patch_callback callback,
+                          std::function<void()> on_loaded) {
+    return std::make_shared<field_watch>(field_access::bound_slot(field), maker, std::move(callback),
+                                         std::move(on_loaded))
+        ->start();
+}
+
+field_watch::field_watch(std::shared_ptr<field_slot> slot, const patch_maker& maker, patch_callback callback,
+                         std::function<void()> on_loaded)
+    : slot_(std::move(slot)), context_(slot_->context()), cell_(slot_->find_cell()), list_(context_.watches),
+      maker_(maker), callback_(std::move(callback)), on_loaded_(std::move(on_loaded)) {}
+
+subscription field_watch::start() {
+    list_.add(*slot_, *this);
+    // The watch outlives its subscription if the subscriber ends that in its callback.
+    subscription started(
+        std::shared_ptr<void>(this, [watch = shared_from_this()](void*) { watch->close(); }));
+    if (slot_->where() != tier::cache) {
+        capture();
+    }
+    schedule();
+    return started;
+}
+
+void field_watch::close() noexcept {
+    is_open_ = false;
+    cell_changes_.end();
+    remote_changes_.end();
+    cell_patches_.end();
+    list_.remove(*slot_, *this);
+}
+
+// --- In a round.
+
+void field_watch::schedule() {
+    if (is_scheduled_) {
+        return;
+    }
+    list_.changes().defer([weak = weak_from_this()] {
+        if (const std::shared_ptr<field_watch> watch = weak.lock(); watch != nullptr && watch->is_open_) {
+            // A round of the node covers all earlier changes, so it must not wait for the round of a placed copy.
+            if (change_feed* const feed = watch->copy_ != 0 ? watch->cell_->home().changes() : nullptr) {
+                feed->deliver([&](const std::exception_ptr& failure) {
+                    watch->list_.changes().defer([failure] { std::rethrow_exception(failure); });
+                });
+            }
+            watch->is_scheduled_ = false;
+            watch->update();
+        }
+    });
+    is_scheduled_ = true;
+}
+
+void field_watch::update() {
+    if (slot_->where() == tier::cache) {
+        poll_cache();
+    } else {
+        capture();
+        start_fetch();
+    }
+    deliver();
+    if (is_open_ && on_loaded_ && (slot_->where() == tier::cache ? !awaits_first_answer_ : is_held())) {
+        std::exchange(on_loaded_, nullptr)();
+    }
+}
+
+void field_watch::deliver() {
+    open_delta_ = nullptr;
+    queued_bytes_ = 0;
+    for (const replication::detail::shared_patch& patch : std::exchange(queue_, {})) {
+        try {
+            if (is_open_) {
+                callback_(patch);
+            }
+        } catch (...) {
+            report_failure();
+        }
+    }
+}
+
+void field_watch::report_failure() {
+    list_.changes().defer([failure = std::current_exception()] { std::rethrow_exception(failure); });
+}
+
+// --- Following the cell from node to node.
+
+void field_watch::subscribe() {
+    const cell_home& home = cell_->home();
+    const object_type& type = *slot_->definition().stored;
+    const object_store* const store = home.store();
+    const std::uint64_t copy = store != nullptr && home.space() != nullptr ? store->self().incarnation : 0;
+    if (std::exchange(copy_, copy) != copy) {
+        cell_changes_.end();
+        cell_patches_.end();
+    }
+    if (store != nullptr && !cell_changes_.is_active()) {
+        cell_changes_ = home.changes()->subscribe(type, slot_->key(), [this](const change&) {
+            if (copy_ == 0) {
+                return shared_from_this()->update();
+            }
+            schedule();
+            capture();
+        });
+    }
+    if (store != nullptr) {
+        remote_changes_.end();
+    } else if (!remote_changes_.is_active()) {
+        // The reported state may be older than this node's own updates, so it only causes a fetch.
+        remote_changes_ = home.space()->watch_raw(type, slot_->key(), [this](const change&) {
+            is_outdated_ = true;
+            schedule();
+        });
+    }
+}
+
+void field_watch::start_fetch() {
+    if (cell_ == nullptr || is_fetching_ || cell_->is_here() || (!is_outdated_ && cell_->is_known())) {
+        return;
+    }
+    if (context_.tasks == nullptr || context_.loop.now() < next_fetch_) {
+        return list_.wake_at(*this, context_.loop.now() + held_poll);
+    }
+    is_fetching_ = true;
+    is_outdated_ = false;
+    context_.tasks->spawn(fetch(shared_from_this()));
+}
+
+net::task<> field_watch::fetch(std::shared_ptr<field_watch> self) {
+    net::loop& loop = self->context_.loop;
+    const net::monotonic_time deadline = net::later(loop.now(), default_timeout);
+    field_cell& cell = *self->cell_;
+    std::string failure;
+    if (self->context_.host.is_loading()) {
+        failure = co_await failure_of(or_throw(self->slot_->until_held(deadline)));
+    }
+    if (failure.empty()) {
+        // The replica that answers may lag behind the one that has reported the change.
+        const causal_token reported = cell.home().space()->watched_token(cell.key());
+        const consistency_level any = consistency_level::local;
+        failure = co_await failure_of(or_throw(cell.fetch(any, reported, deadline)));
+    }
+    if (!failure.empty()) {
+        self->is_outdated_ = true;
+        self->next_fetch_ = net::later(loop.now(), std::chrono::milliseconds(250));
+    }
+    self->is_fetching_ = false;
+    self->schedule();
+}
+
+// --- Making patches.
+
+bool field_watch::is_held() const {
+    // Like the subscribers of objects, the watch follows the cell on a node that is still loading.
+    return cell_ != nullptr ? cell_->is_known()
+                            : slot_->where() == tier::local || has_copy_of(context_.group);
+}
+
+const local_backend& field_watch::local() const noexcept {
+    return static_cast<const local_backend&>(slot_->backend());
+}
+
+void field_watch::capture() {
+    try {
+        if (cell_ != nullptr) {
+            cell_->refresh();
+            subscribe();
+        }
+        if (!is_held()) {
+            list_.wake_at(*this, context_.loop.now() + held_poll);
+        } else if (maker_.copy_cell != nullptr && cell_ != nullptr && cell_->is_here()) {
+            follow_cell();
+        } else {
+            cell_patches_.end();
+            capture_value();
+        }
+    } catch (...) {
+        report_failure();
+    }
+}
+
+void field_watch::follow_cell() {
+    if (cell_patches_.is_active()) {
+        return;
+    }
+    revision_.reset();
+    const object_type& type = *slot_->definition().stored;
+    const stored_object* const cell = cell_->object();
+    object_patch& first = queue_patch(cell != nullptr ? maker_.copy_cell(*cell) : type.create_delta());
+    first.is_replacement = true;
+    first.last_time = context_.store.wall_time();
+    cell_patches_ = cell_->home().changes()->follow(
+        {.type = &type, .key = slot_->key(), .wants_expiry = true, .snapshot = maker_.copy_cell},
+        [this](const replication::detail::shared_patch& patch) {
+            queue_.push_back(patch);
+            if (copy_ != 0) {
+                return schedule();
+            }
+            shared_from_this()->deliver();
+        });
+}
+
+void field_watch::capture_value() {
+    const field_source source = cell_ != nullptr ? cell_->stored_value() : *slot_->backend().held();
+    std::uint64_t end = no_expiry;
+    bool has_expired = false;
+    if (source.at.where == tier::local) {
+        list_.wake_at(*this, local().deadline());
+        end = to_cluster_time(local().deadline());
+    } else if (source.at.where == tier::consensus) {
+        // The group's time may stand still, so only the group can end the TTL.
+        has_expired = source.at.number == 0 && slot_->definition().declared.ttl();
+    } else if (const stored_object* const cell = cell_->object()) {
+        end = cell->deadline();
+        has_expired = end <= context_.store.wall_time();
+        if (!has_expired && end != no_expiry && !cell_->is_here()) {
+            const std::chrono::microseconds left(
+                std::min<std::uint64_t>(end - context_.store.wall_time(), 3'600'000'000));
+            list_.wake_at(*this, net::later(context_.loop.now(), left));
+        }
+    }
+    if (revision_ != source.at) {
+        replace(&source, end, has_expired);
+        revision_ = source.at;
+    }
+}
+
+void field_watch::clear(bool has_expired) {
+    if (revision_) {
+        replace(nullptr, 0, has_expired);
+        revision_.reset();
+    }
+}
+
+void field_watch::add_local(const void* delta) {
+    // After a gap, such as an update that has thrown, capture() copies the whole value.
+    if (!revision_ || revision_->number + 1 != local().revision()) {
+        return;
+    }
+    if (open_delta_ == nullptr) {
+        open_delta_ = static_cast<field_delta*>(queue_patch(maker_.copy(*slot_, nullptr, 0)).delta.get());
+    }
+    maker_.join(*open_delta_, delta);
+    open_delta_->end = to_cluster_time(local().deadline());
+    ++revision_->number;
+}
+
+void field_watch::replace(const field_source* source, std::uint64_t end, bool has_expired) {
+    std::unique_ptr<field_delta> value = maker_.copy(*slot_, source, end);
+    if (queued_bytes_ > watch_backlog_bytes_max) {
+        queue_.clear();
+        queued_bytes_ = 0;
+    }
+    object_patch& patch = queue_patch(std::move(value));
+    patch.is_replacement = true;
+    // Each tier has its own clock. So the patch's time is either after all deadlines, or before all of them.
+    patch.first_time = has_expired ? no_expiry : 0;
+    queued_bytes_ += patch_overhead_bytes + (source != nullptr ? source->bytes.size() : 0);
+}
+
+object_patch& field_watch::queue_patch(std::unique_ptr<object_delta> delta) {
+    open_delta_ = nullptr;
+    const auto patch = std::make_shared<object_patch>();
+    patch->key = slot_->key();
+    patch->delta = std::move(delta);
+    queue_.push_back(patch);
+    return *patch;
+}
+
+std::uint64_t field_watch::to_cluster_time(net::monotonic_time time) const {
+    if (time == net::no_deadline) {
+        return no_expiry;
+    }
+    const auto left = std::chrono::ceil<std::chrono::microseconds>(context_.time_left(time));
+    return context_.store.wall_time() + static_cast<std::uint64_t>(left.count());
+}
+
+// --- The tier `cache`.
+
+void field_watch::poll_cache() {
+    const net::monotonic_time now = context_.loop.now();
+    if (now >= expiry_) {
+        // The revision stays, so that an answer that is still on its way does not bring the value back.
+        replace(nullptr, 0, true);
+        expiry_ = net::no_deadline;
+    }
+    if (!next_request_ || now >= *next_request_) {
+        awaits_first_answer_ = !next_request_;
+        const bool is_asked = context_.cache.refresh(slot_->key());
+        awaits_first_answer_ = awaits_first_answer_ && is_asked;
+        // Fields that were opened together must not ask together, since only so many requests may be open.
+        const net::nanoseconds pause = context_.cache.lease() / (is_asked ? 4 : 32);
+        next_request_ = now + pause +
+                        net::nanoseconds(context_.loop.random() % static_cast<std::uint64_t>(pause.count()));
+    }
+    if (now >= confirmed_until_) {
+        set_cached(nullptr, net::no_deadline);
+    }
+    list_.wake_at(*this, std::min({*next_request_, expiry_, confirmed_until_}));
+}
+
+void field_watch::set_cached(const cache_entry* entry, net::monotonic_time expiry) {
+    const net::monotonic_time now = context_.loop.backend().now();
+    awaits_first_answer_ = false;
+    confirmed_until_ = entry != nullptr ? now + context_.cache.lease() : net::no_deadline;
+    const field_source source =
+        entry != nullptr ? field_source{{tier::cache, false, entry->version}, nullptr, entry->value}
+                         : field_source{{tier::cache}};
+    if (std::exchange(revision_, source.at) == source.at) {
+        return;
+    }
+    schedule();
+    try {
+        const bool has_expired = now >= std::exchange(expiry_, expiry);
+        replace(&source, to_cluster_time(expiry), has_expired);
+    } catch (...) {
+        report_failure();
+    }
+}
+
+} // namespace phoenix::replication::agents::detail

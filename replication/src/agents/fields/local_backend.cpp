@@ -1,0 +1,86 @@
+#include "agents/fields/local_backend.hpp"
+
+#include <phoenix/replication/detail/scope_exit.hpp>
+
+#include "agents/fields/watch_list.hpp"
+
+namespace phoenix::replication::agents::detail {
+
+tier_backend::pending_update local_backend::update(field_operation& change, consistency_level /*wanted*/,
+                                                   net::monotonic_time /*deadline*/) {
+    expire();
+    if (change.is_removal()) [[unlikely]] {
+        remove(change);
+        return std::nullopt;
+    }
+    const net::monotonic_time before = deadline_;
+    if (const auto ttl = field_.declared.ttl()) {
+        check_memory(context_.store, &change);
+        deadline_ = net::later(context_.loop.now(), *ttl);
+    } else if (deadline_ != net::no_deadline) [[unlikely]] {
+        check_memory(context_.store, &change);
+        deadline_ = slot_.has_local_value() ? deadline_ : net::no_deadline;
+    }
+    note_change();
+    // The subscribers of a CRDT get the new deadline with the delta, so it is set first.
+    const scope_exit at_end([&] { deadline_ = change.is_modification ? deadline_ : before; });
+    change.apply_locally(writer_);
+    return std::nullopt;
+}
+
+void local_backend::note_change() {
+    ++revision_;
+    if (slot_.is_watched()) [[unlikely]] {
+        context_.watches.schedule(slot_.key());
+    }
+}
+
+void local_backend::remove(field_operation& removal) {
+    removal.apply_locally(writer_);
+    deadline_ = net::no_deadline;
+    note_change();
+}
+
+net::task<result<bool>> local_backend::expire_after(std::optional<std::chrono::microseconds> time,
+                                                    consistency_level /*wanted*/,
+                                                    net::monotonic_time /*deadline*/,
+                                                    shared_trace /*trace*/) {
+    if (!has_value()) {
+        co_return result<bool>::ok(false);
+    }
+    if (time && deadline_ == net::no_deadline) {
+        check_memory(context_.store);
+    }
+    deadline_ = time ? net::later(context_.loop.now(), *time) : net::no_deadline;
+    note_change();
+    co_return result<bool>::ok(true);
+}
+
+bool local_backend::has_value() {
+    expire();
+    return slot_.has_local_value();
+}
+
+std::optional<field_source> local_backend::held() {
+    expire();
+    return field_source{{tier::local, false, revision_}};
+}
+
+net::task<field_source> local_backend::read(consistency_level /*wanted*/, net::monotonic_time /*deadline*/) {
+    co_return *held();
+}
+
+std::vector<node_id> local_backend::replicas() const {
+    return {slot_.node()};
+}
+
+void local_backend::expire() {
+    if (deadline_ != net::no_deadline && context_.loop.now() >= deadline_) {
+        deadline_ = net::no_deadline;
+        ++revision_;
+        slot_.clear_local();
+        context_.watches.clear(slot_.key(), true);
+    }
+}
+
+} // namespace phoenix::replication::agents::detail

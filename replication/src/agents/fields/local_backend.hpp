@@ -1,0 +1,40 @@
+// The tier `local`. The typed slot holds the value; this class counts its changes, and knows when it expires.
+#pragma once
+
+#include "agents/fields/tier_backend.hpp"
+
+namespace phoenix::replication::agents::detail {
+
+class local_backend final : public tier_backend {
+public:
+    using tier_backend::tier_backend;
+
+    pending_update update(field_operation& change, consistency_level wanted,
+                          net::monotonic_time deadline) override;
+    net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
+                                         consistency_level wanted, net::monotonic_time deadline,
+                                         shared_trace trace) override;
+    std::optional<field_source> held() override;
+    bool has_value() override;
+
+    std::optional<field_source> try_read() override { return held(); }
+
+    net::task<field_source> read(consistency_level wanted, net::monotonic_time deadline) override;
+    std::vector<node_id> replicas() const override;
+
+    /// A number that grows by one with each update and expiry.
+    [[nodiscard]] std::uint64_t revision() const noexcept { return revision_; }
+
+    [[nodiscard]] net::monotonic_time deadline() const noexcept { return deadline_; }
+
+private:
+    void expire();
+    void note_change();
+    void remove(field_operation& removal);
+
+    const crdt::replica_id writer_{slot_.node(), context_.next_writer()};
+    std::uint64_t revision_ = 0;
+    net::monotonic_time deadline_ = net::no_deadline;
+};
+
+} // namespace phoenix::replication::agents::detail

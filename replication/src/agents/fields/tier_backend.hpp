@@ -1,0 +1,84 @@
+// The reads and updates of one field in its tier. All functions may throw `refusal`.
+#pragma once
+
+#include <phoenix/replication/detail/agents/field_slot.hpp>
+
+#include "agents/fields/field_context.hpp"
+
+namespace phoenix::replication::agents::detail {
+
+class tier_backend {
+public:
+    /// Empty if an update has succeeded without waiting. A coroutine would cost more than the rest of such an update.
+    using pending_update = std::optional<net::task<result<>>>;
+
+    tier_backend(field_context& context, field_slot& slot) noexcept
+        : context_(context), slot_(slot), field_(slot.definition()) {}
+
+    tier_backend(const tier_backend&) = delete;
+    tier_backend& operator=(const tier_backend&) = delete;
+    virtual ~tier_backend() = default;
+
+    /// `change` must outlive the task.
+    [[nodiscard]] virtual pending_update update(field_operation& change, consistency_level wanted,
+                                                net::monotonic_time deadline) = 0;
+
+    /// See field_slot::expire_after().
+    [[nodiscard]] virtual net::task<result<bool>> expire_after(std::optional<std::chrono::microseconds> time,
+                                                               consistency_level wanted,
+                                                               net::monotonic_time deadline,
+                                                               shared_trace trace) = 0;
+
+    /// Returns the value that this node holds, without asking other nodes; nothing if until_held() must be awaited.
+    [[nodiscard]] virtual std::optional<field_source> held() = 0;
+
+    /// Also fetches the present value, if only other nodes keep it.
+    [[nodiscard]] virtual net::task<> until_held(net::monotonic_time /*deadline*/) { co_return; }
+
+    /// True if this node holds a value, and the tier is not `cache`.
+    [[nodiscard]] virtual bool has_value() = 0;
+
+    /// Returns the result of read() at the level `local`, if that needs no waiting.
+    [[nodiscard]] virtual std::optional<field_source> try_read() = 0;
+
+    /// Returns a value that keeps the tier's promise, and meets the level.
+    [[nodiscard]] virtual net::task<field_source> read(consistency_level wanted,
+                                                       net::monotonic_time deadline) = 0;
+
+    /// See field_base::replicas().
+    [[nodiscard]] virtual std::vector<node_id> replicas() const = 0;
+
+    // --- Only the shared tiers keep the times of writes.
+
+    /// Returns them as of the last read or update, even if that has emptied the field.
+    [[nodiscard]] virtual write_times times() const { return {}; }
+
+    /// Tries to add times to a field that has a value. Its deadline stays.
+    [[nodiscard]] virtual net::task<> add_times(write_times /*added*/, net::monotonic_time /*deadline*/) {
+        co_return;
+    }
+
+protected:
+    /// Refuses to add data while the memory is full.
+    static void check_memory(const object_store& store, const field_operation* change = nullptr) {
+        if (store.is_memory_full() && (change == nullptr || change->may_add_data())) [[unlikely]] {
+            throw refusal(errc::memory_full, "the objects of node " + std::to_string(store.self().node) +
+                                                 " exceed their share of node_options::memory_max: "
+                                                 "free memory with remove() or shrink(), or raise the limit");
+        }
+    }
+
+    /// Returns the result of an update with durability_level::replicated that all members are too few for.
+    [[nodiscard]] result<> too_few_members() const {
+        return result<>::unconfirmed(errc::not_durable, "the replication factor is " +
+                                                            std::to_string(field_.declared.factor()) +
+                                                            ", but the number of members is " +
+                                                            std::to_string(context_.schema.members().size()));
+    }
+
+    field_context& context_;
+    field_slot& slot_;
+    const field_definition& field_;
+};
+
+} // namespace phoenix::replication::agents::detail

@@ -1,0 +1,328 @@
+#include <phoenix/replication/detail/agents/value_slot.hpp>
+
+#include <phoenix/crdt/conflict/semantic.hpp>
+#include <phoenix/replication/type_id.hpp>
+
+#include "agents/fields/value_register.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstring>
+#include <iterator>
+#include <tuple>
+
+namespace phoenix::replication::agents::detail {
+
+namespace {
+
+using value_cells = cell_type_of<value_register>;
+
+/// Precondition: the source is in the store or in the group.
+[[nodiscard]] resolved_value resolve_at(const field_source& source, const field_slot& slot) {
+    const value_rules& rules = slot.definition().values;
+    return source.object != nullptr ? resolve(*source.object, rules)
+                                    : resolve(decode_state<value_register>(source.bytes), rules, slot.key());
+}
+
+/// A cache entry is a written_value::type, followed by the value. Returns nothing for another type.
+[[nodiscard]] std::optional<encoded_value> cached_value(encoded_view entry, const value_rules& rules) {
+    if (entry.size() < sizeof(rules.type)) {
+        return std::nullopt;
+    }
+    const std::uint64_t type = crdt::byte_reader(entry).read_fixed64();
+    const std::string_view bytes = text_of(entry).substr(sizeof(type));
+    if (rules.conversion && type == rules.previous_type) {
+        return rules.conversion->up(bytes);
+    }
+    return type == rules.type ? std::optional(encoded_value(bytes)) : std::nullopt;
+}
+
+/// Returns the written_value::type for a shape. It stays the same if structs are renamed or gain members.
+[[nodiscard]] std::uint64_t value_type_of(const std::string& shape, std::uint32_t version) {
+    const std::size_t bracket = shape.find_first_of("<{");
+    return type_id(bracket != shape.npos && shape[bracket] == '{' ? "struct" : shape.substr(0, bracket),
+                   version);
+}
+
+/// Returns a write in the version that is in use.
+[[nodiscard]] written_value in_written_version(written_value&& latest, const field_slot& slot) {
+    return slot.writes_previous() ? to_previous(std::move(latest), slot.definition().values)
+                                  : std::move(latest);
+}
+
+} // namespace
+
+void any_value_slot::define(field_definition& field) {
+    namespace conflict = crdt::conflict;
+    value_rules& rules = field.values;
+
+    rules.type = value_type_of(field.shape, rules.version);
+    if (rules.conversion) {
+        rules.previous_type = value_type_of(rules.conversion->previous_shape, rules.version - 1);
+    }
+    rules.kind = field.declared.conflicts();
+    rules.show = [show = std::move(rules.show)](const encoded_value& bytes) {
+        try {
+            return show(bytes);
+        } catch (const crdt::decode_error&) {
+            return fmt::format("({} unreadable bytes)", bytes.size());
+        }
+    };
+    if (rules.kind == conflict_strategy::semantic ||
+        (rules.kind == conflict_strategy::vector_clock && rules.has_semantics)) {
+        rules.strategy = on_bytes(conflict::semantic<conflict::value>());
+    } else if (rules.kind == conflict_strategy::vector_clock) {
+        // The register keeps only the causally latest writes. For this type, `semantic` picks the last of them.
+        rules.kind = conflict_strategy::last_writer;
+    }
+    rules.is_merged = field.has_cells() && rules.strategy.plan != nullptr;
+    rules.keeps_history =
+        field.has_cells() && !rules.is_merged && rules.kind != conflict_strategy::last_writer;
+    if (!rules.is_merged) {
+        field.cells = std::make_unique<value_cells>();
+        // A strategy function would combine the values of two restores, and may add them up.
+        field.is_restore_idempotent = !rules.keeps_history;
+        return;
+    }
+    if (rules.conversion) {
+        throw_error(
+            errc::invalid_options,
+            fmt::format(
+                "the field {}: expected no conversion, since the strategy {} keeps changes instead of "
+                "values: add a field with a new name, and copy the values",
+                field.name, rules.strategy.name));
+    }
+    field.cells = std::make_unique<cell_type_of<merged_value>>();
+    field.is_restore_idempotent = false;
+}
+
+// --- Updates.
+
+void any_value_slot::any_operation::check(const resolved_value& before) {
+    if (!before.conflict.empty()) {
+        throw refusal(errc::conflict,
+                      "the field has concurrent values: call resolve() first (" + before.conflict + ")");
+    }
+    if (!before.has_expected_type && !is_blind()) {
+        throw refusal(errc::unknown_type, std::string(wrong_type_advice) + "; set() replaces the value");
+    }
+}
+
+std::string_view any_value_slot::any_operation::rewrite_validly(const std::optional<encoded_value>& before) {
+    const value_rules& rules = slot_.definition().values;
+    const std::string_view after = rewrite(before);
+    if (rules.strategy.check && is_modification) {
+        const bool is_step = kind() == write_kind::set || kind() == write_kind::update;
+        const encoded_value* const from = !is_step ? nullptr : before ? &*before : &rules.initial;
+        if (const std::optional<std::string> complaint = rules.strategy.check(from, encoded_value(after))) {
+            throw refusal(errc::invalid_request, fmt::format("the strategy {} rejects the value: {}",
+                                                             rules.strategy.name, *complaint));
+        }
+    }
+    return after;
+}
+
+template <class Register>
+written_value any_value_slot::any_operation::replace(const Register& stored) {
+    const value_rules& rules = slot_.definition().values;
+    if (is_blind() && stored.size() <= 1 && rules.kind == conflict_strategy::last_writer &&
+        !rules.conversion) {
+        return {rules.type, slot_.node(), encoded_value(rewrite(std::nullopt)), nullptr};
+    }
+    resolved_value before = resolve(stored, rules, slot_.key());
+    check(before);
+    if (!before.has_expected_type) {
+        before.bytes.reset();
+    }
+    const std::string_view after = rewrite_validly(before.bytes);
+    return in_written_version(next_write(stored, rules, before, slot_.node(), kind(), after), slot_);
+}
+
+void any_value_slot::any_operation::apply_to_merged(const cell_change& context) {
+    const value_rules& rules = slot_.definition().values;
+    const bool exists = context.before != nullptr && !context.before->is_expired(context.now);
+    const resolved_value before = exists ? resolve(*context.before, rules) : resolved_value();
+    check(before);
+    const encoded_value after(rewrite_validly(before.bytes));
+    if (!is_modification) {
+        return;
+    }
+    const crdt::timestamp time = context.store.stamp();
+    context.store.edit<cell<merged_value>>(slot_.key(), [&](const cell<merged_value>::editor& target) {
+        target.change(context.now, context.deadline, context.time,
+                      [&](merged_value& state, merged_value& delta) {
+                          assign(state, delta, rules, slot_.key(), after, target.here, time);
+                      });
+    });
+}
+
+void any_value_slot::any_operation::apply_to_cell(const cell_change& context) {
+    if (slot_.definition().values.is_merged) {
+        return apply_to_merged(context);
+    }
+    // The user's function runs first, so that an exception leaves the cell as it was.
+    const cell<value_register>* const found =
+        context.before != nullptr ? &value_cells::cell_in(*context.before) : nullptr;
+    written_value next = found != nullptr && context.now < found->deadline() ? replace(found->state())
+                                                                             : replace(value_register());
+    if (!is_modification) {
+        return;
+    }
+    const crdt::timestamp time = context.store.stamp();
+    context.store.edit<cell<value_register>>(slot_.key(), [&](const cell<value_register>::editor& target) {
+        target.change(
+            context.now, context.deadline, context.time, [&](value_register& state, value_register& delta) {
+                state.edit(target.here, delta, [&](auto stored) { stored.set(std::move(next), time); });
+            });
+    });
+}
+
+encoded_state any_value_slot::any_operation::apply_to_raft(encoded_view bytes,
+                                                           const crdt::replica_id& writer) {
+    auto stored = decode_state<value_register>(bytes);
+    written_value next = replace(stored);
+    if (!is_modification) {
+        return {bytes.begin(), bytes.end()};
+    }
+    (void)stored.set(writer, std::move(next), slot_.stamp());
+    crdt::byte_writer& out = slot_.buffer();
+    out.clear();
+    crdt::encode(out, stored);
+    return {out.bytes().begin(), out.bytes().end()};
+}
+
+encoded_state any_value_slot::any_operation::apply_to_cached(encoded_view entry) {
+    const value_rules& rules = slot_.definition().values;
+    std::uint64_t type = rules.type;
+    std::string_view value = rewrite(cached_value(entry, rules));
+    encoded_value previous;
+    if (slot_.writes_previous()) {
+        type = rules.previous_type;
+        value = previous = rules.conversion->down_exactly(value);
+    }
+    encoded_state made(sizeof(type) + value.size());
+    std::memcpy(made.data(), &type, sizeof(type));
+    std::ranges::copy(std::as_bytes(std::span(value)), made.begin() + sizeof(type));
+    return made;
+}
+
+// --- Reads.
+
+std::optional<encoded_value> any_value_slot::bytes_at(const field_source& source) const {
+    const value_rules& rules = definition().values;
+    if (source.at.where == tier::cache) {
+        return cached_value(source.bytes, rules);
+    }
+    resolved_value found = resolve_at(source, *this);
+    if (!found.has_expected_type) {
+        throw_wrong_type();
+    }
+    return std::move(found.bytes);
+}
+
+// --- Conflicts.
+
+std::optional<field_conflict> any_value_slot::conflict(const field_source& source) {
+    const value_rules& rules = definition().values;
+    return rules.may_conflict() ? conflict_in(resolve_at(source, *this), rules, key()) : std::nullopt;
+}
+
+std::vector<encoded_value> any_value_slot::siblings_at(const field_source& source) const {
+    resolved_value found = resolve_at(source, *this);
+    std::vector<encoded_value> all;
+    for (resolved_value::choice& each : found.choices) {
+        all.push_back(std::move(each.bytes));
+    }
+    return all;
+}
+
+/// Replaces the writes that a ticket names, by a new value or else by the write with an index.
+class any_value_slot::decision final : public any_operation {
+public:
+    decision(any_value_slot& slot, std::uint64_t ticket, std::optional<encoded_value> chosen,
+             std::size_t write)
+        : any_operation(slot), ticket_(ticket), chosen_(std::move(chosen)), write_(write) {}
+
+private:
+    static constexpr const char* no_conflict = "the field has no conflict: it may have been resolved already";
+
+    void apply_locally(const crdt::replica_id& /*writer*/) override {
+        throw refusal(errc::invalid_request, no_conflict);
+    }
+
+    [[nodiscard]] write_kind kind() const noexcept override { return write_kind::resolve; }
+
+    void check(const resolved_value& before) override {
+        if (before.conflict.empty()) {
+            throw refusal(errc::invalid_request, no_conflict);
+        }
+        if (before.ticket() != ticket_) {
+            throw refusal(errc::conflict,
+                          "the conflict has changed since the ticket was issued: list it again");
+        }
+        if (!chosen_ && write_ >= before.choices.size()) {
+            throw refusal(errc::invalid_request,
+                          fmt::format("expected one of the conflict's {} writes", before.choices.size()));
+        }
+        kept_ = chosen_ ? *chosen_ : before.choices[write_].bytes;
+    }
+
+    [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
+        if (!kept_) {
+            throw refusal(errc::invalid_request, no_conflict);
+        }
+        return *kept_;
+    }
+
+    std::uint64_t ticket_;
+    std::optional<encoded_value> chosen_;
+    std::size_t write_;
+    /// Set by check(), which the cache does not call.
+    std::optional<encoded_value> kept_;
+};
+
+net::task<result<>> any_value_slot::keep(std::uint64_t ticket, std::size_t write, net::nanoseconds timeout) {
+    return update(std::make_unique<decision>(*this, ticket, std::nullopt, write), consistency_level::local,
+                  timeout);
+}
+
+net::task<result<>> any_value_slot::decide(std::uint64_t ticket, encoded_value chosen,
+                                           net::nanoseconds timeout) {
+    return update(std::make_unique<decision>(*this, ticket, std::move(chosen), 0), consistency_level::local,
+                  timeout);
+}
+
+// --- Restores.
+
+/// Replaces any writes, even those of an unresolved conflict.
+class any_value_slot::restoration final : public any_operation {
+public:
+    restoration(any_value_slot& slot, encoded_value saved) : any_operation(slot), saved_(std::move(saved)) {}
+
+private:
+    /// Local fields are not restored.
+    void apply_locally(const crdt::replica_id& /*writer*/) override {}
+
+    [[nodiscard]] write_kind kind() const noexcept override { return write_kind::restore; }
+
+    void check(const resolved_value& /*before*/) override {}
+
+    [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
+        return saved_;
+    }
+
+    encoded_value saved_;
+};
+
+std::unique_ptr<field_operation> any_value_slot::write_again(encoded_view saved) {
+    const value_rules& rules = definition().values;
+    resolved_value found = rules.is_merged ? resolve(decode_state<merged_value>(saved), rules, key())
+                                           : resolve(decode_state<value_register>(saved), rules, key());
+    if (!found.bytes || !found.has_expected_type) {
+        throw refusal(errc::unknown_type, "the saved value has another type");
+    }
+    return std::make_unique<restoration>(*this, *std::move(found.bytes));
+}
+
+} // namespace phoenix::replication::agents::detail

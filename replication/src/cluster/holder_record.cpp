@@ -1,0 +1,90 @@
+#include "cluster/holder_record.hpp"
+
+#include <phoenix/config.hpp>
+
+#include "cluster/list_rules.hpp"
+
+#include <algorithm>
+
+namespace phoenix::replication {
+
+namespace {
+
+[[nodiscard]] bool may_hold(const codec::list_row& row, std::uint64_t space, std::uint32_t shard) {
+    const auto found = row.holdings.find(space);
+    return !row.is_dismissed && (row.claim == 0 || (found != row.holdings.end() &&
+                                                    std::ranges::binary_search(found->second, shard)));
+}
+
+} // namespace
+
+void holder_record::add(std::uint64_t space, std::uint32_t shard) {
+    own_.emplace(space, static_cast<std::uint16_t>(shard));
+}
+
+void holder_record::remove(std::uint64_t space, std::uint32_t shard) {
+    const auto found = own_.find({space, static_cast<std::uint16_t>(shard)});
+    PHOENIX_ASSERT(found != own_.end(), "only a recorded copy is deleted", space, shard);
+    own_.erase(found);
+    static_cast<void>(renew());
+}
+
+std::uint64_t holder_record::renew() {
+    // The random start sets these claims apart from those of the node's earlier processes, whatever its clock says.
+    claim_ = (claim_ == first_claim ? first_claim + loop_.random() / 2 : claim_) + 1;
+    work_.set();
+    return claim_;
+}
+
+bool holder_record::is_committed(std::uint64_t claim) const noexcept {
+    const codec::list_row* const row = find_row(list_, members_.self());
+    return list_.number == 0 || (row != nullptr && claim <= row->claim && row->claim <= claim_);
+}
+
+codec::shard_sets holder_record::own() const {
+    codec::shard_sets sets;
+    for (auto each = own_.begin(); each != own_.end(); each = own_.upper_bound(*each)) {
+        sets[each->first].push_back(each->second);
+    }
+    return sets;
+}
+
+bool holder_record::is_up_to_date() const {
+    const codec::list_row* const row = find_row(list_, members_.self());
+    return row != nullptr && (claim_ == first_claim ? row->claim != 0 : row->claim == claim_) &&
+           row->holdings == own();
+}
+
+bool holder_record::was_holder(std::uint64_t space, std::uint32_t shard) const {
+    const auto found = former_.find(space);
+    return found != former_.end() && std::ranges::binary_search(found->second, shard);
+}
+
+void holder_record::adopt(const codec::raft_member_list& list) {
+    if (const codec::list_row* const row = find_row(list, members_.self());
+        row != nullptr && list_.number == 0) {
+        former_ = row->holdings;
+    }
+    list_ = list;
+}
+
+std::vector<node_id> holder_record::of(std::uint64_t space, std::uint32_t shard) const {
+    std::vector<node_id> found;
+    if (list_.number != 0) {
+        for (const codec::list_row& each : list_.rows) {
+            if (may_hold(each, space, shard)) {
+                found.push_back(node_id(each.node));
+            }
+        }
+        return found;
+    }
+    std::set<node_id> all(members_.configured().begin(), members_.configured().end());
+    for (const auto& [node, row] : members_.rows()) {
+        if (!row.is_dismissed) {
+            all.insert(node);
+        }
+    }
+    return {all.begin(), all.end()};
+}
+
+} // namespace phoenix::replication

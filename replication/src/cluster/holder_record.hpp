@@ -1,0 +1,79 @@
+// The holders of the shards of all keyspaces: the nodes that may store their data.
+//
+//   holders.add(space, shard);
+//   const std::uint64_t claim = holders.renew();
+//   if (holders.is_committed(claim)) { ... }        // the node may store data of the shard
+//   for (const node_id node : holders.of(space, shard)) { ... }
+//
+// With a Raft-managed member list, each node names its shards in its own row. A node stays a holder until it has deleted
+// its copy, or is removed for good. Without that list, a record could be lost together with the copies that it names.
+// So every known node then holds every shard, until it is removed for good. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/detail/list_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/loop.hpp>
+
+#include "cluster/member_list.hpp"
+
+#include <cstdint>
+#include <set>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+class holder_record {
+public:
+    /// The arguments must outlive the record. It sets `work` when this node's row needs a change.
+    holder_record(const member_list& members, net::loop& owner, net::event& work) noexcept
+        : members_(members), loop_(owner), work_(work) {}
+
+    // --- This node's copies.
+
+    void add(std::uint64_t space, std::uint32_t shard);
+    /// Undoes one call of add(). Precondition: the copy cannot return after a crash.
+    void remove(std::uint64_t space, std::uint32_t shard);
+
+    /// Asks Raft to commit this node's shards anew. Returns the argument for is_committed().
+    [[nodiscard]] std::uint64_t renew();
+
+    /// True if the list was committed after that call of renew(), or if there is no Raft-managed list. The list then
+    /// names the shards that this node had at the call and still has, and every node that was a holder before it.
+    [[nodiscard]] bool is_committed(std::uint64_t claim) const noexcept;
+
+    /// The values for this node's row.
+    [[nodiscard]] std::uint64_t claim() const noexcept { return claim_; }
+
+    [[nodiscard]] codec::shard_sets own() const;
+
+    /// True if this node's row in the list needs no change.
+    [[nodiscard]] bool is_up_to_date() const;
+
+    /// True if an earlier process of this node was a holder of the shard when it ended. Needs a Raft-managed list.
+    [[nodiscard]] bool was_holder(std::uint64_t space, std::uint32_t shard) const;
+
+    // --- All nodes.
+
+    void adopt(const codec::raft_member_list& list);
+
+    /// Returns the holders of a shard, ascending. Without a Raft-managed list, configured members that this node has
+    /// never heard of are included.
+    [[nodiscard]] std::vector<node_id> of(std::uint64_t space, std::uint32_t shard) const;
+
+private:
+    /// The claim of a process that has not called renew(). It accepts an equal row of an earlier process.
+    static constexpr std::uint64_t first_claim = 1;
+
+    const member_list& members_;
+    net::loop& loop_;
+    net::event& work_;
+    std::multiset<std::pair<std::uint64_t, std::uint16_t>> own_;
+    std::uint64_t claim_ = first_claim;
+    codec::raft_member_list list_;
+    /// This node's shards in the first list that this process has adopted.
+    codec::shard_sets former_;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,177 @@
+#include "cluster/list_rules.hpp"
+
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/net/connect.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "base/number_max.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <optional>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication {
+
+const codec::list_row* find_row(const codec::raft_member_list& in, node_id node) noexcept {
+    const auto found = std::ranges::lower_bound(in.rows, node, {}, &codec::list_row::node);
+    return found != in.rows.end() && found->node == node ? &*found : nullptr;
+}
+
+bool has_member(const codec::raft_member_list& in, node_id node) noexcept {
+    const codec::list_row* const row = find_row(in, node);
+    return row != nullptr && row->is_member();
+}
+
+std::size_t count_members(const codec::raft_member_list& in) noexcept {
+    return static_cast<std::size_t>(std::ranges::count_if(in.rows, &codec::list_row::is_member));
+}
+
+bool has_other_voter(const codec::raft_member_list& in, node_id node) noexcept {
+    return std::ranges::any_of(in.rows, [node](const codec::list_row& each) {
+        return each.is_member() && each.can_vote && each.node != node;
+    });
+}
+
+bool has_room_for(const codec::raft_member_list& in, node_id node) noexcept {
+    return has_member(in, node) || (count_members(in) < list_members_max &&
+                                    (find_row(in, node) != nullptr || in.rows.size() < list_rows_max));
+}
+
+std::vector<node_id> other_members_with_data(const codec::raft_member_list& in, node_id node) {
+    std::vector<node_id> found;
+    for (const codec::list_row& each : in.rows) {
+        if (each.is_member() && each.keeps_data && each.node != node) {
+            found.push_back(node_id(each.node));
+        }
+    }
+    return found;
+}
+
+std::uint64_t hash_other_disks(const codec::raft_member_list& in, node_id node) {
+    return crdt::bytes_hash(other_members_with_data(in, node));
+}
+
+std::uint64_t hash_members(const codec::raft_member_list& in) {
+    std::vector<std::uint64_t> words;
+    for (const codec::list_row& each : in.rows) {
+        words.insert(words.end(), {each.node, each.listing, each.is_dismissed ? 1U : 0U});
+    }
+    return crdt::bytes_hash(words) | 1U;
+}
+
+codec::list_row joining_row(const codec::raft_member_list& in, codec::list_row wanted) {
+    const codec::list_row* const present = find_row(in, node_id(wanted.node));
+    wanted.revision = present != nullptr ? present->revision + 1 : 1;
+    wanted.listing = present != nullptr ? present->listing + present->listing % 2 : 0;
+    return wanted;
+}
+
+codec::list_row removing_row(const codec::list_row& present, departure kind) {
+    codec::list_row removed{.node = present.node,
+                            .revision = present.revision + 1,
+                            .listing = present.listing | 1,
+                            .is_dismissed = kind != departure::for_now};
+    if (!removed.is_dismissed) {
+        // The node keeps its copies, so it stays a holder.
+        removed.claim = present.claim;
+        removed.holdings = present.holdings;
+    }
+    return removed;
+}
+
+bool is_applicable(const codec::raft_member_list& to, const codec::list_row& request) {
+    if (!request.is_member() && request.keeps_data &&
+        request.disks != hash_other_disks(to, node_id(request.node))) {
+        return false;
+    }
+    if (request.checked_members != 0 && request.checked_members != hash_members(to)) {
+        return false;
+    }
+    const codec::list_row* const present = find_row(to, node_id(request.node));
+    return request.revision == (present != nullptr ? present->revision : 0) + 1 &&
+           request.listing - (present != nullptr ? present->listing : 0) <= 1 &&
+           (request.is_member() ? has_room_for(to, node_id(request.node)) : present != nullptr);
+}
+
+void put_row(codec::raft_member_list& into, codec::list_row row) {
+    row.keeps_data = row.keeps_data && row.is_member();
+    row.ban = row.is_dismissed && row.checked_members != 0 ? row.ban : 0;
+    row.disks = row.checked_members = 0;
+    const auto index = std::ranges::lower_bound(into.rows, row.node, {}, &codec::list_row::node);
+    if (index != into.rows.end() && index->node == row.node) {
+        row.ban = std::max(row.ban, index->ban);
+        *index = std::move(row);
+    } else {
+        into.rows.insert(index, std::move(row));
+    }
+}
+
+codec::raft_member_list first_list(const membership& known) {
+    const member_list& members = known.members();
+    codec::raft_member_list first;
+    for (const auto& [node, row] : members.rows()) {
+        if (row.listing % 2 != 0 || members.is_listed(node)) {
+            first.rows.push_back({.node = node,
+                                  .revision = 1,
+                                  .listing = row.listing,
+                                  .is_dismissed = row.is_dismissed,
+                                  .ban = row.ban});
+        }
+    }
+    for (const node_id node : known.other_members()) {
+        if (!has_member(first, node)) {
+            put_row(first, joining_row(first, {.node = node}));
+        }
+    }
+    return first;
+}
+
+bool is_member_address(const std::string& address) {
+    if (address.empty() || address.size() > codec::limits().name_bytes_max) {
+        return address.empty();
+    }
+    if (const std::optional<net::endpoint> numeric = net::endpoint::try_parse(address)) {
+        return numeric->is_unix() ||
+               (numeric->port() != 0 && *numeric != net::endpoint::any_v4(numeric->port()) &&
+                *numeric != net::endpoint::any_v6(numeric->port()));
+    }
+    try {
+        return net::host_and_port::parse(address).port != 0;
+    } catch (const std::system_error&) {
+        return false;
+    }
+}
+
+void check_row(const codec::list_row& row) {
+    const std::string action = fmt::format("reading the row of node {} in the member list: ", row.node);
+    if (const std::uint64_t highest = std::max({row.revision, row.listing, row.ban}); highest > number_max) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("{}expected numbers of at most {}, found {}", action, number_max, highest));
+    }
+    if (!is_member_address(row.address) || (!row.is_member() && !row.address.empty())) {
+        throw_error(errc::protocol_violation,
+                    action + "expected HOST:PORT for a member, or no address, found " + row.address);
+    }
+}
+
+void check_list(const codec::raft_member_list& list) {
+    std::ranges::for_each(list.rows, check_row);
+    if (list.cluster_id == 0 || list.number > number_max || count_members(list) == 0 ||
+        count_members(list) > list_members_max) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("reading a member list: expected a cluster id, a number of at most {} and 1 "
+                                "to {} members, found {}, {} and {}",
+                                number_max, list_members_max, list.cluster_id, list.number,
+                                count_members(list)));
+    }
+    if (const std::uint32_t expected = codec::checksum_of(list); list.checksum != expected) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("reading member list {}: expected the checksum {}, found {}", list.number,
+                                expected, list.checksum));
+    }
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,394 @@
+#include "cluster/member_list.hpp"
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+
+#include <algorithm>
+#include <iterator>
+#include <tuple>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+[[nodiscard]] constexpr bool is_removed_row(const codec::member& row) noexcept {
+    return row.listing % 2 != 0;
+}
+
+template <class T>
+void merge_into(std::vector<T>& list, const std::vector<T>& more) {
+    std::vector<T> both;
+    std::ranges::set_union(list, more, std::back_inserter(both));
+    list = std::move(both);
+}
+
+/// Joins two values of codec::member::uncovered.
+[[nodiscard]] std::vector<codec::vector_entry> join_uncovered(const std::vector<codec::vector_entry>& a,
+                                                              const std::vector<codec::vector_entry>& b) {
+    crdt::version_vector both = from_wire(a);
+    both.merge(from_wire(b));
+    std::vector<codec::vector_entry> latest = to_wire(both);
+    const auto kept = static_cast<std::ptrdiff_t>(std::min(latest.size(), codec::member::uncovered_max));
+    latest.erase(latest.begin(), latest.end() - kept);
+    return latest;
+}
+
+/// Joins two rows of one node. A later incarnation replaces only the types and the limits.
+void join(codec::member& known, const codec::member& row) {
+    const auto listing =
+        std::max(std::pair(known.listing, known.is_dismissed), std::pair(row.listing, row.is_dismissed));
+    std::vector<codec::vector_entry> uncovered = join_uncovered(known.uncovered, row.uncovered);
+    const codec::member_zone zone = std::max(known.zone, row.zone);
+    const bool is_named = known.is_named || row.is_named;
+    const std::uint32_t exclusion = std::max(known.exclusion, row.exclusion);
+    const std::uint64_t first_incarnation = std::max(known.first_incarnation, row.first_incarnation);
+    const std::uint64_t ban = std::max(known.ban, row.ban);
+    const codec::member_standing standing{std::max(known.standing.step, row.standing.step),
+                                          std::max(known.standing.listing, row.standing.listing)};
+    const std::uint32_t caught_up = std::max(known.caught_up, row.caught_up);
+    if (row.incarnation > known.incarnation) {
+        known = row;
+    } else if (row.incarnation == known.incarnation) {
+        merge_into(known.types, row.types);
+        merge_into(known.skipped, row.skipped);
+        merge_into(known.marks, row.marks);
+        // Known limits of one process differ only by a relay's mistake. One that is too low would stop writes.
+        known.object_bytes_max = std::max(known.object_bytes_max, row.object_bytes_max);
+        known.frame_bytes_max = std::max(known.frame_bytes_max, row.frame_bytes_max);
+        known.entries_max = std::max(known.entries_max, row.entries_max);
+        known.key_bytes_max = std::max(known.key_bytes_max, row.key_bytes_max);
+    }
+    std::tie(known.listing, known.is_dismissed) = listing;
+    known.uncovered = std::move(uncovered);
+    known.is_named = is_named;
+    known.zone = zone;
+    known.exclusion = exclusion;
+    known.first_incarnation = first_incarnation;
+    known.ban = ban;
+    known.standing = standing;
+    known.caught_up = caught_up;
+}
+
+} // namespace
+
+member_list::member_list(node_id self, std::vector<node_id> configured)
+    : self_(self), configured_(std::move(configured)) {
+    std::ranges::sort(configured_);
+}
+
+bool member_list::merge(const codec::member& row) {
+    const auto [index, is_new] = rows_.try_emplace(node_id(row.node), row);
+    codec::member& known = index->second;
+    const codec::member before = known;
+    join(known, row);
+    if (!is_cluster() && row.incarnation != before.incarnation) {
+        // The removal of a node's earlier copy must not affect a later one.
+        const codec::member& later = row.incarnation > before.incarnation ? row : before;
+        known.listing = later.listing;
+        known.is_dismissed = later.is_dismissed;
+    }
+    if (number_ != 0) {
+        known.listing = is_new ? 0 : before.listing;
+        known.is_dismissed = !is_new && before.is_dismissed;
+    } else if (row.node != self_ && known.is_banned()) {
+        // A node that had not heard of the ban may have listed this one again.
+        known.listing |= 1;
+        known.is_dismissed = true;
+    }
+    const bool has_changed = is_new || known != before;
+    arrivals_ += is_new || known.incarnation != before.incarnation || known.listing != before.listing ||
+                         known.is_dismissed != before.is_dismissed || known.exclusion != before.exclusion
+                     ? 1
+                     : 0;
+    if (has_changed) {
+        changes_.note(node_id(row.node));
+    }
+    if (row.node == self_) {
+        restore(self_);
+    }
+    check();
+    return has_changed;
+}
+
+void member_list::add_uncovered(const crdt::replica_id& origin, std::uint64_t number) {
+    // A row for an unknown node would make that node a member.
+    if (rows_.contains(origin.node)) {
+        merge({.node = origin.node, .uncovered = {{to_wire(origin), number}}});
+    }
+}
+
+bool member_list::remove_member(node_id node, bool is_for_good) {
+    const auto found = rows_.find(node);
+    if (!configured_.empty() || node == self_ || found == rows_.end()) {
+        return false;
+    }
+    codec::member& row = found->second;
+    if (is_removed_row(row) && (row.is_dismissed || !is_for_good)) {
+        return false;
+    }
+    row.listing |= 1;
+    row.is_dismissed = is_for_good;
+    ++arrivals_;
+    changes_.note(node);
+    check();
+    return true;
+}
+
+void member_list::exclude(node_id node) {
+    const auto found = rows_.find(node);
+    const std::uint32_t before = found != rows_.end() ? found->second.exclusion : 0;
+    merge({.node = node, .exclusion = std::min(before | 1, codec::member::exclusion_max)});
+}
+
+void member_list::restore(node_id node) {
+    if (node != self_ && is_banned(node)) {
+        return;
+    }
+    const auto found = rows_.find(node);
+    if (found != rows_.end() && found->second.exclusion % 2 != 0) {
+        ++found->second.exclusion;
+        ++arrivals_;
+        changes_.note(node);
+    }
+    if (number_ == 0 && found != rows_.end() && is_removed_row(found->second)) {
+        ++found->second.listing;
+        found->second.is_dismissed = false;
+        ++arrivals_;
+        changes_.note(node);
+    }
+}
+
+void member_list::adopt(const codec::raft_member_list& list) {
+    PHOENIX_ASSERT(list.number >= number_ && list.number != 0, "the number of the list never decreases",
+                   list.number, number_);
+    number_ = list.number;
+    configured_.clear();
+    for (auto& [node, row] : rows_) {
+        row.listing = 0;
+        row.is_dismissed = false;
+    }
+    for (const codec::list_row& each : list.rows) {
+        codec::member& row = rows_[node_id(each.node)];
+        row.node = each.node;
+        row.listing = each.listing;
+        row.is_dismissed = each.is_dismissed;
+        row.ban = std::max(row.ban, each.ban);
+        if (each.is_member()) {
+            configured_.push_back(node_id(each.node));
+        }
+    }
+    for (const auto& [node, row] : rows_) {
+        changes_.note(node);
+    }
+    ++arrivals_;
+    check();
+}
+
+bool member_list::is_listed(node_id node) const noexcept {
+    if (!configured_.empty()) {
+        return std::ranges::binary_search(configured_, node);
+    }
+    const auto found = rows_.find(node);
+    return found == rows_.end() || !is_removed_row(found->second);
+}
+
+bool member_list::is_banned(node_id node) const noexcept {
+    const auto found = rows_.find(node);
+    return found != rows_.end() && found->second.is_banned();
+}
+
+bool member_list::is_awaited(node_id node) const {
+    return is_listed(node) && !std::ranges::binary_search(excluded(), node);
+}
+
+bool member_list::is_majority_without(std::vector<node_id> absent) const {
+    std::ranges::sort(absent);
+    merge_into(absent, excluded());
+    return derived().is_majority_without(absent);
+}
+
+bool member_list::derived_lists::is_majority_without(const std::vector<node_id>& absent) const {
+    const auto is_present = [&](node_id node) {
+        return !std::ranges::binary_search(absent, node);
+    };
+    // Each link has a dialled node at one end. So if only two were dialled, no group of linked nodes can lack both.
+    return 2 * std::ranges::count_if(electorate, is_present) > std::ssize(electorate) ||
+           (named.size() == 2 && std::ranges::all_of(named, is_present));
+}
+
+const member_list::derived_lists& member_list::derived() const {
+    if (derived_.changes == changes_.count()) {
+        return derived_;
+    }
+    derived_lists lists{changes_.count(), {}, configured_, {}};
+    for (const auto& [node, row] : rows_) {
+        if (!is_listed(node)) {
+            continue;
+        }
+        if (configured_.empty()) {
+            lists.electorate.push_back(node);
+        }
+        if (configured_.empty() && row.is_named) {
+            lists.named.push_back(node);
+        }
+        if (row.exclusion % 2 != 0) {
+            lists.excluded.push_back(node);
+        }
+    }
+    if (lists.named.size() >= 3) {
+        lists.electorate = lists.named;
+    }
+    if (is_cluster() && !lists.is_majority_without(lists.excluded)) {
+        lists.excluded.clear();
+    }
+    return derived_ = std::move(lists);
+}
+
+node_id member_list::find_without(std::uint64_t type) const noexcept {
+    for (const auto& [node, row] : rows_) {
+        if (!row.types.empty() && is_listed(node) && !std::ranges::binary_search(row.types, type)) {
+            return node;
+        }
+    }
+    return 0;
+}
+
+node_id member_list::find_absent() const noexcept {
+    if (!excluded().empty()) {
+        return excluded().front();
+    }
+    const auto found = std::ranges::find_if(
+        rows_, [](const auto& each) { return is_removed_row(each.second) && !each.second.is_dismissed; });
+    return (configured_.empty() || number_ != 0) && found != rows_.end() ? found->first : node_id();
+}
+
+std::vector<node_id> member_list::find_sole_holders(const std::vector<node_id>& heard,
+                                                    node_id doubted) const {
+    std::vector<node_id> all = configured_;
+    for (const auto& [node, row] : rows_) {
+        if (node == doubted || (configured_.empty() && !row.is_dismissed)) {
+            merge_into(all, {node});
+        }
+    }
+    std::vector<node_id> silent;
+    std::ranges::set_difference(all, heard, std::back_inserter(silent));
+    const auto vouches = [&](node_id node) {
+        const auto row = rows_.find(node);
+        return std::ranges::binary_search(heard, node) && node != doubted && row != rows_.end() &&
+               !row->second.may_lack_writes();
+    };
+    return 2 * std::ranges::count_if(all, vouches) < std::ssize(all) ? silent : std::vector<node_id>();
+}
+
+std::vector<crdt::replica_id> member_list::find_uncovered(const batch_vector& joined) const {
+    std::vector<crdt::replica_id> found;
+    for (const auto& [node, row] : rows_) {
+        for (const codec::vector_entry& each : row.uncovered) {
+            if (const crdt::replica_id origin = from_wire(each.origin); each.number > joined.at(origin)) {
+                found.push_back(origin);
+            }
+        }
+    }
+    return found;
+}
+
+std::uint64_t member_list::view_of(const std::vector<node_id>& nodes) const noexcept {
+    // FNV-1a, over numbers in little-endian order.
+    std::uint64_t hash = 0xcbf2'9ce4'8422'2325;
+    const auto add = [&hash](std::uint64_t number) {
+        for (int shift = 0; shift < 64; shift += 8) {
+            hash = (hash ^ ((number >> shift) & 0xff)) * 0x100'0000'01b3;
+        }
+    };
+    for (const node_id node : nodes) {
+        const auto row = rows_.find(node);
+        add(node);
+        add(row != rows_.end() ? row->second.incarnation : 0);
+        add(row != rows_.end() ? row->second.listing : 0);
+    }
+    return hash | 1;
+}
+
+codec::limits member_list::lowest_limits(const codec::limits& own) const noexcept {
+    codec::limits lowest = own;
+    for (const auto& [node, row] : rows_) {
+        if (is_listed(node)) {
+            lowest = lowered(lowest, row);
+        }
+    }
+    return lowest;
+}
+
+codec::limits member_list::limits_for(node_id node, const codec::limits& own) const noexcept {
+    const auto found = rows_.find(node);
+    return found != rows_.end() ? lowered(own, found->second) : own;
+}
+
+bool member_list::may_send(const crdt::replica_id& sender, std::uint64_t type) const noexcept {
+    const auto own = rows_.find(sender.node);
+    return own == rows_.end() || own->second.types.empty() || own->second.incarnation > sender.incarnation ||
+           std::ranges::any_of(rows_, [type](const auto& each) {
+               return std::ranges::binary_search(each.second.types, type) ||
+                      std::ranges::binary_search(each.second.skipped, type);
+           });
+}
+
+bool member_list::lacks_type(node_id node, std::uint64_t type) const noexcept {
+    const auto found = rows_.find(node);
+    return found != rows_.end() && !found->second.types.empty() &&
+           !std::ranges::binary_search(found->second.types, type);
+}
+
+bool member_list::has_all_for(node_id from, node_id to) const noexcept {
+    const auto source = rows_.find(from);
+    const auto target = rows_.find(to);
+    return source == rows_.end() || target == rows_.end() ||
+           std::ranges::none_of(source->second.skipped, [&](std::uint64_t type) {
+               return std::ranges::binary_search(target->second.types, type);
+           });
+}
+
+bool member_list::has_mark(node_id node, std::uint64_t mark) const noexcept {
+    const auto found = rows_.find(node);
+    return found != rows_.end() && std::ranges::binary_search(found->second.marks, mark);
+}
+
+bool member_list::is_marked_by_any(std::uint64_t mark) const noexcept {
+    return std::ranges::any_of(rows_, [&](const auto& each) {
+        return std::ranges::binary_search(each.second.marks, mark) && is_listed(each.first);
+    });
+}
+
+bool member_list::hash_alike(std::string_view format) const {
+    const auto found = formats_.declared().find(format);
+    if (found == formats_.declared().end()) {
+        return true;
+    }
+    const format_declaration& own = found->second;
+    if (is_marked_by_any(format_mark::converts(own.name, own.version + 1))) {
+        return false;
+    }
+    const auto lacks_conversion = [&](const auto& each) {
+        return is_listed(each.first) && !has_mark(each.first, format_mark::converts(own.name, own.version));
+    };
+    if (formats_.is_pending(format) && std::ranges::any_of(rows_, lacks_conversion)) {
+        return false;
+    }
+    if (!own.hashes_depend_on_shape) {
+        return true;
+    }
+    const std::uint64_t mark = format_mark::hashes(own.name, own.shape);
+    return std::ranges::all_of(rows_, [&](const auto& each) {
+        return each.second.marks.empty() || has_mark(each.first, mark) || !is_listed(each.first);
+    });
+}
+
+void member_list::check() const noexcept {
+    const auto own = rows_.find(self_);
+    PHOENIX_ASSERT(number_ != 0 || own == rows_.end() || !is_removed_row(own->second),
+                   "only a Raft-managed list can lack the local node", self_, own->second.listing);
+    PHOENIX_ASSERT(number_ == 0 || !configured_.empty(), "a Raft-managed list has a member", number_);
+}
+
+} // namespace phoenix::replication

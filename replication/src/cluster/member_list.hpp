@@ -1,0 +1,176 @@
+// The members of the cluster, and the object types and limits that each of them supports.
+//
+//   member_list members(self, {});                  // every node ever heard of, until it is forgotten
+//   members.merge(row);                             // from a peer
+//   if (const node_id node = members.find_without(type)) { ... }      // `node` does not know the type yet
+//
+// New types and higher limits are used only once every listed node supports them, whether it is linked or not. A node
+// whose types are unknown is assumed to support all types, and the same holds for limits.
+//
+// Each row describes one node. Rows form a lattice: nodes that have received the same rows, in any order, have
+// equal lists. A long absence alone never removes a node. Once a Raft-managed list (list_exchange.hpp) is adopted, it
+// alone decides who is a member. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/detail/list_messages.hpp>
+#include <phoenix/codec/detail/member_messages.hpp>
+#include <phoenix/codec/limits.hpp>
+#include <phoenix/crdt/replica.hpp>
+
+#include "base/batch_vector.hpp"
+#include "base/change_log.hpp"
+#include "cluster/format_catalog.hpp"
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication {
+
+class member_list {
+public:
+    /// `configured` contains all members' ids. If it is empty, every known node is a member until it is forgotten.
+    member_list(node_id self, std::vector<node_id> configured);
+
+    /// Returns a list for the nodes that may have a copy of a placed shard. It shares the formats of `cluster`, which
+    /// must outlive it.
+    [[nodiscard]] static member_list of_shard(member_list& cluster) {
+        member_list made(cluster.self(), {});
+        made.cluster_ = &cluster;
+        return made;
+    }
+
+    /// False for the list of a placed shard.
+    [[nodiscard]] bool is_cluster() const noexcept { return cluster_ == nullptr; }
+
+    /// The list of the whole cluster, which may be this one.
+    [[nodiscard]] const member_list& cluster() const noexcept { return is_cluster() ? *this : *cluster_; }
+
+    /// Joins a row. Returns true if it contained anything new.
+    bool merge(const codec::member& row);
+
+    /// Records that changes from the batches of `origin` up to `number` may have arrived without these batches.
+    void add_uncovered(const crdt::replica_id& origin, std::uint64_t number);
+
+    /// Removes a node from the list until it returns. Returns false if the members are configured or Raft-managed, or
+    /// if the node is the local one, is unknown, or was already removed with the same `is_for_good`.
+    bool remove_member(node_id node, bool is_for_good = false);
+
+    /// Lets expiry and garbage collection go on without a member (shard/gc/absence_monitor.hpp).
+    void exclude(node_id node);
+
+    /// Undoes remove_member() and exclude(), unless the node is another one, and is banned.
+    void restore(node_id node);
+
+    /// Replaces the members by those of a Raft-managed list, which need not contain the local node.
+    void adopt(const codec::raft_member_list& list);
+
+    /// The number of the Raft-managed list; 0 if none was adopted.
+    [[nodiscard]] std::uint64_t number() const noexcept { return number_; }
+
+    /// The id of the local node.
+    [[nodiscard]] node_id self() const noexcept { return self_; }
+
+    [[nodiscard]] bool is_listed(node_id node) const noexcept;
+
+    /// True if the node was removed for good, and is not known to have started with new data since.
+    [[nodiscard]] bool is_banned(node_id node) const noexcept;
+
+    /// The ids of the excluded members, ascending. In the cluster's list, exclusions count only while the other members
+    /// are a majority.
+    [[nodiscard]] const std::vector<node_id>& excluded() const { return derived().excluded; }
+
+    /// True if expiry and garbage collection wait for this node: it is listed, and not excluded.
+    [[nodiscard]] bool is_awaited(node_id node) const;
+
+    /// The ids of the members that count when majorities are computed, ascending. Configured and Raft-managed members
+    /// all count. Otherwise, a node that no other node has dialled may only have passed through. Such nodes count only
+    /// if fewer than three nodes were dialled, since they are then needed to tell a majority from a minority.
+    [[nodiscard]] const std::vector<node_id>& electorate() const { return derived().electorate; }
+
+    /// True if a majority remains without the excluded members and those in `absent`.
+    [[nodiscard]] bool is_majority_without(std::vector<node_id> absent) const;
+
+    /// The ids of all members if they are configured or Raft-managed, ascending; otherwise empty.
+    [[nodiscard]] const std::vector<node_id>& configured() const noexcept { return configured_; }
+
+    /// Returns a listed node that does not know a type; 0 if there is none.
+    [[nodiscard]] node_id find_without(std::uint64_t type) const noexcept;
+
+    /// Returns a node that is excluded, or that was removed, but not for good; 0 if there is none.
+    [[nodiscard]] node_id find_absent() const noexcept;
+    /// Returns the nodes outside `heard` (ascending) if they may be the only ones with a write that a majority has
+    /// confirmed; otherwise none. The majority may have included removed nodes, and nodes that have lost the write
+    /// since: those that codec::member::may_lack_writes(), and `doubted`, which need not be a member.
+    [[nodiscard]] std::vector<node_id> find_sole_holders(const std::vector<node_id>& heard,
+                                                         node_id doubted = {}) const;
+
+    /// Returns the replicas, sorted, for which any node has called add_uncovered() with a batch beyond `joined`.
+    [[nodiscard]] std::vector<crdt::replica_id> find_uncovered(const batch_vector& joined) const;
+
+    /// Returns a *view*: a hash of these nodes, which must be ascending, with their incarnations and listings. Never 0.
+    [[nodiscard]] std::uint64_t view_of(const std::vector<node_id>& nodes) const noexcept;
+
+    /// The number of times that a node was added, removed, excluded or restored, or got a later incarnation.
+    [[nodiscard]] std::uint64_t arrivals() const noexcept { return arrivals_; }
+
+    /// Returns `own`, lowered to the limits of all listed nodes.
+    [[nodiscard]] codec::limits lowest_limits(const codec::limits& own) const noexcept;
+
+    /// Returns `own`, lowered to the limits of one node, for frames that go only to that node.
+    [[nodiscard]] codec::limits limits_for(node_id node, const codec::limits& own) const noexcept;
+
+    /// False if the types of `sender` are known, and no node has announced or skipped this type.
+    [[nodiscard]] bool may_send(const crdt::replica_id& sender, std::uint64_t type) const noexcept;
+
+    /// True if the types of a node are known, and do not include this one.
+    [[nodiscard]] bool lacks_type(node_id node, std::uint64_t type) const noexcept;
+
+    /// False if `from` has skipped objects or changes of a type that `to` knows. A state transfer between them would
+    /// then be incomplete.
+    [[nodiscard]] bool has_all_for(node_id from, node_id to) const noexcept;
+
+    /// True if a node, or any listed node, has announced a format_mark.
+    [[nodiscard]] bool has_mark(node_id node, std::uint64_t mark) const noexcept;
+    [[nodiscard]] bool is_marked_by_any(std::uint64_t mark) const noexcept;
+
+    /// False if some listed nodes run releases that hash equal objects of this declared format differently.
+    [[nodiscard]] bool hash_alike(std::string_view format) const;
+
+    [[nodiscard]] format_catalog& formats() noexcept { return is_cluster() ? formats_ : cluster_->formats_; }
+
+    [[nodiscard]] const format_catalog& formats() const noexcept { return cluster().formats_; }
+
+    [[nodiscard]] const std::map<node_id, codec::member>& rows() const noexcept { return rows_; }
+
+    [[nodiscard]] const change_log<node_id>& changes() const noexcept { return changes_; }
+
+private:
+    /// Lists that follow from the rows, as of change number `changes`.
+    struct derived_lists {
+        std::optional<std::uint64_t> changes;
+        std::vector<node_id> named;
+        std::vector<node_id> electorate;
+        std::vector<node_id> excluded;
+
+        [[nodiscard]] bool is_majority_without(const std::vector<node_id>& absent) const;
+    };
+
+    [[nodiscard]] const derived_lists& derived() const;
+    void check() const noexcept;
+
+    node_id self_;
+    member_list* cluster_ = nullptr;
+    /// Ascending.
+    std::vector<node_id> configured_;
+    std::map<node_id, codec::member> rows_;
+    format_catalog formats_;
+    change_log<node_id> changes_;
+    std::uint64_t arrivals_ = 0;
+    std::uint64_t number_ = 0;
+    mutable derived_lists derived_;
+};
+
+} // namespace phoenix::replication

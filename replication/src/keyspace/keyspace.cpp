@@ -1,0 +1,430 @@
+#include <phoenix/replication/keyspace.hpp>
+
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+
+#include "keyspace/key_routing.hpp"
+#include "keyspace/key_scan.hpp"
+#include "keyspace/request_actions.hpp"
+#include "keyspace/request_client.hpp"
+#include "keyspace/space_machine.hpp"
+#include "keyspace/watch_client.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <iterator>
+#include <numeric>
+#include <set>
+
+namespace phoenix::replication::placement {
+
+namespace {
+
+/// Returns the number of replicas that must acknowledge a request. It is 0 if the node that carries it out is enough.
+[[nodiscard]] std::uint32_t copies_for(consistency_level wanted, const space_options& space) {
+    const std::string expected = "using keyspace '" + space.name + "': expected a level ";
+    if (wanted.is_met_by(true, 0, space.factor) && !wanted.is_met_by(false, space.factor, space.factor)) {
+        return wanted.is_durable() ? 1 : 0;
+    }
+    for (std::uint32_t copies = 1; copies <= space.factor; ++copies) {
+        if (wanted.is_met_by(true, copies - 1, space.factor)) {
+            return copies;
+        }
+    }
+    throw_error(errc::invalid_options,
+                fmt::format("{}that {} nodes can meet (space_options::factor)", expected, space.factor));
+}
+
+result<acknowledgements> result_in(const codec::placement_reply& reply, node_id self) {
+    switch (reply.status) {
+    case codec::reply_status::elsewhere:
+        return result<>::rejected(detail::cause_of(reply, errc::unavailable), reply.error);
+    case codec::reply_status::refused:
+        return result<>::rejected(detail::cause_of(reply, errc::invalid_request), reply.error);
+    case codec::reply_status::full:
+        return result<>::rejected(errc::memory_full, reply.error);
+    case codec::reply_status::failed:
+        return result<>::unknown(errc::interrupted, reply.error);
+    case codec::reply_status::done:
+        break;
+    }
+    const auto own = static_cast<std::size_t>(std::ranges::count(reply.nodes, self));
+    acknowledgements found{from_wire(reply.nodes), from_wire(reply.missing), reply.nodes.size() - own};
+    result<> status;
+    if (!reply.is_met) {
+        status = result<>::unconfirmed(errc::level_not_met, "level not met: " + to_string(found));
+    }
+    return {std::move(status), std::move(found)};
+}
+
+[[nodiscard]] std::uint64_t token_part_of(const codec::placement_request& request) noexcept {
+    return request.space + request.shard;
+}
+
+/// Makes the token also name what a request has written or read. Returns false if the reply has no token.
+[[nodiscard]] bool extend_token(causal_token& token, const codec::placement_request& request,
+                                const codec::placement_reply& reply) {
+    if (reply.token.empty()) {
+        return false;
+    }
+    causal_token issued = causal_token::parse(reply.token);
+    // The replica had reached the part that was sent, but a concurrent request may have changed it since.
+    if (const causal_token present = token.part(token_part_of(request));
+        present.to_string() != request.token) {
+        issued.merge(present);
+    }
+    token.set_part(token_part_of(request), issued);
+    return true;
+}
+
+/// Completes a request, and has it carried out.
+[[nodiscard]] net::task<result<operation_reply>>
+run_request(detail::space_machine& space, detail::request_client& client, codec::placement_request request,
+            consistency_level wanted, net::nanoseconds timeout, request_options extras, shared_trace trace) {
+    if (request.is_read() && wanted.is_durable()) {
+        throw_error(errc::invalid_options,
+                    "reading: expected a level without durable(), which is for writes");
+    }
+    const bool has_key = request.action != codec::placement_action::list;
+    request.space = space.id();
+    request.shard = has_key
+                        ? extras.shard.value_or(detail::shards_of(space.options(), request.key, false).first)
+                        : request.shard;
+    request.copies = copies_for(wanted, space.options());
+    request.is_durable = wanted.is_durable();
+    if (extras.lifetime) {
+        request.lifetime_us = static_cast<std::uint64_t>(
+            std::clamp<std::int64_t>(extras.lifetime->count(), 0, codec::placement_request::lifetime_us_max));
+    }
+    if (extras.token != nullptr) {
+        request.token = extras.token->part(token_part_of(request)).to_string();
+        // Tokens come from clients, and a replica closes the link over one that it cannot read.
+        if (request.token.size() > causal_token::text_bytes_max) {
+            co_return result<>::rejected(errc::invalid_token,
+                                         "the token exceeds causal_token::text_bytes_max");
+        }
+    }
+    codec::placement_reply reply = co_await client.call(space, request, timeout, extras.preferred, trace);
+    result<acknowledgements> met = result_in(reply, space.shared().self.node);
+    operation_reply answer{std::move(met.value), std::move(reply.state)};
+    if (extras.token != nullptr && has_key && !extend_token(*extras.token, request, reply) && met) {
+        met = result<>::unconfirmed(errc::limit_exceeded,
+                                    "the replica has a withheld change, which no token can name");
+    }
+    space_counters& counted = space.counters();
+    if (!request.is_read()) {
+        ++(met.outcome == outcome::rejected  ? counted.writes_rejected
+           : met.outcome == outcome::unknown ? counted.writes_unknown
+                                             : counted.writes_applied);
+    } else if (met) {
+        ++counted.reads_answered;
+    } else {
+        ++counted.reads_failed;
+        met.outcome = outcome::rejected;
+        answer.value.clear();
+    }
+    co_return result<operation_reply>(std::move(met), std::move(answer));
+}
+
+/// Like run_request(), but takes the trace context at the time of the call.
+[[nodiscard]] net::task<result<operation_reply>>
+submit_request(detail::space_machine& space, detail::request_client& client, codec::placement_request request,
+               consistency_level wanted, net::nanoseconds timeout, request_options extras) {
+    const trace_hub* const hub = space.shared().node.shard.tracing.get();
+    shared_trace trace;
+    if (hub != nullptr && hub->options.writes_max > 0 && !request.is_read()) {
+        if (extras.trace == nullptr) {
+            trace = hub->current;
+        } else if (extras.trace->is_sampled()) {
+            trace = std::make_shared<const trace_context>(*extras.trace);
+        }
+    }
+    return run_request(space, client, std::move(request), wanted, timeout, extras, std::move(trace));
+}
+
+[[nodiscard]] net::task<result<bool>> existence_after(net::task<result<operation_reply>> write) {
+    const result<operation_reply> written = co_await std::move(write);
+    co_return result<bool>(written, written.value.value == crdt::encode(true));
+}
+
+[[nodiscard]] net::task<result<shard_list>> run_barrier(keyspace* shared, detail::space_machine* space,
+                                                        operation_kind kind, shard_list shards,
+                                                        consistency_level wanted, net::nanoseconds timeout,
+                                                        causal_token* token) {
+    constexpr std::size_t named_shards_max = 32;
+    const space_options& options = space->options();
+    // Only the shard knows which copies a majority read must hear.
+    const bool is_fixed =
+        kind == operation_kind::query && wanted.which() == consistency_level::kind::majority;
+    const std::uint32_t copies = copies_for(wanted, options);
+    std::vector<net::task<result<operation_reply>>> calls;
+    for (const std::uint32_t shard : shards) {
+        consistency_level level = wanted;
+        if (const std::size_t replicas = space->shard(shard).replicas().size();
+            !is_fixed && replicas > 0 && replicas < copies) {
+            const consistency_level fewer = consistency_level::nodes(replicas);
+            level = wanted.is_durable() ? fewer.durable() : fewer;
+        }
+        calls.push_back(shared->call_raw(detail::barrier_operation, kind, {}, {}, level, timeout,
+                                         {.token = token, .shard = shard}));
+    }
+    const std::vector<result<operation_reply>> replies = co_await net::when_all(std::move(calls));
+    result<> first;
+    shard_list failed;
+    std::set<node_id> missing;
+    for (std::size_t index = 0; index < replies.size(); ++index) {
+        if (!replies[index]) {
+            first = first ? result<>(replies[index]) : first;
+            failed.push_back(shards[index]);
+            const acknowledgements& found = replies[index].value.acknowledged;
+            const detail::shard_replica& shard = space->shard(shards[index]);
+            const std::vector<node_id> absent = shard.absent_holders();
+            const std::vector<node_id> silent = !found.nodes.empty() ? found.missing
+                                                : !absent.empty()    ? absent
+                                                                     : shard.replicas();
+            missing.insert(silent.begin(), silent.end());
+        }
+    }
+    if (failed.empty()) {
+        co_return result<>();
+    }
+    const std::span<const std::uint32_t> named(failed.data(), std::min(failed.size(), named_shards_max));
+    const std::string rest = fmt::format(" and {} more", failed.size() - named.size());
+    const std::string reason =
+        fmt::format("too few copies have answered for these shards of keyspace '{}': {}{}; missing nodes: {} "
+                    "(shard {}: {})",
+                    options.name, fmt::join(named, ", "), named.size() < failed.size() ? rest : "",
+                    fmt::join(missing, ", "), failed.front(), first.reason);
+    co_return result<shard_list>(result<>::rejected(first.error, reason), std::move(failed));
+}
+
+} // namespace
+
+// --- Writes.
+
+net::task<result<operation_reply>> keyspace::call_raw(std::uint64_t id, operation_kind kind, std::string key,
+                                                      bytes argument, consistency_level wanted,
+                                                      net::nanoseconds timeout, request_options extras) {
+    const codec::placement_action action = kind == operation_kind::update   ? codec::placement_action::operate
+                                           : kind == operation_kind::shrink ? codec::placement_action::shrink
+                                                                            : codec::placement_action::query;
+    codec::placement_request request{
+        .action = action, .target = id, .key = std::move(key), .argument = std::move(argument)};
+    return submit_request(space_, client_, std::move(request), wanted, timeout, extras);
+}
+
+net::task<result<acknowledgements>> keyspace::acknowledgements_of(net::task<result<operation_reply>> write) {
+    result<operation_reply> written = co_await std::move(write);
+    co_return result<acknowledgements>(written, std::move(written.value.acknowledged));
+}
+
+net::task<result<acknowledgements>> keyspace::remove_raw(const object_type& type, std::string key,
+                                                         consistency_level wanted, net::nanoseconds timeout,
+                                                         request_options extras) {
+    codec::placement_request request{.action = codec::placement_action::remove,
+                                     .target = shared_.common_version(type),
+                                     .key = std::move(key)};
+    return acknowledgements_of(submit_request(space_, client_, std::move(request), wanted, timeout, extras));
+}
+
+net::task<result<bool>> keyspace::change_deadline(const object_type& type, std::string key,
+                                                  std::uint64_t cluster_time, consistency_level wanted,
+                                                  net::nanoseconds timeout, request_options extras) {
+    codec::placement_request request{.action = codec::placement_action::expire,
+                                     .target = shared_.common_version(type),
+                                     .key = std::move(key),
+                                     .argument = crdt::encode(cluster_time)};
+    return existence_after(submit_request(space_, client_, std::move(request), wanted, timeout, extras));
+}
+
+// --- Reads.
+
+net::task<result<keyspace::bytes>> keyspace::read_raw(const object_type& type, std::string key,
+                                                      consistency_level wanted, net::nanoseconds timeout,
+                                                      request_options extras) {
+    codec::placement_request request{.action = codec::placement_action::read,
+                                     .target = shared_.common_version(type),
+                                     .key = std::move(key)};
+    auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
+    bytes& state = found.value.value;
+    if (request.target != type.id() && !state.empty()) {
+        state = type.conversion()->from_previous(state);
+    }
+    co_return result<bytes>(found, std::move(state));
+}
+
+net::task<result<std::optional<std::uint64_t>>>
+keyspace::read_deadline(const object_type& type, std::string key, consistency_level wanted,
+                        net::nanoseconds timeout, request_options extras) {
+    codec::placement_request request{.action = codec::placement_action::deadline,
+                                     .target = shared_.common_version(type),
+                                     .key = std::move(key)};
+    const auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
+    result<std::optional<std::uint64_t>> time(found, std::nullopt);
+    if (!found.value.value.empty()) {
+        time.value = crdt::decode<std::uint64_t>(found.value.value);
+    }
+    co_return time;
+}
+
+net::task<result<key_page>> keyspace::list_raw(const object_type* type, std::string prefix,
+                                               std::uint64_t cursor, std::size_t limit,
+                                               consistency_level wanted, net::nanoseconds timeout,
+                                               request_options extras) {
+    if (limit == 0) {
+        throw_error(errc::invalid_options, "listing objects: expected a limit of at least 1, found 0");
+    }
+    constexpr std::uint64_t positions = detail::key_scan::positions;
+    const detail::shard_range shards = extras.shard ? detail::shard_range{*extras.shard, *extras.shard + 1}
+                                                    : detail::shards_of(options(), prefix, true);
+    cursor = std::max(cursor, shards.first * positions);
+    std::uint64_t position = cursor % positions;
+    codec::placement_request request{.action = codec::placement_action::list,
+                                     .key = std::move(prefix),
+                                     .shard = static_cast<std::uint32_t>(cursor / positions)};
+    key_page page;
+    while (request.shard < shards.end && page.keys.size() < limit) {
+        request.target = type != nullptr ? shared_.common_version(*type) : 0;
+        request.argument = crdt::encode(detail::key_scan::query(position, limit - page.keys.size()));
+        const auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
+        if (!found) {
+            co_return result<>::rejected(found.error,
+                                         fmt::format("listing shard {} of keyspace '{}': {}", request.shard,
+                                                     options().name, found.reason));
+        }
+        auto part = crdt::decode<detail::key_scan::page>(found.value.value);
+        if (part.second < positions && (part.second <= position || part.first.empty())) {
+            co_return result<>::rejected(errc::protocol_violation,
+                                         "expected a page that advances the listing");
+        }
+        std::ranges::move(part.first, std::back_inserter(page.keys));
+        position = part.second < positions ? part.second : 0;
+        request.shard += position == 0 ? 1U : 0U;
+    }
+    page.next = request.shard < shards.end ? request.shard * positions + position : 0;
+    co_return result<key_page>::ok(std::move(page));
+}
+
+// --- Barriers.
+
+net::task<result<shard_list>> keyspace::read_barrier(shard_list shards, consistency_level wanted,
+                                                     net::nanoseconds timeout, causal_token* token) {
+    return run_barrier(this, &space_, operation_kind::query, std::move(shards), wanted, timeout, token);
+}
+
+net::task<result<shard_list>> keyspace::write_barrier(shard_list shards, consistency_level wanted,
+                                                      net::nanoseconds timeout, causal_token* token) {
+    return run_barrier(this, &space_, operation_kind::shrink, std::move(shards), wanted, timeout, token);
+}
+
+// --- Events.
+
+subscription keyspace::watch_raw(const object_type& type, std::string key, change_callback callback) {
+    return watches_.watch(type, std::move(key), std::move(callback));
+}
+
+subscription keyspace::follow(replication::detail::follow_request request,
+                              replication::detail::patch_callback callback) {
+    return watches_.follow(std::move(request), std::move(callback));
+}
+
+net::task<result<>> keyspace::until_served(std::string key, bool is_prefix, net::nanoseconds timeout) {
+    space_.expect_node();
+    const net::nanoseconds pause = std::chrono::milliseconds(10);
+    const net::monotonic_time late = net::later(shared_.node.loop->now(), timeout);
+    for (detail::shard_range rest = detail::shards_of(options(), key, is_prefix); rest.first < rest.end;) {
+        if (client_.choose(space_, rest.first, 0)) {
+            ++rest.first;
+        } else if (late <= shared_.node.loop->now()) {
+            co_return result<>::rejected(errc::unavailable, space_.describe_unserved(rest.first));
+        } else {
+            co_await net::sleep_for(pause);
+        }
+    }
+    co_return result<>();
+}
+
+// --- The layout and the operations.
+
+const type_registry& keyspace::types() const {
+    space_.expect_node();
+    return space_.shared().node.types;
+}
+
+const object_store* keyspace::find_store(std::uint32_t shard) const {
+    detail::shard_copy* const copy = space_.shard(shard).copy();
+    return copy != nullptr ? &copy->data().objects() : nullptr;
+}
+
+replication::detail::shard* keyspace::serving_copy(std::uint32_t shard) {
+    const detail::shard_replica& replica = space_.shard(shard);
+    return replica.serves() ? &replica.copy()->data() : nullptr;
+}
+
+bool keyspace::passes_writes_on(std::uint32_t shard) const {
+    return space_.shard(shard).passes_writes_on();
+}
+
+std::uint64_t keyspace::token_part(std::uint32_t shard) const noexcept {
+    return token_part_of({.space = space_.id(), .shard = shard});
+}
+
+causal_token keyspace::watched_token(std::string_view key) const {
+    const std::uint32_t shard = shard_of(key);
+    causal_token seen;
+    seen.set_part(token_part(shard), watches_.token(shard));
+    return seen;
+}
+
+const space_options& keyspace::options() const noexcept {
+    return space_.options();
+}
+
+std::uint32_t keyspace::shard_of(std::string_view key) const noexcept {
+    return detail::shards_of(options(), key, false).first;
+}
+
+shard_list keyspace::shards_with(std::string_view prefix) const {
+    const detail::shard_range range = detail::shards_of(options(), prefix, true);
+    shard_list shards(range.end - range.first);
+    std::iota(shards.begin(), shards.end(), range.first);
+    return shards;
+}
+
+void keyspace::repair_now() {
+    space_.for_each_copy([](replication::detail::shard& copy) { copy.repairs().repair_now(); });
+}
+
+space_status keyspace::status() const {
+    return space_.status();
+}
+
+shard_status keyspace::status(std::uint32_t shard) const {
+    const detail::shard_replica& replica = space_.shard(shard);
+    shard_status now = replica.status();
+    now.holders = space_.shared().node.loop != nullptr ? replica.holders() : std::vector<node_id>();
+    return now;
+}
+
+std::uint64_t keyspace::define_raw(const std::string& name, operation_body body) {
+    const std::uint64_t id = crdt::bytes_hash(name);
+    if (!shared_.operations.try_emplace(id, std::move(body)).second) {
+        throw_error(errc::invalid_options, "defining operation '" + name + "': expected an unused name");
+    }
+    return id;
+}
+
+void keyspace::set_companions(companion_factory factory) {
+    space_.set_companions(std::move(factory));
+}
+
+void keyspace::add_deadline_setter(detail::deadline_setter setter) {
+    if (std::ranges::count(shared_.deadline_setters, setter) == 0) {
+        shared_.deadline_setters.push_back(setter);
+    }
+}
+
+} // namespace phoenix::replication::placement

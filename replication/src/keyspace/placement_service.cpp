@@ -1,0 +1,462 @@
+#include "keyspace/placement_service.hpp"
+
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/placement_options.hpp>
+#include <phoenix/replication/rpc.hpp>
+
+#include "base/options_check.hpp"
+#include "keyspace/inspection.hpp"
+#include "keyspace/rendezvous.hpp"
+#include "keyspace/request_actions.hpp"
+#include "keyspace/request_client.hpp"
+#include "keyspace/space_machine.hpp"
+#include "keyspace/watch_client.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <functional>
+#include <iterator>
+#include <map>
+#include <optional>
+#include <tuple>
+
+namespace phoenix::replication::placement {
+
+struct placement_service::parts {
+    struct hosted_space {
+        hosted_space(parts& all, const space_options& options)
+            : machine(all.shared, options), watches(machine, all.client),
+              handle(all.shared, machine, all.client, watches) {}
+
+        detail::space_machine machine;
+        detail::watch_client watches;
+        keyspace handle;
+    };
+
+    [[nodiscard]] detail::space_machine* find(std::uint64_t space) {
+        const auto found = spaces.find(space);
+        return found != spaces.end() ? &found->second.machine : nullptr;
+    }
+
+    [[nodiscard]] detail::space_machine& announced(std::uint64_t id) {
+        detail::space_machine* const space = find(id);
+        if (space == nullptr) {
+            throw_error(errc::protocol_violation,
+                        fmt::format("expected a keyspace that this node has announced, found {}", id));
+        }
+        return *space;
+    }
+
+    [[nodiscard]] subscription serve(const wire_method& method) {
+        return shared.calls->serve<codec::placement_request>(
+            method, [this](const rpc_call& call, codec::placement_request request) {
+                detail::space_machine& space = announced(request.space);
+                const net::monotonic_time now = shared.node.loop->now();
+                if (auto reply = shared.bodies.receive(now, call.id.link,
+                                                       shared.calls->limits_for(call.id.link), request)) {
+                    detail::send_reply(shared, call.id, *std::move(reply));
+                } else {
+                    space.accept(now, call, std::move(request));
+                }
+            });
+    }
+
+    void select_copy(const rpc_call& call, const codec::rpc_value& request) {
+        const auto from = crdt::decode<inspection::position>(request.value);
+        end_inspection(call.id.link);
+        inspection::position first;
+        for (const auto& [id, space] : spaces) {
+            const space_options& layout = space.machine.options();
+            if (layout.name < from.first || (!first.first.empty() && first.first < layout.name)) {
+                continue;
+            }
+            for (std::uint32_t number = layout.name == from.first ? from.second : 0; number < layout.shards;
+                 ++number) {
+                if (space.machine.shard(number).counts_here()) {
+                    first = {layout.name, number};
+                    inspected[call.id.link] = &space.machine.shard(number);
+                    break;
+                }
+            }
+        }
+        shared.calls->reply(call.id, codec::rpc_value{crdt::encode(first)});
+    }
+
+    void ask_copy(const rpc_call& call, const codec::rpc_value& request) {
+        const auto found = inspected.find(call.id.link);
+        if (found == inspected.end() || !found->second->counts_here()) {
+            return shared.calls->fail(call.id, result<>::rejected(errc::unavailable, "it has moved"));
+        }
+        found->second->copy()->inspect(shared.node.loop->now(), call.id,
+                                       inspection::enclosed_frame(request, shared.node.shard.delta.frames));
+    }
+
+    void end_inspection(link_id link) noexcept {
+        if (const auto ended = inspected.extract(link); ended && ended.mapped()->copy() != nullptr) {
+            ended.mapped()->copy()->end_inspection(link);
+        }
+    }
+
+    [[nodiscard]] static net::task<> run_watches(net::scope& children, parts* all) {
+        all->tasks = &children;
+        const scope_exit at_end([all] { all->tasks = nullptr; });
+        for (auto& each : all->spaces) {
+            children.spawn(each.second.watches.run());
+        }
+        co_await net::sleep_until(net::no_deadline);
+    }
+
+    detail::service_state shared;
+    detail::request_client client{shared};
+    std::map<std::uint64_t, hosted_space> spaces;
+    /// The shard that each admin client has selected.
+    std::map<link_id, const detail::shard_replica*> inspected;
+    subscription selecting;
+    subscription inspecting;
+    subscription serving;
+    subscription serving_watches;
+    /// Null unless the service runs.
+    net::scope* tasks = nullptr;
+    leaving_step leaving = leaving_step::none;
+    /// The node's condition at the last observe_node(): the changes of its member list, its number of peers, its
+    /// identity, its phase, whether it was fenced, and `leaving`.
+    std::optional<
+        std::tuple<std::uint64_t, std::size_t, crdt::replica_id, codec::node_phase, bool, leaving_step>>
+        observed;
+};
+
+placement_service::placement_service(const placement_options& options) : parts_(std::make_unique<parts>()) {
+    options.validate();
+    parts_->shared.options = options;
+    parts_->shared.bodies.set_limit(options.large_bytes_max);
+    parts_->shared.request_tick = [this] {
+        request_tick();
+    };
+}
+
+placement_service::~placement_service() = default;
+
+keyspace& placement_service::add_space(const space_options& options) {
+    options.validate();
+    const auto [added, is_new] = parts_->spaces.try_emplace(space_id(options.name), *parts_, options);
+    if (!is_new) {
+        throw_error(errc::invalid_options, "adding keyspace '" + options.name + "': expected an unused name");
+    }
+    parts::hosted_space& space = added->second;
+    try {
+        space.machine.attach_disk();
+    } catch (...) {
+        parts_->spaces.erase(added);
+        throw;
+    }
+    for (const auto& [link, peer] : parts_->shared.links) {
+        space.machine.link_up(link);
+    }
+    if (!parts_->shared.links.empty()) {
+        parts_->shared.node.update_windows();
+    }
+    if (parts_->tasks != nullptr) {
+        parts_->tasks->spawn(space.watches.run());
+    }
+    parts_->observed.reset();
+    request_tick();
+    return space.handle;
+}
+
+// --- The node.
+
+std::span<const codec::frame_kind> placement_service::kinds() const noexcept {
+    using enum codec::frame_kind;
+    static constexpr std::array all{placement_copies, placement_frames};
+    return all;
+}
+
+void placement_service::attach(const node_context& node) {
+    if (others_ != nullptr) {
+        throw_error(errc::invalid_options, "adding a placement_service: expected one that no node has used");
+    }
+    replication::detail::placed_delta_options(node.domains.shard.delta, parts_->shared.options.log_bytes_max)
+        .validate();
+    parts_->shared.node = node.domains;
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.attach_disk();
+    }
+    node_self_ = &node.self;
+    others_ = &node.members;
+    parts_->shared.self = node.self;
+    parts_->shared.detector = &node.detector;
+    parts_->shared.calls = node.calls.service();
+    parts_->selecting = parts_->shared.calls->serve<codec::rpc_value>(
+        inspection::select_method, std::bind_front(&parts::select_copy, parts_.get()));
+    parts_->inspecting = parts_->shared.calls->serve<codec::rpc_value>(
+        inspection::ask_method, std::bind_front(&parts::ask_copy, parts_.get()));
+    parts_->serving = parts_->serve(parts_->shared.method());
+    parts_->serving_watches = parts_->serve(detail::watch_method);
+}
+
+net::task<> placement_service::run() {
+    return net::with_scope(&parts::run_watches, parts_.get());
+}
+
+void placement_service::detach() noexcept {
+    parts_->shared.node.log = nullptr;
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.detach();
+    }
+}
+
+void placement_service::observe_node(net::monotonic_time now) {
+    detail::service_state& shared = parts_->shared;
+    const member_list& list = others_->members();
+    const std::tuple condition(list.changes().count() + list.formats().changes(), others_->known_nodes(),
+                               *node_self_, others_->phase(), shared.node.is_fenced(), parts_->leaving);
+    if (parts_->observed == condition) {
+        return;
+    }
+    std::vector<node_id> members = others_->other_members();
+    if (list.is_listed(node_self_->node)) {
+        members.insert(std::ranges::lower_bound(members, node_self_->node), node_self_->node);
+    }
+    shared.self = *node_self_;
+    shared.members = std::move(members);
+    shared.has_started = shared.has_started || others_->phase() == codec::node_phase::open;
+    shared.is_leaving = parts_->leaving != leaving_step::none;
+    shared.is_stopping = others_->phase() == codec::node_phase::stopping;
+    shared.is_retiring =
+        shared.is_stopping || shared.node.is_fenced() || parts_->leaving == leaving_step::done;
+    shared.member_types.clear();
+    for (const auto& [node, row] : list.rows()) {
+        if (list.is_listed(node) || node == list.self()) {
+            shared.member_types.insert(row.types.begin(), row.types.end());
+        }
+    }
+    shared.pending_types.clear();
+    for (const auto& type : shared.node.types.all()) {
+        const std::string format = format_catalog::name_of_type(type->name());
+        if (list.formats().is_pending(format)) {
+            shared.pending_types.insert(type->id());
+        }
+    }
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.reassign(now);
+    }
+    parts_->observed = condition;
+}
+
+// --- Links.
+
+void placement_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    parts_->shared.links.try_emplace(link, peer);
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.link_up(link);
+    }
+}
+
+void placement_service::link_down(net::monotonic_time now, link_id link) noexcept {
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.link_down(now, link);
+    }
+    parts_->end_inspection(link);
+    parts_->shared.bodies.link_down(link);
+    parts_->shared.links.erase(link);
+}
+
+void placement_service::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
+    const codec::limits& bounds = parts_->shared.node.shard.delta.frames;
+    if (frame.kind() == codec::frame_kind::placement_copies) {
+        const auto message = codec::decode<codec::placement_copies>(frame, bounds);
+        // During a rolling upgrade, a peer may announce a keyspace that this node lacks.
+        if (detail::space_machine* const space = parts_->find(message.space)) {
+            space->receive(now, link, message);
+        }
+    } else {
+        const codec::placement_envelope envelope = codec::read_envelope(frame.payload(), bounds);
+        parts_->announced(envelope.address.space).receive(now, link, envelope);
+    }
+}
+
+// --- Ticks.
+
+void placement_service::tick(net::monotonic_time now, protocol_output& out) {
+    detail::service_state& shared = parts_->shared;
+    observe_node(now);
+    shared.bodies.expire(now);
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.tick(now, out);
+    }
+    // The announcements are in `out` already. They must precede the shards' frames: a peer interprets each report by
+    // the role that this node has announced last.
+    out.take_from(shared.out);
+}
+
+net::monotonic_time placement_service::next_tick() const noexcept {
+    net::monotonic_time next = parts_->shared.bodies.next_expiry();
+    for (const auto& [id, space] : parts_->spaces) {
+        next = std::min(next, space.machine.next_tick());
+    }
+    return next;
+}
+
+std::uint64_t placement_service::bulk_window() const noexcept {
+    const detail::service_state& shared = parts_->shared;
+    const std::uint64_t channel =
+        replication::detail::placed_delta_options(shared.node.shard.delta, shared.options.log_bytes_max)
+            .bulk_window();
+    // The lane holds this node's requests, and its replies to the peer's requests.
+    const std::uint64_t requests =
+        std::min<std::uint64_t>(shared.options.requests_max, std::uint64_t{1} << 32);
+    std::uint64_t bytes = 2 * requests * shared.node.shard.delta.frames.frame_bytes_max;
+    for (const auto& [id, space] : parts_->spaces) {
+        // Each shard can also have the replies to two polls, of half a frame each.
+        bytes += space.machine.options().shards * (channel + shared.node.shard.delta.frames.frame_bytes_max);
+    }
+    return bytes;
+}
+
+bool placement_service::delays_stop() const noexcept {
+    const bool is_unaware = others_->phase() == codec::node_phase::stopping && !parts_->shared.is_stopping;
+    return is_unaware || std::ranges::any_of(parts_->spaces, [](const auto& each) {
+               return each.second.machine.delays_stop();
+           });
+}
+
+bool placement_service::is_throttled() const noexcept {
+    return parts_->shared.throttled_shards > 0 && !parts_->shared.links.empty();
+}
+
+void placement_service::set_leaving(leaving_step step) {
+    parts_->leaving = step;
+}
+
+std::string placement_service::leaving_obstacle() const {
+    for (const auto& [id, space] : parts_->spaces) {
+        if (std::string found = space.machine.leaving_obstacle(); !found.empty()) {
+            return found;
+        }
+    }
+    return {};
+}
+
+void placement_service::for_each_copy(const std::function<void(replication::detail::shard&)>& visit) const {
+    for (const auto& [id, space] : parts_->spaces) {
+        space.machine.for_each_copy(visit);
+    }
+}
+
+void placement_service::add_full_syncs(node_id peer,
+                                       std::vector<net::task<result<transfer_status>>>& syncs) const {
+    for (const auto& [id, space] : parts_->spaces) {
+        for (std::uint32_t number = 0; number < space.machine.options().shards; ++number) {
+            syncs.push_back(space.machine.shard(number).request_full_sync(peer));
+        }
+    }
+}
+
+void placement_service::add_inventory(const inventory_query& query, inventory& found) const {
+    for (const auto& [id, space] : parts_->spaces) {
+        found.spaces.push_back(space.machine.take_inventory(query));
+    }
+}
+
+void placement_service::add_status(node_status& status) const {
+    for (const auto& [id, space] : parts_->spaces) {
+        status.keyspaces.push_back(space.machine.status());
+        status.convergence.repaired += status.keyspaces.back().counters.repaired_objects;
+        for (std::uint32_t number = 0; number < space.machine.options().shards; ++number) {
+            space.machine.shard(number).add_convergence(status.convergence);
+        }
+    }
+    std::ranges::sort(status.keyspaces, {}, &space_status::name);
+}
+
+void placement_service::write_metrics(telemetry::metric_writer& out) const {
+    auto shards = out.gauge("phoenix_placement_shards", "Shards, by the role of this node.");
+    auto objects = out.gauge("phoenix_placement_objects", "Objects in the copies of this node.");
+    auto awaited = out.gauge("phoenix_placement_awaited_members",
+                             "Members that are unreachable, or that have a different member list.");
+    auto degraded =
+        out.gauge("phoenix_placement_degraded_shards", "Shards with a copy that is closed or unreachable.");
+    auto unavailable = out.gauge("phoenix_placement_unavailable_shards",
+                                 "Shards of which no reachable copy serves requests.");
+    auto writes = out.counter("phoenix_placement_writes_total", "Writes of this node's program, by outcome.");
+    auto reads = out.counter("phoenix_placement_reads_total", "Reads of this node's program, by outcome.");
+    auto forwarded = out.counter("phoenix_placement_forwarded_total", "Requests sent to other nodes.");
+    auto copies =
+        out.counter("phoenix_placement_copies_total", "Copies that were loaded, reloaded or dropped.");
+    auto moved = out.counter("phoenix_placement_moved_bytes_total", "Bytes received to fill new copies.");
+    auto moves = out.gauge("phoenix_placement_moves", "Shards that this node is receiving.");
+    auto idle = out.gauge("phoenix_placement_idle_shards", "Copies without periodic acks and comparisons.");
+    auto differing =
+        out.gauge("phoenix_placement_differing_shards", "Copies that differed at their last comparison.");
+    auto blocked = out.gauge("phoenix_placement_blocked_shards",
+                             "Copies whose collection, expiry or folding waits for the peer.");
+    auto removed =
+        out.gauge("phoenix_placement_removed_objects", "Objects that are removed, but not yet collected.");
+    auto pinned =
+        out.gauge("phoenix_placement_pinned_bytes", "Removed and expired data that cannot be freed yet.");
+    auto upkeep = out.counter("phoenix_placement_object_events_total",
+                              "Objects that this node has collected, expired or repaired.");
+    for (const auto& [id, hosted] : parts_->spaces) {
+        const space_status now = hosted.machine.status();
+        const telemetry::label space{"space", now.name};
+        const auto add = [&](telemetry::family_writer& to, const char* label, const char* value,
+                             std::uint64_t number) {
+            to.add({{label, value}, space}, number);
+        };
+        add(shards, "role", "loading", now.loading);
+        add(shards, "role", "holding", now.holding);
+        add(shards, "role", "leaving", now.leaving);
+        objects.add({space}, now.objects);
+        awaited.add({space}, now.awaited.size());
+        degraded.add({space}, now.degraded);
+        unavailable.add({space}, now.unavailable);
+        add(writes, "outcome", "applied", now.counters.writes_applied);
+        add(writes, "outcome", "rejected", now.counters.writes_rejected);
+        add(writes, "outcome", "unknown", now.counters.writes_unknown);
+        add(reads, "outcome", "answered", now.counters.reads_answered);
+        add(reads, "outcome", "failed", now.counters.reads_failed);
+        forwarded.add({space}, now.counters.forwarded);
+        add(copies, "event", "loaded", now.counters.loaded);
+        add(copies, "event", "opened_without_evidence", now.counters.opened_without_evidence);
+        add(copies, "event", "dropped", now.counters.dropped);
+        add(copies, "event", "reloaded", now.counters.reloads);
+        moved.add({space}, now.counters.moved_bytes);
+        moves.add({space}, now.moves.size());
+        idle.add({space}, now.idle);
+        differing.add({space}, now.differing);
+        for (const auto& [peer, count] : now.blocked_by) {
+            blocked.add({{"peer", std::to_string(peer)}, space}, count);
+        }
+        removed.add({space}, now.removed_objects);
+        pinned.add({space}, now.pinned_bytes);
+        add(upkeep, "event", "collected", now.counters.collected_objects);
+        add(upkeep, "event", "expired", now.counters.expired_objects);
+        add(upkeep, "event", "repaired", now.counters.repaired_objects);
+    }
+}
+
+void space_options::validate() const {
+    constexpr options_check expect("space_options");
+    expect(!name.empty() && name.size() <= 200, "name", "1 to 200 bytes long");
+    expect(shards >= 1 && shards <= 4096, "shards", "from 1 to 4096");
+    expect(factor >= 1 && factor <= 64, "factor", "from 1 to 64");
+}
+
+void placement_options::validate() const {
+    constexpr options_check expect("placement_options");
+    expect(load_timeout >= net::nanoseconds(0), "load_timeout", "0 or more");
+    expect(field_shards >= 1 && field_shards <= 4096, "field_shards", "from 1 to 4096");
+    expect(moves_max > 0, "moves_max", "at least 1");
+    expect(move_bytes_per_second_max > 0, "move_bytes_per_second_max", "at least 1");
+    expect(requests_max > 0, "requests_max", "at least 1");
+    expect(read_retry_interval > net::nanoseconds(0), "read_retry_interval", "positive");
+    expect(large_bytes_max > 0, "large_bytes_max", "at least 1");
+    expect(watches_max > 0, "watches_max", "at least 1");
+    expect(watch_lease >= std::chrono::seconds(1), "watch_lease", "at least 1 s");
+}
+
+} // namespace phoenix::replication::placement

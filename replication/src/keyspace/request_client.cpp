@@ -1,0 +1,249 @@
+#include "keyspace/request_client.hpp"
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/sleep.hpp>
+
+#include "cluster/failure_detector.hpp"
+#include "keyspace/rendezvous.hpp"
+#include "keyspace/request_actions.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <new>
+#include <span>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::placement::detail {
+
+using codec::reply_status;
+
+namespace {
+
+constexpr net::nanoseconds retry_pause_min = std::chrono::milliseconds(1);
+constexpr net::nanoseconds retry_pause_max = std::chrono::milliseconds(50);
+
+[[nodiscard]] codec::placement_reply own_reply(reply_status status, std::string error) {
+    return {.status = status, .error = std::move(error)};
+}
+
+void attach_trace(codec::placement_request& request, const trace_context& trace,
+                  const codec::limits& bounds) {
+    request.traceparent = trace.traceparent();
+    // In a very small frame, the state could take the room of the argument.
+    request.tracestate = trace.tracestate().size() <= bounds.frame_bytes_max / 8 ? trace.tracestate() : "";
+}
+
+} // namespace
+
+/// The span of one attempt to have a traced write made by another node.
+class forwarding_span {
+public:
+    forwarding_span(const service_state& shared, shared_trace trace, link_id link)
+        : loop_(*shared.node.loop), hub_(shared.node.shard.tracing), trace_(std::move(trace)),
+          span_(++hub_->last_span) {
+        report(trace_step::forwarded, shared.links.at(link).replica.node, trace_outcome::ok);
+    }
+
+    forwarding_span(const forwarding_span&) = delete;
+    forwarding_span& operator=(const forwarding_span&) = delete;
+
+    ~forwarding_span() {
+        try {
+            report(trace_step::ended, 0, outcome_);
+        } catch (
+            const std::bad_alloc&) { // NOLINT(bugprone-empty-catch): the write matters more than its trace
+        }
+    }
+
+    void set_status(reply_status status) noexcept {
+        outcome_ = status == reply_status::done     ? trace_outcome::ok
+                   : status == reply_status::failed ? trace_outcome::unknown
+                                                    : trace_outcome::refused;
+    }
+
+private:
+    void report(trace_step step, node_id peer, trace_outcome outcome) {
+        const net::wall_time time = wall_began_ + (loop_.backend().now() - began_);
+        hub_->events.push_back({trace_, {*trace_, span_, step, time, {}, 0, peer, outcome}});
+    }
+
+    net::loop& loop_;
+    const std::shared_ptr<trace_hub> hub_;
+    const shared_trace trace_;
+    const std::uint64_t span_;
+    const net::monotonic_time began_ = loop_.backend().now();
+    const net::wall_time wall_began_ = loop_.wall_now();
+    trace_outcome outcome_ = trace_outcome::unknown;
+};
+
+net::task<codec::placement_reply> request_client::call(space_machine& space,
+                                                       codec::placement_request& request,
+                                                       net::nanoseconds timeout, node_id preferred,
+                                                       shared_trace trace) {
+    space.expect_node();
+    net::loop& owner = *shared_.node.loop;
+    const net::monotonic_time deadline = net::later(owner.now(), timeout);
+    const std::uint32_t shard = request.shard;
+    request.space = space.id();
+    const bool is_read = request.is_read();
+    net::nanoseconds patience = is_read ? shared_.options.read_retry_interval : timeout;
+    net::nanoseconds pause = retry_pause_min;
+    std::optional<codec::placement_reply> last;
+    for (std::size_t attempts = 0; owner.now() < deadline; pause = std::min(2 * pause, retry_pause_max)) {
+        if (const std::optional<link_id> link = choose(space, shard, attempts, preferred)) {
+            const net::monotonic_time until = std::min(deadline, net::later(owner.now(), patience));
+            space.counters().forwarded += *link != own_link ? 1 : 0;
+            request.transfer = next_number();
+            std::unique_ptr<forwarding_span> span;
+            if (trace != nullptr) {
+                attach_trace(request, *trace, shared_.calls->limits_for(*link));
+                span = *link != own_link ? std::make_unique<forwarding_span>(shared_, trace, *link) : nullptr;
+            }
+            codec::placement_reply reply;
+            if (request.argument.size() > large_bodies::piece_bytes(shared_.calls->limits_for(*link))) {
+                reply = co_await upload(*link, request, deadline);
+            } else {
+                reply = co_await attempt(*link, request, until);
+            }
+            if (reply.remaining > 0) {
+                reply = co_await download(*link, request, std::move(reply), deadline);
+            }
+            if (span != nullptr) {
+                span->set_status(reply.status);
+                shared_.request_tick();
+            }
+            // An attempt at the preferred one takes no turn.
+            const bool has_untried = attempts + (preferred == 0 ? 1 : 0) < space.options().factor;
+            const std::error_code cause = cause_of(reply, errc::invalid_request);
+            if (reply.status == reply_status::refused && has_untried &&
+                (is_specific_to_replica(cause) || cause == errc::storage_full)) {
+                last = std::move(reply);
+                ++attempts;
+                continue;
+            }
+            const bool is_met = reply.status == reply_status::done && reply.is_met;
+            if (is_read ? is_met || reply.status == reply_status::refused
+                        : reply.status != reply_status::elsewhere) {
+                co_return reply;
+            }
+            // The reply to another wait for the token might come too late, and leave the outcome unknown.
+            if (cause_of(reply, errc::unavailable) == net::errc::timed_out &&
+                deadline - owner.now() < timeout / 4) {
+                co_return reply;
+            }
+            // A reply that names the missing replicas says more than a later timeout.
+            if (!last || last->status != reply_status::done || reply.status == reply_status::done) {
+                last = std::move(reply);
+            }
+            patience = patience < timeout / 2 ? 2 * patience : timeout;
+            ++attempts;
+        }
+        co_await net::sleep_until(std::min(deadline, net::later(owner.now(), pause)));
+    }
+    if (!last) {
+        last = own_reply(reply_status::elsewhere, space.describe_unserved(shard));
+    }
+    co_return *std::move(last);
+}
+
+std::optional<link_id> request_client::choose(const space_machine& space, std::uint32_t shard,
+                                              std::size_t attempts, node_id preferred) const {
+    // All nodes prefer the same replica, so that successive writes of a key usually see each other. Reads avoid a
+    // replica with disk trouble, too, since they would miss the latest writes there. So they would at one that is cut off.
+    std::vector<std::tuple<bool, bool, bool, std::uint64_t, link_id>> ranked;
+    for (const link_id link : space.shard(shard).servers()) {
+        const shard_peer& peer = space.shard(shard).peers().at(link);
+        const bool is_healthy = !peer.theirs.has_disk_trouble && !peer.theirs.is_cut_off;
+        if (peer.node == preferred && attempts == 0 && peer.theirs.serves && is_healthy &&
+            !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node)) {
+            return shared_.calls->has_room(link, shared_.method()) ? std::optional(link) : std::nullopt;
+        }
+        if (peer.theirs.serves && shared_.calls->has_room(link, shared_.method())) {
+            const bool is_responsive = !shared_.calls->is_overdue(link) &&
+                                       !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node);
+            ranked.emplace_back(is_responsive, is_healthy, peer.theirs.is_holder,
+                                score_of(space.id(), shard, peer.node), link);
+        }
+    }
+    if (space.shard(shard).serves()) {
+        ranked.emplace_back(true, !space.shard(shard).has_disk_trouble(), true, ~std::uint64_t{0}, own_link);
+    }
+    if (ranked.empty()) {
+        return std::nullopt;
+    }
+    std::ranges::sort(ranked, std::greater<>());
+    // Later attempts take turns among the nodes, but skip those that are suspected or have left a request unanswered.
+    const auto responsive = std::ranges::count_if(ranked, [](const auto& each) { return std::get<0>(each); });
+    const std::size_t choices = responsive > 0 ? static_cast<std::size_t>(responsive) : ranked.size();
+    return std::get<link_id>(ranked[attempts % choices]);
+}
+
+net::task<codec::placement_reply> request_client::upload(link_id link, codec::placement_request& request,
+                                                         net::monotonic_time deadline) {
+    const std::size_t piece_bytes = large_bodies::piece_bytes(shared_.calls->limits_for(link));
+    std::vector<std::byte> whole = std::exchange(request.argument, std::vector<std::byte>());
+    codec::placement_request piece = request;
+    request.argument = std::move(whole);
+    for (;; piece.offset += piece_bytes) {
+        const std::span<const std::byte> rest = std::span(request.argument).subspan(piece.offset);
+        const std::span<const std::byte> next = rest.first(std::min(rest.size(), piece_bytes));
+        const bool is_last = next.size() == rest.size();
+        piece.action = is_last ? request.action : codec::placement_action::upload;
+        piece.argument.assign(next.begin(), next.end());
+        codec::placement_reply reply = co_await attempt(link, piece, deadline);
+        if (!is_last && reply.status == reply_status::failed) {
+            reply.status = reply_status::elsewhere;
+        }
+        if (is_last || reply.status != reply_status::done) {
+            co_return reply;
+        }
+    }
+}
+
+net::task<codec::placement_reply> request_client::download(link_id link,
+                                                           const codec::placement_request& request,
+                                                           codec::placement_reply reply,
+                                                           net::monotonic_time deadline) {
+    if (reply.remaining > shared_.node.shard.delta.frames.object_bytes_max) {
+        co_return failure_reply(request.is_read() ? reply_status::refused : reply_status::failed,
+                                errc::limit_exceeded, "the result exceeds frames.object_bytes_max");
+    }
+    codec::placement_request next{
+        .space = request.space, .action = codec::placement_action::download, .transfer = request.transfer};
+    while (reply.remaining > 0) {
+        next.offset = reply.state.size();
+        const codec::placement_reply piece = co_await attempt(link, next, deadline);
+        if (piece.state.empty() || piece.state.size() > reply.remaining) {
+            co_return own_reply(reply_status::failed, "a piece of the result is missing: " + piece.error);
+        }
+        reply.state.insert(reply.state.end(), piece.state.begin(), piece.state.end());
+        reply.remaining -= piece.state.size();
+    }
+    co_return reply;
+}
+
+net::task<codec::placement_reply>
+request_client::attempt(link_id link, const codec::placement_request& request, net::monotonic_time deadline) {
+    if (link != own_link && !shared_.links.contains(link)) {
+        co_return own_reply(reply_status::elsewhere, "the link to the replica has closed");
+    }
+    const wire_method method = shared_.method();
+    result<codec::placement_reply> reply =
+        co_await shared_.calls->call<codec::placement_reply>(link, method, request, deadline);
+    if (reply) {
+        co_return std::move(reply.value);
+    }
+    const bool has_no_effect = reply.outcome == outcome::rejected || request.is_read();
+    if (has_no_effect && reply.error == errc::limit_exceeded) {
+        co_return own_reply(reply_status::refused, reply.reason);
+    }
+    co_return own_reply(reply.outcome == outcome::rejected ? reply_status::elsewhere : reply_status::failed,
+                        reply.reason);
+}
+
+} // namespace phoenix::replication::placement::detail

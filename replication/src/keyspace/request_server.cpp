@@ -1,0 +1,247 @@
+#include "keyspace/request_server.hpp"
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+
+#include "keyspace/request_actions.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <exception>
+#include <utility>
+
+namespace phoenix::replication::placement::detail {
+
+using codec::placement_action;
+using codec::reply_status;
+
+namespace {
+
+constexpr std::size_t listed_per_turn = 4096;
+
+[[nodiscard]] codec::placement_reply moving_reply() {
+    return {.status = reply_status::elsewhere, .error = "the shard is moving"};
+}
+
+[[nodiscard]] operation_effect carry_out_write(const service_state& shared, shard_copy& copy,
+                                               const codec::placement_request& request) {
+    replication::detail::shard& data = copy.data();
+    operation_effect effect;
+    const auto write = [&] {
+        effect = carry_out(shared, data.objects(), data.subscribers().changes(), copy.companion(), request);
+    };
+    if (const auto trace = trace_context::parse(request.traceparent, request.tracestate);
+        trace && trace->is_sampled()) {
+        data.tracing().record(*trace, write);
+    } else {
+        write();
+    }
+    return effect;
+}
+
+} // namespace
+
+void request_server::accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request) {
+    if (request.action == placement_action::watch) {
+        return shard_.serves() ? shard_.copy()->watches().accept(now, call, request)
+                               : send_reply(shared_, call.id, moving_reply());
+    }
+    // The rest of the caller's time is for the round trip.
+    const net::monotonic_time deadline = net::later(now, call.timeout - call.timeout / 8);
+    const net::monotonic_time begins_by =
+        std::min(deadline, net::later(now, shared_.options.read_retry_interval));
+    causal_token awaited = request.token.empty() ? causal_token() : causal_token::parse(request.token);
+    const auto added = requests_.insert(
+        requests_.end(), {call.id, std::move(request), deadline, std::move(awaited), begins_by});
+    shared_.calls->on_cancel(call.id, [this, added] { requests_.erase(added); });
+}
+
+net::monotonic_time request_server::serve(net::monotonic_time now) {
+    // All new writes are applied before a batch is closed, so that they share it.
+    requests_.remove_if([&](open_request& each) {
+        auto failure = each.has_begun ? std::nullopt : begin(now, each);
+        if (failure) {
+            send(now, each, *std::move(failure));
+            return true;
+        }
+        return false;
+    });
+    net::monotonic_time due =
+        shard_.copy() != nullptr ? shard_.copy()->watches().serve(now, shard_.serves()) : net::no_deadline;
+    std::size_t budget = listed_per_turn;
+    requests_.remove_if([&](open_request& each) {
+        auto reply = each.has_begun ? finish(now, each, budget) : std::nullopt;
+        if (reply) {
+            send(now, each, *std::move(reply));
+            return true;
+        }
+        due = std::min(due, each.has_begun ? each.deadline : each.begins_by);
+        return false;
+    });
+    return budget == 0 ? net::later(now, net::nanoseconds(1)) : due;
+}
+
+std::optional<codec::placement_reply> request_server::begin(net::monotonic_time now, open_request& open) {
+    const codec::placement_request& request = open.request;
+    if (!shard_.serves()) {
+        return moving_reply();
+    }
+    // The caller may not have heard of the trouble yet.
+    if (!request.is_read() && shard_.passes_writes_on()) {
+        return failure_reply(
+            reply_status::elsewhere, errc::unavailable,
+            fmt::format("the disk of node {} is full, has failed, is behind or hangs", shared_.self.node));
+    }
+    replication::detail::shard& data = shard_.copy()->data();
+    object_store& objects = data.objects();
+    if (request.action == placement_action::operate && objects.is_memory_full()) {
+        return codec::placement_reply{
+            .status = reply_status::full,
+            .error = fmt::format("the objects of node {} exceed their share of node_options::memory_max: "
+                                 "free memory with remove() or shrink(), or raise the limit",
+                                 shared_.self.node)};
+    }
+    const std::uint64_t before = objects.changes();
+    try {
+        if (!data.tokens().has_reached(open.awaited)) {
+            if (data.tokens().is_outdated(open.awaited)) {
+                throw_error(errc::invalid_token,
+                            "expected a recent token, found one of retired incarnations");
+            }
+            if (now < open.begins_by) {
+                return std::nullopt;
+            }
+            return failure_reply(reply_status::elsewhere, net::errc::timed_out,
+                                 fmt::format("node {} lacks writes that the token names", shared_.self.node));
+        }
+        open.has_begun = true;
+        open.source = data.self();
+        if (request.action == placement_action::list) {
+            open.scan.emplace(request.target != 0 ? &requested_type(shared_, request.target) : nullptr,
+                              request.key, crdt::decode<key_scan::query>(request.argument));
+        } else if (!request.is_read()) {
+            operation_effect effect = carry_out_write(shared_, *shard_.copy(), request);
+            open.has_own_delta = effect.has_own_delta;
+            open.value = std::move(effect.value);
+            open.awaits_disk = data.has_disk() &&
+                               (effect.awaits_disk || objects.has_strict_changes() || data.is_disk_behind());
+            // The level may take long, and the argument may be large.
+            open.request.argument = std::vector<std::byte>();
+        }
+        return std::nullopt;
+    } catch (const refused_edit& e) {
+        return refusal_of(e);
+    } catch (const std::exception& e) {
+        return objects.changes() == before ? refusal_of(e)
+                                           : failure_reply(reply_status::failed, {}, e.what());
+    }
+}
+
+std::optional<codec::placement_reply> request_server::finish(net::monotonic_time now, open_request& open,
+                                                             std::size_t& budget) {
+    const bool is_read = open.request.is_read();
+    if (!is_read) {
+        issue_token(open);
+    } else if (!shard_.serves() || open.source != shard_.copy()->data().self()) {
+        return moving_reply();
+    }
+    codec::placement_reply reply = count(open);
+    const bool is_met = reply.is_met;
+    const bool is_throttled = !is_read && shard_.is_throttled();
+    if ((!is_met || is_throttled || open.awaits_disk) && open.deadline > now) {
+        return std::nullopt;
+    }
+    if (is_met && open.awaits_disk) {
+        return failure_reply(reply_status::failed, {}, "the write has not reached the disk in time");
+    }
+    if (is_met && is_read) {
+        try {
+            if (!read(open, budget)) {
+                return std::nullopt;
+            }
+        } catch (const std::exception& e) {
+            return refusal_of(e);
+        }
+    }
+    reply.state = std::move(open.value);
+    reply.token = open.token.value_or("");
+    return reply;
+}
+
+codec::placement_reply request_server::count(open_request& open) {
+    replication::detail::shard& data = shard_.copy()->data();
+    const consistency_level count = consistency_level::nodes(open.request.copies);
+    const consistency_level wanted = open.request.is_durable ? count.durable() : count;
+    const shard_quorum& quorum = *shard_.quorum();
+    const bool needs_peers = !quorum.is_met_alone(open.request.copies);
+    acknowledgements members{{shared_.self.node}, {}};
+    if (open.request.is_read()) {
+        if (needs_peers) {
+            members = data.reads().count(open.poll);
+            data.reads().ask_linked(open.poll);
+        }
+    } else if (needs_peers || wanted.is_durable() || open.awaits_disk) {
+        constexpr consistency_level own_disk = consistency_level::local.durable();
+        if (!open.mark) {
+            open.mark = data.mark();
+            // A delta leaves out any effect that the object had already, so the write also relies on earlier batches.
+            open.relied_on = open.has_own_delta ? data.delta().joined() : data.delta().covered();
+            data.writes().request_sync(*open.mark, wanted);
+            data.writes().request_sync(*open.mark, open.awaits_disk ? own_disk : consistency_level::local);
+        }
+        members = data.writes().acknowledged(*open.mark, wanted, open.relied_on);
+        // If the trouble began after the write, the disk of another replica takes the place of this node's.
+        const bool needs_other_disk = (open.awaits_disk || wanted.is_durable()) && shard_.passes_writes_on();
+        if (needs_other_disk) {
+            data.writes().request_sync(*open.mark, consistency_level::all.durable());
+        }
+        if (open.awaits_disk) {
+            const acknowledgements saved = data.writes().acknowledged(*open.mark, own_disk, open.relied_on);
+            open.awaits_disk = needs_other_disk ? saved.nodes.empty() : !own_disk.is_met_by(saved);
+        }
+    }
+    const shard_quorum::tally found = open.request.is_read()
+                                          ? quorum.count_read(members.nodes, open.request.copies)
+                                          : quorum.count_write(members.nodes, open.request.copies);
+    return {.nodes = to_wire(found.nodes), .missing = to_wire(found.missing), .is_met = found.is_met};
+}
+
+bool request_server::read(open_request& open, std::size_t& budget) {
+    replication::detail::shard& data = shard_.copy()->data();
+    if (!open.scan) {
+        open.value = carry_out(shared_, data.objects(), data.subscribers().changes(),
+                               shard_.copy()->companion(), open.request)
+                         .value;
+        issue_token(open);
+    } else if (open.scan->advance(data.objects(), budget)) {
+        open.value = crdt::encode(open.scan->found());
+    } else {
+        return false;
+    }
+    return true;
+}
+
+void request_server::issue_token(open_request& open) {
+    if (open.token || open.request.token.empty()) {
+        return;
+    }
+    try {
+        open.token = shard_.copy()->data().token().to_string();
+    } catch (const std::system_error&) {
+        // No token can name a withheld change. The caller reports that the token is missing.
+        open.token.emplace();
+    }
+}
+
+void request_server::send(net::monotonic_time now, const open_request& open, codec::placement_reply reply) {
+    if (const link_id link = open.call.link; link != own_link && !reply.state.empty()) {
+        shared_.bodies.split(now, {link, open.request.transfer}, shared_.calls->limits_for(link), reply);
+        if (reply.status != reply_status::done && !open.request.is_read()) {
+            reply.status = reply_status::failed;
+        }
+    }
+    send_reply(shared_, open.call, std::move(reply));
+}
+
+} // namespace phoenix::replication::placement::detail

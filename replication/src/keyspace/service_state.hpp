@@ -1,0 +1,139 @@
+// The state that all parts of a placement_service share, and the state that the shards of one keyspace share.
+#pragma once
+
+#include <phoenix/codec/detail/placement_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/placement_options.hpp>
+#include <phoenix/replication/placement_status.hpp>
+#include <phoenix/replication/protocol.hpp>
+
+#include "keyspace/domain_settings.hpp"
+#include "keyspace/large_bodies.hpp"
+#include "keyspace/placement_service.hpp"
+#include "transport/rpc_service.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <set>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::placement::detail {
+
+struct service_state {
+    /// Returns the id of the previous version of the type until its upgrade is finalized; otherwise that of the latest.
+    [[nodiscard]] std::uint64_t common_version(const object_type& type) const noexcept {
+        return pending_types.contains(type.id()) ? type.previous_id() : type.id();
+    }
+
+    [[nodiscard]] wire_method method() const noexcept { return {"phoenix.keyspace", options.requests_max}; }
+
+    placement_options options;
+    domain_settings node;
+    std::map<std::uint64_t, operation_body> operations;
+    /// One for each type that can expire and has an operation.
+    std::vector<deadline_setter> deadline_setters;
+    large_bodies bodies;
+    /// Null until the service is added to a node.
+    std::shared_ptr<rpc_service> calls;
+    std::function<void()> request_tick;
+    std::map<link_id, link_peer> links;
+    /// Belongs to the node. The node exists as long as `links` is not empty.
+    const failure_detector* detector = nullptr;
+    /// The number of shards for which shard_replica::is_throttled() was true after their last tick.
+    std::size_t throttled_shards = 0;
+    /// No move begins before this time, to stay within placement_options::move_bytes_per_second_max.
+    net::monotonic_time next_move{};
+
+    // --- The node, as of the last tick.
+
+    crdt::replica_id self;
+    /// Ascending. This node is missing if it is not a member.
+    std::vector<node_id> members;
+    /// The ids of the types whose upgrades are not finalized.
+    std::set<std::uint64_t> pending_types;
+    /// The versions of types that at least one member knows.
+    std::set<std::uint64_t> member_types;
+    /// True once the node has caught up with its peers. Until then, its member list may be incomplete.
+    bool has_started = false;
+    /// True if the node is about to leave the member list. Its shards then move to other members.
+    bool is_leaving = false;
+    /// True if the node is stopping, was fenced, or has asked to be taken off the list. It then gives up its shards.
+    bool is_retiring = false;
+    bool is_stopping = false;
+
+    // --- Output, which the next tick passes on.
+
+    protocol_output out;
+    std::uint64_t last_offer = 0;
+};
+
+/// The exchange of one keyspace's announcements on one link.
+struct space_link {
+    /// The last view that was announced in each direction; 0 before the first.
+    std::uint64_t view = 0;
+    std::uint64_t announced_view = 0;
+    /// The last value of codec::placement_copies::is_leaving in each direction.
+    bool is_leaving = false;
+    bool announced_leaving = false;
+    /// This node's last question on the link, the peer's answer, and the member list under which it has answered.
+    std::uint64_t asked = 0;
+    std::uint64_t answer = 0;
+    std::uint64_t list = 0;
+    /// The peer's last question, and this node's last answer.
+    std::uint64_t question = 0;
+    std::uint64_t answered = 0;
+    /// True if the peer has other options for this keyspace. Its announcements are then ignored.
+    bool is_mismatched = false;
+    /// A peer ignores announcements until it opens the keyspace. So it gets only an empty one, the greeting, until it
+    /// has sent one itself.
+    bool has_space = false;
+    bool is_greeted = false;
+};
+
+struct space_state {
+    /// The number of replicas that consistency_level::majority needs.
+    [[nodiscard]] std::size_t majority() const noexcept { return options.factor / 2 + 1; }
+
+    /// Returns the number of a question that the end of this tick sends to all peers. Call it only during a tick.
+    [[nodiscard]] std::uint64_t ask() noexcept {
+        question += std::exchange(is_question_due, true) ? 0 : 1;
+        return question;
+    }
+
+    /// Returns a text such as "shard 3 of 'carts'".
+    [[nodiscard]] std::string name_of(std::uint32_t shard) const;
+    /// Queues a log record about a shard. Transfers are routine here, so the level `info` becomes `debug`.
+    void log(std::uint32_t shard, protocol_output::log_record record) const;
+
+    service_state& shared;
+    const space_options options;
+    const std::uint64_t id;
+    /// Schedules a tick of a shard at the end of this turn.
+    const std::function<void(std::uint32_t)> wake;
+    /// The nodes among which the replicas are chosen, ascending: the members, except those known to be leaving.
+    std::vector<node_id> candidates = {};
+    /// The zone of each candidate; empty if none of them has one.
+    std::vector<std::uint64_t> zones = {};
+    /// The result of assign_shards() for `candidates` and `zones`; empty before the first tick.
+    std::vector<std::vector<node_id>> assigned = {};
+    /// A hash of `candidates` and `zones`; 0 before the first tick.
+    std::uint64_t view = 0;
+    /// The other members that have not announced the same view as this node, ascending; and those of them that
+    /// have announced no view at all.
+    std::vector<node_id> awaited = {};
+    std::vector<node_id> unreachable = {};
+    /// The number of shards that are receiving their first data; at most placement_options::moves_max.
+    std::size_t moves = 0;
+    std::map<link_id, space_link> links = {};
+    /// See codec::placement_copies::question.
+    std::uint64_t question = 0;
+    bool is_question_due = false;
+    space_counters counters = {};
+    /// Empty if the copies have no companions.
+    companion_factory make_companion = {};
+};
+
+} // namespace phoenix::replication::placement::detail

@@ -1,0 +1,37 @@
+// A node's knowledge of the other copies of one shard.
+#pragma once
+
+#include <phoenix/codec/detail/placement_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/protocol.hpp>
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <utility>
+
+namespace phoenix::replication::placement::detail {
+
+struct shard_peer {
+    node_id node = 0;
+    /// The last announcement in each direction.
+    codec::placement_copy theirs = {};
+    codec::placement_copy announced = {};
+    /// This node's offer of a channel (shard_copy.hpp); 0 for none. A peer without a copy answers by repeating it.
+    std::uint64_t offer = 0;
+    /// The incarnation and the listing of the peer among the copy's members when such an answer was asked for.
+    std::optional<std::pair<std::uint64_t, std::uint64_t>> asked_at = {};
+
+    [[nodiscard]] bool has_copy() const noexcept { return theirs.stage >= codec::copy_stage::empty; }
+
+    [[nodiscard]] bool has_data() const noexcept { return theirs.stage >= codec::copy_stage::loading; }
+
+    [[nodiscard]] bool is_loaded_replica() const noexcept {
+        return theirs.stage == codec::copy_stage::loaded && theirs.is_holder;
+    }
+};
+
+/// An entry for each link.
+using shard_peers = std::map<link_id, shard_peer>;
+
+} // namespace phoenix::replication::placement::detail

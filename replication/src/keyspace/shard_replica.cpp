@@ -1,0 +1,830 @@
+#include "keyspace/shard_replica.hpp"
+
+#include <phoenix/config.hpp>
+
+#include "cluster/failure_detector.hpp"
+#include "keyspace/rendezvous.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <iterator>
+#include <set>
+#include <tuple>
+#include <utility>
+
+namespace phoenix::replication::placement::detail {
+
+using codec::copy_stage;
+
+namespace {
+
+void add_counters(const shard_status& copy, space_counters& sum) noexcept {
+    sum.collected_objects += copy.gc.collected_objects;
+    sum.expired_objects += copy.gc.expired_objects;
+    sum.repaired_objects += copy.convergence.repaired;
+    sum.reloads += copy.gc.reloads;
+}
+
+} // namespace
+
+// --- Input.
+
+void shard_replica::reassign(net::monotonic_time now) {
+    const service_state& shared = space_.shared;
+    replicas_ = space_.assigned[number_];
+    const bool was_replica =
+        std::exchange(is_replica_, shared.has_started && !shared.is_retiring &&
+                                       std::ranges::binary_search(replicas_, shared.self.node));
+    if (copy_ == nullptr || copy_->data().is_stopping()) {
+        return;
+    }
+    replication::detail::shard& data = copy_->data();
+    data.members_changed();
+    data.set_fenced(shared.node.is_fenced());
+    if (shared.is_stopping) {
+        return data.begin_stop();
+    }
+    if (is_replica_ && !was_replica) {
+        load_deadline_ = net::later(now, shared.options.load_timeout);
+        // Writes have met their level without a copy that is not counted.
+        if (!quorum_->is_counted(shared.self.node)) {
+            close(now);
+        }
+    }
+}
+
+void shard_replica::link_up(link_id link) {
+    peers_[link] = {.node = space_.shared.links.at(link).replica.node, .announced = {.group = number_}};
+    if (quorum_) {
+        quorum_->restart();
+    }
+}
+
+void shard_replica::link_down(net::monotonic_time now, link_id link) noexcept {
+    if (copy_ != nullptr) {
+        copy_->close_channel(now, link);
+        quorum_->restart();
+    }
+    if (source_ && source_->link == link) {
+        release_source();
+    }
+    peers_.erase(link);
+    servers_.erase(link);
+}
+
+void shard_replica::receive(net::monotonic_time now, link_id link, const codec::placement_copy& theirs) {
+    const copy_stage before = std::exchange(peers_.at(link).theirs, theirs).stage;
+    if (quorum_ && theirs.stage != before) {
+        quorum_->restart();
+    }
+    // A newcomer begins empty, and loads from this copy. One with data shows that this node has lost an earlier copy.
+    if (has_opened_alone_ && before == copy_stage::absent && peers_.at(link).has_data()) {
+        close(now);
+    }
+    if (theirs.serves) {
+        servers_.insert(link);
+    } else {
+        servers_.erase(link);
+    }
+    needs_review_ = true;
+    // The channel cannot wait for the next tick, since its first envelope may be the next frame.
+    if (copy_ != nullptr) {
+        update_channel(now, link);
+    }
+}
+
+void shard_replica::receive(net::monotonic_time now, link_id link,
+                            const codec::placement_envelope& envelope) {
+    if (copy_ == nullptr) {
+        return;
+    }
+    if (source_) {
+        count_moved(now, envelope.frames.size());
+    }
+    const bool was_incomplete = copy_->is_incomplete();
+    copy_->receive(now, link, envelope);
+    if (copy_->is_incomplete() && !was_incomplete) {
+        log(net::log_level::error, "shard_incomplete",
+            "this node cannot hold the shard, since it lacks a type or has too low limits: restart it with "
+            "the types and limits of the other members");
+    }
+}
+
+// --- Ticks.
+
+net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use, announcements& outgoing) {
+    if (is_replica_ && copy_ == nullptr && !is_dropping_) {
+        create_copy(now);
+    }
+    if (copy_ != nullptr) {
+        if (!std::exchange(is_running_, true)) {
+            space_.shared.node.spawn(shard_copy::run(copy_));
+            // The recovery may have skipped types.
+            copy_->data().publish_capabilities();
+        }
+        watch_identity(now);
+        needs_review_ = needs_review_ || !counts_here() || is_removal_due_ || quorum_->is_busy() ||
+                        members_seen_ != copy_->members().changes().count();
+        if (needs_review_) {
+            advance(now, is_in_use);
+        }
+    }
+    net::monotonic_time due = net::no_deadline;
+    if (copy_ != nullptr) {
+        const bool was_loading = copy_->data().is_loading();
+        due = copy_->tick(now);
+        if (was_loading && copy_->data().is_current()) {
+            end_loading();
+        }
+        due = std::min({due, space_.shared.is_retiring ? net::no_deadline : identity_.renewal_due(),
+                        is_removal_due_ ? next_removal_ : net::no_deadline, quorum_->next_tick(now),
+                        was_loading && load_deadline_ > now ? load_deadline_ : net::no_deadline});
+    }
+    if (space_.shared.next_move > now && needs_source()) {
+        due = std::min(due, space_.shared.next_move);
+    }
+    const bool has_changed = std::exchange(announced_, describe()) != describe();
+    if (std::exchange(needs_review_, has_changed) || has_changed) {
+        announce(outgoing);
+    }
+    check();
+    return has_changed ? now : due;
+}
+
+void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
+    if (is_replica_ && stage() == copy_stage::empty) {
+        advance_empty(now);
+    } else {
+        release_source();
+    }
+    update_members(now);
+    update_channels(now);
+    const service_state& shared = space_.shared;
+    if (counts_here()) {
+        quorum_->advance(now);
+        has_opened_alone_ = has_opened_alone_ && quorum_->counted().size() <= 1;
+    }
+    if (is_replica_ && role() == shard_role::loading && load_deadline_ <= now && !has_warned_ && !source_) {
+        warn_of_absent_holders();
+    }
+    if (is_replica_ || !shared.has_started || shared.is_retiring ||
+        (!is_empty_ && (quorum_->is_counted(shared.self.node) || !has_loaded_peer()))) {
+        if (std::exchange(departure_, std::nullopt)) {
+            copy_->data().accept_writes();
+        }
+    } else if (is_handed_over() && !is_in_use) {
+        drop_copy(now);
+    }
+}
+
+// --- Identity.
+
+void shard_replica::create_copy(net::monotonic_time now) {
+    const service_state& shared = space_.shared;
+    has_lost_copy_ = incarnation_ == 0 && shared.node.placed->holders().was_holder(space_.id, number_);
+    shared.node.placed->holders().add(space_.id, number_);
+    host(now, shared.node.placed->create({space_.id, space_.options.shards, number_}, space_.name_of(number_),
+                                         shared.options.log_bytes_max, incarnation_));
+}
+
+void shard_replica::host(net::monotonic_time now, std::unique_ptr<placed_shard> placed) {
+    incarnation_ = placed->data.self().incarnation;
+    copy_ = std::make_shared<shard_copy>(space_, std::move(placed), static_cast<shard_host&>(*this));
+    identity_ = identity_watch(ack_options().repeat_interval);
+    quorum_.emplace(space_, number_, *copy_, peers_, replicas_);
+    intact_with_.reset();
+    is_running_ = has_opened_alone_ = has_warned_ = false;
+    is_empty_ = true;
+    load_deadline_ = net::later(now, space_.shared.options.load_timeout);
+}
+
+void shard_replica::restore(net::monotonic_time now, std::unique_ptr<placed_shard> placed) {
+    host(now, std::move(placed));
+    is_empty_ = false;
+    if (copy_->data().disk()->is_filled()) {
+        intact_with_.emplace();
+    }
+}
+
+void shard_replica::watch_identity(net::monotonic_time now) {
+    replication::detail::shard& data = copy_->data();
+    // The node finds out whether another process runs with its id, and the earlier one retires.
+    if (space_.shared.is_retiring) {
+        return;
+    }
+    const node_id self = data.self().node;
+    const std::uint64_t highest =
+        std::max(data.guard().fenced_by(), data.is_loading() ? data.highest_incarnation(self)
+                                                             : copy_->members().rows().at(self).incarnation);
+    if (highest > incarnation_ && data.is_loading()) {
+        return overtake(highest);
+    }
+    if (highest > incarnation_) {
+        identity_.hear_of(now, highest);
+    }
+    if (const node_id peer = data.guard().take_disputer()) {
+        identity_.dispute(now, peer);
+    }
+    identity_.set_linked(now, !copy_->channels().empty());
+    if (identity_.renewal_due() <= now) {
+        overtake(identity_.rival());
+        log(net::log_level::warning, "new_incarnation",
+            "peers have reported a later incarnation of this copy, or batches that it has not made, so it "
+            "takes a "
+            "new incarnation");
+    }
+}
+
+void shard_replica::renew_incarnation() {
+    if (intact_with_) {
+        intact_with_->merge(copy_->data().delta().joined());
+    }
+    overtake(0);
+}
+
+void shard_replica::overtake(std::uint64_t highest) {
+    const net::monotonic_time now = space_.shared.node.loop->now();
+    identity_.renewed(now);
+    incarnation_ = space_.shared.node.placed->next_incarnation(std::max(highest, incarnation_));
+    copy_->data().begin_incarnation(incarnation_, [&] { close_channels(now); });
+    quorum_->restart();
+}
+
+// --- Loading.
+
+bool shard_replica::has_waited(net::monotonic_time now) const noexcept {
+    return space_.awaited.empty() || load_deadline_ <= now;
+}
+
+void shard_replica::close(net::monotonic_time now) {
+    intact_with_.reset();
+    has_opened_alone_ = false;
+    if (!copy_->data().is_stopping()) {
+        copy_->data().suspend();
+        copy_->data().life().begin(now);
+    }
+}
+
+void shard_replica::advance_empty(net::monotonic_time now) {
+    // Otherwise, another node could take the shard for empty while this one stores its data.
+    if (!quorum_->is_recorded() && !space_.options.is_cache) {
+        return;
+    }
+    if (source_ && !peers_.at(source_->link).has_data()) {
+        release_source();
+    }
+    if (!source_) {
+        const std::optional<link_id> best = choose_source();
+        // An absent holder may come with all the data, which should then arrive only once.
+        is_empty_ = best || !(absent_holders().empty() || (space_.options.is_cache && load_deadline_ <= now));
+        if (best && space_.moves < space_.shared.options.moves_max && space_.shared.next_move <= now) {
+            source_ = source{*best};
+            ++space_.moves;
+        }
+        return;
+    }
+    const ack_exchange& progress = copy_->data().progress();
+    if (const auto channel = copy_->channels().find(source_->link); channel != copy_->channels().end()) {
+        const peer_link& peer = progress.links().at(channel->second.id);
+        if (!peer.has_acked || peer.has_more) {
+            source_->has.reset();
+        } else if (!source_->has || !source_->has->leq(peer.has)) {
+            source_->has = peer.has;
+        }
+    }
+    if (source_->has && source_->has->leq(progress.joined())) {
+        release_source();
+        is_empty_ = false;
+    }
+}
+
+std::optional<link_id> shard_replica::choose_source() const {
+    // A former replica is preferred: it has no requests to serve, and each moving shard has a different one.
+    std::optional<std::tuple<copy_stage, bool, std::uint64_t, link_id>> best;
+    for (const auto& [link, peer] : peers_) {
+        const std::tuple rank(peer.theirs.stage, !peer.theirs.is_holder,
+                              score_of(space_.id, number_, peer.node), link);
+        if (peer.has_data() && (!best || rank > *best)) {
+            best = rank;
+        }
+    }
+    return best ? std::optional(std::get<link_id>(*best)) : std::nullopt;
+}
+
+void shard_replica::release_source() noexcept {
+    if (std::exchange(source_, std::nullopt)) {
+        --space_.moves;
+    }
+}
+
+void shard_replica::count_moved(net::monotonic_time now, std::size_t bytes) {
+    // Some unused time is credited, so that small shards cause no pause.
+    constexpr std::chrono::milliseconds credit(100);
+    service_state& shared = space_.shared;
+    const std::chrono::duration<double> cost(static_cast<double>(bytes) /
+                                             static_cast<double>(shared.options.move_bytes_per_second_max));
+    shared.next_move = net::later(std::max(shared.next_move, now - credit),
+                                  std::chrono::duration_cast<net::nanoseconds>(cost));
+    source_->bytes += bytes;
+    space_.counters.moved_bytes += bytes;
+}
+
+named_peers shard_replica::expected_peers() const {
+    named_peers named;
+    for (const auto& [link, channel] : copy_->channels()) {
+        named.push_back({channel.peer.node, true});
+    }
+    if (copy_->data().is_stopping() && !copy_->was_delivered()) {
+        for (const node_id node : replicas_) {
+            if (node != space_.shared.self.node && std::ranges::count(named, node, &named_peer::node) == 0) {
+                named.push_back({node, false});
+            }
+        }
+    }
+    return named;
+}
+
+bool shard_replica::may_finish_loading() {
+    const auto lacks_channel = [this](const auto& each) {
+        return each.second.has_data() && !copy_->channels().contains(each.first);
+    };
+    if (stage() != copy_stage::loading || !space_.shared.has_started ||
+        std::ranges::any_of(peers_, lacks_channel)) {
+        return false;
+    }
+    // An intact disk is trusted, as in Raft. The wait only lets the copy fetch the writes that were not durable yet.
+    const net::monotonic_time now = space_.shared.node.loop->now();
+    const bool is_intact = intact_with_ && intact_with_->leq(copy_->data().delta().joined()) &&
+                           quorum_->is_counted(space_.shared.self.node);
+    return (is_intact && has_waited(now)) || quorum_->may_open(load_deadline_ <= now);
+}
+
+void shard_replica::end_loading() {
+    ++space_.counters.loaded;
+    if (!intact_with_) {
+        has_opened_alone_ = space_.shared.members.size() == 1;
+        if (quorum_->has_given_up()) {
+            ++space_.counters.opened_without_evidence;
+            log(net::log_level::warning, "shard_opened_without_evidence",
+                "this cache goes on without holders that may have more data");
+        } else if (std::exchange(has_lost_copy_, false) && copy_->data().delta().joined().empty() &&
+                   !has_loaded_peer()) {
+            log(net::log_level::warning, "shard_lost",
+                "this node has lost its copy, and no holder has any data, so the shard starts empty");
+        }
+    }
+    intact_with_.emplace();
+    // A copy that returns with one of these nodes may have data that this one is about to remove and collect.
+    for (const node_id node : absent_holders()) {
+        if (!copy_->members().rows().contains(node)) {
+            copy_->remove_member(node, departure::for_now);
+        }
+    }
+}
+
+void shard_replica::warn_of_absent_holders() {
+    if (const std::vector<node_id> absent = absent_holders(); !absent.empty() && !space_.options.is_cache) {
+        has_warned_ = true;
+        log(net::log_level::warning, "shard_closed", "this copy stays closed; " + advice_on_holders(absent));
+    }
+}
+
+// --- Dropping.
+
+bool shard_replica::is_handed_over() {
+    replication::detail::shard& data = copy_->data();
+    // No other node relies on an empty copy.
+    if (is_empty_) {
+        return true;
+    }
+    if (!departure_) {
+        departure_.emplace();
+    }
+    const std::vector<node_id> confirmed = data.depart(*departure_).nodes;
+    // While a member is away, a replica can catch up only with a copy that has caught up, and this may be the last one.
+    const absence_monitor& absences = data.absences();
+    const bool is_relied_on = !space_.awaited.empty() && absences.has_caught_up();
+    const auto has_caught_up = [&absences](node_id node) {
+        return absences.has_caught_up(node);
+    };
+    return !replicas_.empty() && (!is_relied_on || std::ranges::any_of(replicas_, has_caught_up)) &&
+           std::ranges::all_of(replicas_, [&](node_id node) {
+               const shard_peer* const peer = quorum_->find_peer(node);
+               return peer != nullptr && peer->is_loaded_replica() &&
+                      std::ranges::binary_search(confirmed, node);
+           });
+}
+
+void shard_replica::drop_copy(net::monotonic_time now) {
+    if (persistence* const disk = copy_->data().disk()) {
+        if (disk->is_writing_snapshot()) {
+            return; // the end of the snapshot causes a tick
+        }
+        disk->drop([this] {
+            space_.shared.node.placed->holders().remove(space_.id, number_);
+            is_dropping_ = false;
+            needs_review_ = true;
+            space_.wake(number_);
+        });
+        is_dropping_ = true;
+    } else {
+        space_.shared.node.placed->holders().remove(space_.id, number_);
+    }
+    log(net::log_level::debug, "shard_dropped", "the replicas have everything, so this node frees its copy");
+    add_counters(status(), space_.counters);
+    close_channels(now);
+    departure_.reset();
+    is_removal_due_ = false;
+    quorum_.reset();
+    has_opened_alone_ = false;
+    std::exchange(copy_, nullptr)->drop();
+    ++space_.counters.dropped;
+}
+
+// --- Members.
+
+void shard_replica::update_members(net::monotonic_time now) {
+    const service_state& shared = space_.shared;
+    is_removal_due_ = false;
+    if (!shared.has_started || shared.is_retiring) {
+        return;
+    }
+    for (const node_id node : replicas_) {
+        copy_->add_member(node);
+    }
+    std::vector<node_id> without_data;
+    for (const auto& [link, peer] : peers_) {
+        if (peer.has_copy()) {
+            copy_->add_member(peer.node);
+        }
+        // A peer that has announced nothing yet may have data.
+        if (!peer.has_data() && space_.links.at(link).view != 0 &&
+            copy_->members().rows().contains(peer.node)) {
+            without_data.push_back(peer.node);
+        }
+    }
+    members_seen_ = copy_->members().changes().count();
+    copy_->data().absences().set_nodes_without_data(std::move(without_data));
+    // A member that has left may have handed the shard to any node, so all nodes must have said which copies they have.
+    if (stage() < copy_stage::loading || !space_.awaited.empty() ||
+        !shared.node.members->is_listed(shared.self.node)) {
+        return;
+    }
+    const bool may_remove = next_removal_ <= now;
+    for (const auto& [node, row] : copy_->members().rows()) {
+        if (node == shared.self.node || row.is_dismissed || std::ranges::binary_search(replicas_, node)) {
+            continue;
+        }
+        const std::optional<departure> kind = find_departure(row);
+        // A copy that has itself been away may be stale. If it collected without a node that can return, both would be.
+        if (!kind || (kind == departure::for_now &&
+                      (!copy_->members().is_listed(node) || !copy_->data().absences().has_caught_up()))) {
+            continue;
+        }
+        is_removal_due_ = !may_remove;
+        if (may_remove) {
+            copy_->remove_member(node, *kind);
+            next_removal_ = net::later(now, std::chrono::seconds(1));
+        }
+    }
+}
+
+std::optional<departure> shard_replica::find_departure(const codec::member& row) {
+    const node_id node(row.node);
+    bool is_linked = false;
+    bool has_confirmed = true;
+    const std::pair version(row.incarnation, row.listing);
+    for (auto& [link, peer] : peers_) {
+        if (peer.node != node) {
+            continue;
+        }
+        // The row may describe a copy whose announcement is still under way, so only a later answer counts.
+        if (!peer.has_copy() && std::exchange(peer.asked_at, version) != version) {
+            peer.offer = ++space_.shared.last_offer;
+        }
+        is_linked = true;
+        has_confirmed = has_confirmed && !peer.has_copy() && peer.theirs.offer == peer.offer;
+    }
+    if (is_linked) {
+        return has_confirmed ? std::optional(departure::for_good) : std::nullopt;
+    }
+    const member_list& cluster = *space_.shared.node.members;
+    if (cluster.number() == 0 && !cluster.configured().empty()) {
+        return cluster.is_listed(node) ? std::nullopt : std::optional(departure::for_good);
+    }
+    const auto known = cluster.rows().find(node);
+    if (known == cluster.rows().end()) {
+        // No member knew this node when it announced its view. It has joined since, or a faulty peer has made it up.
+        return departure::for_now;
+    }
+    // A Raft-managed list never removes a node that it has not admitted, but a node without the list may have met it.
+    if (known->second.listing % 2 == 0 && cluster.is_listed(node)) {
+        return std::nullopt;
+    }
+    return known->second.is_dismissed ? departure::for_good : departure::for_now;
+}
+
+// --- Channels.
+
+void shard_replica::update_channels(net::monotonic_time now) {
+    for (auto& [link, peer] : peers_) {
+        if (peer.has_copy()) {
+            peer.asked_at.reset();
+        }
+        const bool is_wanted =
+            stage() < copy_stage::loading ? source_ && source_->link == link : peer.has_copy();
+        if (!is_wanted && !peer.asked_at) {
+            peer.offer = 0;
+        } else if (peer.offer == 0) {
+            peer.offer = ++space_.shared.last_offer;
+        }
+        update_channel(now, link);
+    }
+}
+
+void shard_replica::update_channel(net::monotonic_time now, link_id link) {
+    shard_peer& peer = peers_.at(link);
+    const codec::channel_address address{space_.id, number_, peer.offer,
+                                         peer.has_copy() ? peer.theirs.offer : 0};
+    if (const auto open = copy_->channels().find(link);
+        open != copy_->channels().end() && open->second.address == address) {
+        return;
+    }
+    copy_->close_channel(now, link);
+    if (address.sender_offer == 0 || address.receiver_offer == 0) {
+        return;
+    }
+    // A copy outlives a reload of its node, so it can appear on the node's new link before the old link has closed.
+    const auto twin = std::ranges::find_if(copy_->channels(), [&](const auto& each) {
+        return each.second.peer == crdt::replica_id{peer.node, peer.theirs.incarnation};
+    });
+    if (twin != copy_->channels().end()) {
+        const link_id old = twin->first;
+        copy_->close_channel(now, old);
+        peers_.at(old).theirs = {};
+        space_.shared.out.fail(old, fmt::format("node {} has another link", peer.node));
+    }
+    try {
+        copy_->open_channel(now, link, address, peer.theirs.incarnation);
+    } catch (const std::exception& e) {
+        // The peer regards the channel as open, so the link must be closed.
+        peer.theirs = {};
+        space_.shared.out.fail(link, e.what(), true);
+    }
+}
+
+void shard_replica::close_channels(net::monotonic_time now) noexcept {
+    for (auto& [link, peer] : peers_) {
+        peer.offer = 0;
+        peer.asked_at.reset();
+        copy_->close_channel(now, link);
+    }
+    needs_review_ = true;
+}
+
+void shard_replica::announce(announcements& outgoing) {
+    codec::placement_copy own = announced_;
+    for (auto& [link, peer] : peers_) {
+        if (own.stage >= copy_stage::empty) {
+            own.offer = peer.offer;
+        } else {
+            // A copy can return after a crash until its drop is durable.
+            own.offer = copy_ == nullptr && !is_dropping_ && peer.has_copy() ? peer.theirs.offer : 0;
+        }
+        if (own != peer.announced) {
+            outgoing[link].push_back(own);
+            peer.announced = own;
+        }
+    }
+}
+
+void shard_replica::log(net::log_level level, std::string_view key, std::string text) const {
+    space_.log(number_, {level, key, std::move(text)});
+}
+
+// --- Status.
+
+copy_stage shard_replica::stage() const noexcept {
+    if (copy_ == nullptr || copy_->is_incomplete()) {
+        return copy_stage::absent;
+    }
+    if (is_empty_) {
+        return copy_stage::empty;
+    }
+    return copy_->data().progress().has_opened() ? copy_stage::loaded : copy_stage::loading;
+}
+
+codec::placement_copy shard_replica::describe() const noexcept {
+    if (stage() == copy_stage::absent) {
+        return {.group = number_, .stage = copy_ != nullptr ? copy_stage::incomplete : copy_stage::absent};
+    }
+    const auto equal = std::ranges::count_if(replicas_, [this](node_id node) { return is_equal_to(node); });
+    return {.group = number_,
+            .stage =
+                stage() == copy_stage::loaded && space_.shared.is_retiring ? copy_stage::stopping : stage(),
+            .is_holder = is_replica_,
+            .serves = serves(),
+            .incarnation = incarnation_,
+            .equal_replicas = static_cast<std::uint8_t>(equal),
+            .has_disk_trouble = has_disk_trouble(),
+            .is_cut_off = serves() && servers_.size() + 1 < std::min(space_.majority(), replicas_.size())};
+}
+
+bool shard_replica::is_equal_to(node_id node) const noexcept {
+    return copy_ != nullptr &&
+           copy_->data().repairs().is_equal_to({node, copy_->data().progress().incarnation_of(node)});
+}
+
+std::vector<node_id> shard_replica::holders() const {
+    return find_holders(space_, number_);
+}
+
+std::vector<node_id> shard_replica::absent_holders() const {
+    std::vector<node_id> absent = holders();
+    std::erase(absent, space_.shared.self.node);
+    for (const auto& [link, peer] : peers_) {
+        if (space_.links.at(link).view != 0) {
+            std::erase(absent, peer.node);
+        }
+    }
+    return absent;
+}
+
+std::vector<node_id> shard_replica::missing_copies() const {
+    std::vector<node_id> missing;
+    std::ranges::set_union(replicas_, quorum_ ? quorum_->counted() : std::vector<node_id>(),
+                           std::back_inserter(missing));
+    if (stage() == copy_stage::loaded) {
+        std::erase(missing, space_.shared.self.node);
+    }
+    // The servers include all open replicas. A former replica that is counted has a channel to this copy.
+    for (const link_id link : servers_) {
+        std::erase(missing, peers_.at(link).node);
+    }
+    std::erase_if(missing, [this](node_id node) { return quorum_ && quorum_->is_open(node); });
+    return missing;
+}
+
+shard_role shard_replica::role() const noexcept {
+    if (is_replica_) {
+        return counts_here() && quorum_->may_confirm(space_.shared.self.node) ? shard_role::holding
+                                                                              : shard_role::loading;
+    }
+    return copy_ != nullptr || is_dropping_ ? shard_role::leaving : shard_role::none;
+}
+
+bool shard_replica::serves() const noexcept {
+    return stage() == copy_stage::loaded && !space_.shared.is_retiring && !departure_ &&
+           (is_replica_ || (quorum_->is_counted(space_.shared.self.node) && !has_loaded_peer()));
+}
+
+bool shard_replica::has_disk_trouble() const noexcept {
+    return copy_ != nullptr && copy_->data().has_disk() && copy_->data().disk()->has_trouble();
+}
+
+bool shard_replica::passes_writes_on() const noexcept {
+    return has_disk_trouble() && std::ranges::any_of(peers_, [this](const auto& each) {
+               const shard_peer& peer = each.second;
+               return peer.theirs.serves && !peer.theirs.has_disk_trouble &&
+                      !space_.shared.detector->is_suspected(space_.shared.node.loop->now(), peer.node);
+           });
+}
+
+bool shard_replica::has_loaded_peer() const noexcept {
+    return std::ranges::any_of(peers_, [](const auto& each) { return each.second.is_loaded_replica(); });
+}
+
+shard_status shard_replica::status() const {
+    shard_status now{.role = role(),
+                     .replicas = replicas_,
+                     .objects = copy_ != nullptr ? copy_->data().objects().size() : 0,
+                     .missing = missing_copies()};
+    if (copy_ != nullptr) {
+        replication::detail::shard& data = copy_->data();
+        now.is_idle = counts_here() && data.progress().is_asleep() && data.repairs().is_asleep();
+        now.gc = data.collection();
+        now.convergence = data.convergence();
+    }
+    return now;
+}
+
+void shard_replica::add_status(space_status& sum) const {
+    sum.degraded += missing_copies().empty() ? 0 : 1;
+    sum.unavailable += serves() || !servers_.empty() ? 0 : 1;
+    if (!is_replica_ && copy_ == nullptr) {
+        return;
+    }
+    const shard_status own = status();
+    sum.loading += own.role == shard_role::loading ? 1 : 0;
+    sum.holding += own.role == shard_role::holding ? 1 : 0;
+    sum.leaving += own.role == shard_role::leaving ? 1 : 0;
+    for (const node_id node : own.role == shard_role::loading ? absent_holders() : std::vector<node_id>()) {
+        if (std::ranges::count(sum.awaited_holders, node) == 0) {
+            sum.awaited_holders.push_back(node);
+        }
+    }
+    sum.objects += own.objects;
+    sum.idle += own.is_idle ? 1 : 0;
+    sum.differing +=
+        std::ranges::count(own.convergence.peers, agreement::different, &peer_convergence::state) > 0 ? 1 : 0;
+    sum.removed_objects += own.gc.removed_objects;
+    sum.pinned_bytes += own.gc.pinned_bytes;
+    add_counters(own, sum.counters);
+    if (source_ && copy_ != nullptr) {
+        sum.moves.push_back(describe_move());
+    }
+    std::set<node_id> blockers(own.gc.absent.begin(), own.gc.absent.end());
+    blockers.insert(own.gc.fold_blocked_by);
+    // Every collection waits for a moment.
+    if (own.gc.waiting > space_.shared.node.shard.gc.interval) {
+        blockers.insert(own.gc.blocked_by);
+    }
+    blockers.erase(node_id());
+    for (const node_id node : blockers) {
+        ++sum.blocked_by[node];
+    }
+}
+
+void shard_replica::add_convergence(convergence_status& sum) const {
+    const auto add = [&sum](node_id node, const peer_convergence& found) {
+        for (peer_convergence& row : sum.peers) {
+            if (row.peer.node == node) {
+                row.add(found);
+            }
+        }
+    };
+    if (copy_ != nullptr) {
+        const convergence_status own = copy_->data().repairs().status();
+        sum.objects += own.objects;
+        for (const peer_convergence& row : own.peers) {
+            add(row.peer.node, row);
+        }
+    }
+    // A replica that this node cannot reach counts against itself, but not against the replicas that miss it, too.
+    const auto reachable = std::ranges::count_if(
+        replicas_, [this](node_id node) { return !std::ranges::binary_search(space_.unreachable, node); });
+    const auto reports_equal = [&](node_id node) {
+        // The successor of a fenced process has the later link.
+        const auto latest = std::find_if(peers_.rbegin(), peers_.rend(),
+                                         [node](const auto& each) { return each.second.node == node; });
+        return latest != peers_.rend() && latest->second.is_loaded_replica() &&
+               latest->second.theirs.equal_replicas + 1 >= reachable;
+    };
+    const bool has_started = space_.shared.has_started;
+    bool has_converged = has_started && !replicas_.empty() && (!is_replica_ || counts_here());
+    for (const node_id node : replicas_) {
+        if (node != space_.shared.self.node && !(is_replica_ ? is_equal_to(node) : reports_equal(node))) {
+            add(node, {});
+            has_converged = false;
+        }
+    }
+    // Unless both nodes have the same member list, this node does not know which shards the other one should have.
+    for (const node_id node : has_started ? space_.awaited : space_.shared.members) {
+        add(node, {});
+        has_converged = has_converged && !std::ranges::binary_search(replicas_, node);
+    }
+    ++sum.shards;
+    sum.converged_shards += has_converged ? 1 : 0;
+}
+
+net::task<result<transfer_status>> shard_replica::request_full_sync(node_id peer) const {
+    const bool is_here = is_replica_ || copy_ != nullptr;
+    const bool has_channel = quorum_ && quorum_->find_peer(peer) != nullptr;
+    result<transfer_status> synced;
+    if (has_channel) {
+        replication::detail::shard& data = copy_->data();
+        synced = co_await data.request_full_sync(peer);
+    } else if (!space_.shared.has_started || (is_here && std::ranges::binary_search(replicas_, peer))) {
+        synced = result<>::rejected(
+            errc::not_ready,
+            fmt::format("expected copies on this node and on node {}, found one missing or loading: open the "
+                        "keyspace on both, and retry when it has settled",
+                        peer));
+    }
+    if (!synced) {
+        synced.reason = space_.name_of(number_) + ": " + synced.reason;
+    }
+    co_return synced;
+}
+
+shard_move shard_replica::describe_move() const {
+    const replication::detail::shard& data = copy_->data();
+    shard_move move{number_, peers_.at(source_->link).node, source_->bytes, data.objects().size()};
+    for (const auto& [id, peer] : data.progress().links()) {
+        if (const auto transfer = data.delta().incoming().status(space_.shared.node.loop->now(), peer)) {
+            move.objects_expected = transfer->objects_expected;
+        }
+    }
+    return move;
+}
+
+void shard_replica::check() const noexcept {
+    PHOENIX_ASSERT(!source_ || (copy_ != nullptr && is_empty_), "only an empty copy has a source", number_);
+    PHOENIX_ASSERT(!departure_ || (!is_replica_ && copy_ != nullptr), "only a former replica hands over",
+                   number_);
+    PHOENIX_ASSERT(copy_ == nullptr || !is_empty_ || copy_->channels().size() <= 1,
+                   "an empty copy is filled by a single peer", number_, copy_->channels().size());
+}
+
+} // namespace phoenix::replication::placement::detail

@@ -1,0 +1,239 @@
+// One shard on one node: creates the node's copy, hosts it, and drops it.
+//
+//   absent -> empty -> loading -> loaded            while this node is a replica
+//   any stage -> absent                             once it is not, and the replicas have everything
+//
+// An empty copy has a channel to a single source, so the shard is sent only once. It then loads like any shard, from all
+// other copies, and stays closed until it has evidence that it lacks no confirmed write (shard_quorum.hpp).
+//
+// No step relies on the nodes having equal member lists. In particular, this node drops its copy only after the
+// replicas have retired it, and have confirmed that they keep the shard. A confirmation counts only if it was made
+// after this node gave up the shard. So two nodes never both drop a shard, each relying on the other's copy.
+//
+// Collection and expiry wait for the copy's members: the replicas, and every node that any copy has had a channel to. A
+// member is removed once it confirms that it has no copy, or when it is removed from the cluster.
+// tests/models/shard_moves.py is a model of these rules. Use the class only on the loop's thread.
+#pragma once
+
+#include "cluster/identity_watch.hpp"
+#include "keyspace/service_state.hpp"
+#include "keyspace/shard_copy.hpp"
+#include "keyspace/shard_peer.hpp"
+#include "keyspace/shard_quorum.hpp"
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::placement::detail {
+
+using replication::detail::read_tracker;
+
+/// For each link, the announcements that have not been sent yet.
+using announcements = std::map<link_id, std::vector<codec::placement_copy>>;
+
+class shard_replica final : private shard_host {
+public:
+    shard_replica(space_state& space, std::uint32_t number) noexcept : space_(space), number_(number) {}
+
+    // --- Input. The shard needs a tick after each call.
+
+    /// Chooses the replicas among space_state::candidates.
+    void reassign(net::monotonic_time now);
+
+    /// Must be called when space_state::awaited or the links have changed.
+    void review() noexcept { needs_review_ = true; }
+
+    void link_up(link_id link);
+    void link_down(net::monotonic_time now, link_id link) noexcept;
+    void receive(net::monotonic_time now, link_id link, const codec::placement_copy& theirs);
+    void receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope);
+
+    /// Takes a copy from the node's disk. Call it before the first tick.
+    void restore(net::monotonic_time now, std::unique_ptr<placed_shard> placed);
+
+    /// Destroys the copy, since its node is about to be destroyed.
+    void detach() noexcept {
+        quorum_.reset();
+        copy_.reset();
+    }
+
+    /// Produces all output that is due, and returns the latest time for the next call. The copy is not dropped while
+    /// it `is_in_use`.
+    [[nodiscard]] net::monotonic_time tick(net::monotonic_time now, bool is_in_use, announcements& outgoing);
+
+    // --- Status.
+
+    /// Null if this node has no copy. Valid until the next tick.
+    [[nodiscard]] shard_copy* copy() const noexcept { return copy_.get(); }
+
+    /// Null if this node has no copy.
+    [[nodiscard]] const shard_quorum* quorum() const noexcept { return quorum_ ? &*quorum_ : nullptr; }
+
+    [[nodiscard]] const shard_peers& peers() const noexcept { return peers_; }
+
+    /// A subset of peers() that includes all which serve requests. It does not grow with the cluster.
+    [[nodiscard]] const std::set<link_id>& servers() const noexcept { return servers_; }
+
+    /// Ascending.
+    [[nodiscard]] const std::vector<node_id>& replicas() const noexcept { return replicas_; }
+
+    /// Returns the nodes that may store data of the shard, ascending.
+    [[nodiscard]] std::vector<node_id> holders() const;
+    /// Returns the other holders that have announced nothing, ascending.
+    [[nodiscard]] std::vector<node_id> absent_holders() const;
+
+    /// True if this node is a replica, and has loaded.
+    [[nodiscard]] bool counts_here() const noexcept {
+        return is_replica_ && stage() == codec::copy_stage::loaded;
+    }
+
+    /// True if this node accepts requests. A former replica does so while it is counted, and finds no replica
+    /// that has loaded.
+    [[nodiscard]] bool serves() const noexcept;
+
+    /// See codec::placement_copy::has_disk_trouble.
+    [[nodiscard]] bool has_disk_trouble() const noexcept;
+
+    /// True if this node leaves writes to the other replicas, because its disk has trouble, and one of theirs has none.
+    [[nodiscard]] bool passes_writes_on() const noexcept;
+
+    /// True while another copy is further behind than delta_options::lag_max allows.
+    [[nodiscard]] bool is_throttled() const noexcept {
+        return copy_ != nullptr && copy_->data().is_throttled();
+    }
+
+    /// True if the copy is empty, and has no source yet.
+    [[nodiscard]] bool needs_source() const noexcept {
+        return stage() == codec::copy_stage::empty && !source_;
+    }
+
+    /// True if this node is a replica, or has a copy that the replicas have not taken over.
+    [[nodiscard]] bool is_needed() const noexcept {
+        return is_replica_ || is_dropping_ || stage() != codec::copy_stage::absent;
+    }
+
+    [[nodiscard]] shard_status status() const;
+    /// Adds this shard to the figures of its keyspace.
+    void add_status(space_status& sum) const;
+    /// Adds this shard to the rows, objects and shards in the status of its node.
+    void add_convergence(convergence_status& sum) const;
+
+    /// Does the part of node::request_full_sync() that concerns this shard.
+    [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer) const;
+
+private:
+    /// The peer that fills an empty copy, and the batches that it first reported.
+    struct source {
+        link_id link;
+        std::optional<batch_vector> has = {};
+        std::uint64_t bytes = 0;
+    };
+
+    /// Returns the stage that is announced. An incomplete copy is hidden, so that no node relies on it.
+    [[nodiscard]] codec::copy_stage stage() const noexcept;
+    [[nodiscard]] codec::placement_copy describe() const noexcept;
+
+    /// True if the latest copy of another member was equal to this node's copy at their last comparison.
+    [[nodiscard]] bool is_equal_to(node_id node) const noexcept;
+    [[nodiscard]] bool has_loaded_peer() const noexcept;
+    [[nodiscard]] shard_role role() const noexcept;
+    /// See shard_status::missing.
+    [[nodiscard]] std::vector<node_id> missing_copies() const;
+
+    // --- shard_host
+
+    [[nodiscard]] named_peers expected_peers() const override;
+    [[nodiscard]] bool may_finish_loading() override;
+
+    [[nodiscard]] bool has_unsent_frames() const noexcept override {
+        return space_.shared.node.has_unsent_frames();
+    }
+
+    void renew_incarnation() override;
+
+    void overtake(std::uint64_t highest) override;
+
+    // --- The life of the copy.
+
+    void create_copy(net::monotonic_time now);
+    void host(net::monotonic_time now, std::unique_ptr<placed_shard> placed);
+    /// Takes the steps that depend on the peers. A replica that has loaded needs none while its peers are unchanged.
+    void advance(net::monotonic_time now, bool is_in_use);
+    void watch_identity(net::monotonic_time now);
+    /// True once all members have announced the same view as this node, or the load timeout has passed.
+    [[nodiscard]] bool has_waited(net::monotonic_time now) const noexcept;
+    /// Makes the copy load again, and open only on evidence.
+    void close(net::monotonic_time now);
+    void end_loading();
+    void warn_of_absent_holders();
+    void advance_empty(net::monotonic_time now);
+    [[nodiscard]] std::optional<link_id> choose_source() const;
+    void release_source() noexcept;
+    void count_moved(net::monotonic_time now, std::size_t bytes);
+    /// Precondition: the copy has a source.
+    [[nodiscard]] shard_move describe_move() const;
+    [[nodiscard]] bool is_handed_over();
+    void drop_copy(net::monotonic_time now);
+
+    // --- The copy's members and channels.
+
+    void update_members(net::monotonic_time now);
+    /// Returns the way in which a member has left, if it has. May ask the member whether it has a copy.
+    [[nodiscard]] std::optional<departure> find_departure(const codec::member& row);
+    void update_channels(net::monotonic_time now);
+    /// Opens or closes the channel on `link`, according to both offers.
+    void update_channel(net::monotonic_time now, link_id link);
+    void close_channels(net::monotonic_time now) noexcept;
+    void announce(announcements& outgoing);
+    void log(net::log_level level, std::string_view key, std::string text) const;
+    void check() const noexcept;
+
+    space_state& space_;
+    const std::uint32_t number_;
+    std::vector<node_id> replicas_;
+    /// True if this node is among `replicas_`, has started, and is not retiring.
+    bool is_replica_ = false;
+    shard_peers peers_;
+    std::set<link_id> servers_;
+    /// The result of describe() at the last announce().
+    codec::placement_copy announced_;
+    bool needs_review_ = true;
+
+    /// Shared with its task, once `is_running_`.
+    std::shared_ptr<shard_copy> copy_;
+    /// Exists as long as `copy_`.
+    std::optional<shard_quorum> quorum_;
+    bool is_running_ = false;
+    bool is_empty_ = false;
+    /// True while a dropped copy is still on the disk.
+    bool is_dropping_ = false;
+    /// Set if the copy has been open, also before a restart. It has all writes that it has confirmed once it has joined
+    /// these batches, which a reload has dropped.
+    std::optional<batch_vector> intact_with_;
+    /// True if the copy has opened while this node knew no other, and no other copy is counted yet.
+    bool has_opened_alone_ = false;
+    /// True once the log has said that the copy waits for absent holders.
+    bool has_warned_ = false;
+    /// True if an earlier process was a holder, but has left no copy on the disk.
+    bool has_lost_copy_ = false;
+    /// The latest incarnation of any copy of this process.
+    std::uint64_t incarnation_ = 0;
+    identity_watch identity_{ack_options().repeat_interval};
+    std::optional<source> source_;
+    net::monotonic_time load_deadline_ = net::no_deadline;
+    /// Set while the copy refuses writes, because this node is about to drop it.
+    std::optional<replication::detail::shard::departure_state> departure_;
+
+    /// The number of changes of the copy's members at the last update_members().
+    std::uint64_t members_seen_ = 0;
+    /// Nodes with different member lists can undo each other's removals, so the next one waits until this time.
+    net::monotonic_time next_removal_{};
+    bool is_removal_due_ = false;
+};
+
+} // namespace phoenix::replication::placement::detail

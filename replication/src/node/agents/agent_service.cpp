@@ -1,0 +1,141 @@
+#include <phoenix/replication/agents/agent_service.hpp>
+
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/node.hpp>
+
+#include "agents/fields/field_service.hpp"
+#include "node/agents/field_backup.hpp"
+#include "node/node_impl.hpp"
+#include "node/service_host.hpp"
+
+#include <fmt/format.h>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Throws errc::invalid_options if a node with these options cannot keep the promise of a field. Warns if the
+/// configured members are too few for its durability.
+void check_policies(net::loop& loop, const agents::schema& declared, const node_options& options) {
+    for (const auto& field : declared.fields()) {
+        const agents::policy& rules = field->declared;
+        const std::string start =
+            fmt::format("the field {} has the policy \"{}\", ", field->name, to_string(rules));
+        if (rules.durability() != agents::durability_level::memory && options.directory.empty()) {
+            throw_error(errc::invalid_options, start + "which needs a disk: set node_options::directory");
+        }
+        // The formats are stored with the objects. Without them, a later release could misread the group's fields.
+        if (rules.consistency() == agents::tier::consensus && options.directory.empty() &&
+            !options.raft.directory.empty()) {
+            throw_error(errc::invalid_options,
+                        start + "and raft.directory keeps its values, but not their types and tiers: set "
+                                "node_options::directory, too");
+        }
+        if (rules.durability() == agents::durability_level::replicated && !options.members.empty() &&
+            options.members.size() < rules.factor()) {
+            loop.log(net::log_level::warning, "fields", "durability_unmet",
+                     fmt::format("{}but the number of node_options::members is {}, so its updates are "
+                                 "unconfirmed: add members, or use with_factor()",
+                                 start, options.members.size()),
+                     {{"field", field->name}});
+        }
+    }
+}
+
+/// Connects a field_service to its node.
+class hosted_agents final : public agents::detail::field_service, public detail::rights_exchange::locator {
+public:
+    hosted_agents(net::loop& owner, node& host, change_feed& changes, detail::write_tracing& traces,
+                  raft::raft_service& groups, const agents::schema& declared)
+        : field_service(owner, host.objects(), changes, groups, declared, host.options().cache,
+                        !host.options().directory.empty()),
+          node_(host), tracing_(traces) {
+        place_fields(host.options().placement.field_shards, std::bind_front(&node::open_keyspace, &host));
+    }
+
+    void take_part_in(detail::backup_catalog& backups) {
+        server().set_fence(backups.lock.ticket());
+        backups.spaces[detail::fields_space] = std::make_unique<agents::detail::field_backup>(
+            context(), declared(), [this](std::string_view key) { return open_key(key); });
+        for (const auto& field : declared().fields()) {
+            backups.delegated_types.insert(field->stored->id());
+        }
+    }
+
+private:
+    bool is_loading() const noexcept override { return node_.is_loading(); }
+
+    net::task<> caught_up() override { return node_.caught_up(); }
+
+    detail::write_tracing& tracing() const noexcept override { return tracing_; }
+
+    causal_token token() override { return node_.token(); }
+
+    net::task<result<>> reach(const causal_token& awaited, net::nanoseconds timeout) override {
+        return node_.reach(awaited, timeout);
+    }
+
+    net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
+                                                     net::nanoseconds timeout) override {
+        return node_.read_barrier(wanted, timeout);
+    }
+
+    net::task<result<acknowledgements>> acknowledge_writes(const object_type& type, bool has_own_delta,
+                                                           const consistency_level& wanted,
+                                                           net::nanoseconds timeout) override {
+        return detail::acknowledge_writes(&node_, type.id(), has_own_delta, wanted, timeout);
+    }
+
+    net::task<result<>> acquire(const object_type& type, std::string key, std::int64_t amount,
+                                net::nanoseconds timeout) override {
+        return detail::acquire_rights(&node_, type, std::move(key), amount, timeout);
+    }
+
+    // --- rights_exchange::locator
+    bool is_placed(const object_type& type, std::string_view key) override {
+        const auto* const field = field_of(key);
+        return field != nullptr && field->stored == &type && context().spaces[field->index] != nullptr;
+    }
+
+    detail::shard* copy_of(std::string_view key) override {
+        placement::keyspace& space = *context().spaces[field_of(key)->index];
+        return space.serving_copy(space.shard_of(key));
+    }
+
+    net::task<result<>> read_all(std::string key, net::monotonic_time deadline) override {
+        const auto home = agents::detail::cell_home::of(context(), *field_of(key), key);
+        co_return co_await home.read_barrier(consistency_level::all, deadline);
+    }
+
+    [[nodiscard]] const agents::detail::field_definition* field_of(std::string_view key) const noexcept {
+        return declared().find_field(agents::detail::field_slot::field_in(key));
+    }
+
+    node& node_;
+    detail::write_tracing& tracing_;
+};
+
+} // namespace
+
+// These members are defined here, so that only programs with agents link this folder.
+
+node::node(net::loop& owner, const node_options& options, const agents::schema& schema)
+    : node(owner, schema.types().with_opened_types(), options) {
+    check_policies(owner, schema, options);
+    const auto added = std::make_shared<hosted_agents>(owner, *this, changes_, impl_->data().tracing(),
+                                                       services_->groups(), schema);
+    add(added);
+    added->take_part_in(services_->backups);
+    impl_->rights().set_locator(*added);
+    services_->agents = added.get();
+}
+
+agents::agent_service& node::agents() {
+    if (services_->agents == nullptr) {
+        throw_error(errc::invalid_options,
+                    "using agents: expected a node that was constructed with a schema");
+    }
+    return *services_->agents;
+}
+
+} // namespace phoenix::replication

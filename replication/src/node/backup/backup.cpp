@@ -1,0 +1,563 @@
+#include <phoenix/replication/backup.hpp>
+
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/replication/client_writes.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/detail/storage/data_directory.hpp>
+
+#include "cluster/member_list.hpp"
+#include "node/backup/backup_catalog.hpp"
+#include "node/backup/backup_file.hpp"
+#include "node/list_keeper.hpp"
+#include "node/node_impl.hpp"
+#include "node/service_host.hpp"
+#include "storage/file_io.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <functional>
+#include <map>
+#include <set>
+
+namespace phoenix::replication {
+
+detail::service_host& detail::client_access::services(node& member) noexcept {
+    return *member.services_;
+}
+
+change_feed& detail::client_access::changes(node& member) noexcept {
+    return member.changes_;
+}
+
+format_catalog& detail::client_access::formats(node& member) noexcept {
+    return member.impl_->formats();
+}
+
+const member_list& detail::client_access::members(node& member) noexcept {
+    return member.impl_->others().members();
+}
+
+namespace {
+
+using detail::backup_item;
+using placement::shard_list;
+
+/// The time for which a backup or a restore waits for nodes that it can do without.
+constexpr net::nanoseconds straggler_timeout = std::chrono::seconds(2);
+
+[[nodiscard]] detail::backup_catalog& backup_catalog_of(node& member) noexcept {
+    return detail::client_access::services(member).backups;
+}
+
+void expect_loaded_node(const node& member) {
+    if (member.is_loading()) {
+        throw_error(errc::unavailable, "expected a node that has loaded its data: await node::caught_up()");
+    }
+}
+
+/// Fetches the ordinary objects of all members that answer.
+[[nodiscard]] net::task<acknowledgements> hear_members(node& member, net::nanoseconds timeout) {
+    expect_loaded_node(member);
+    const consistency_level everyone = consistency_level::all;
+    const result<acknowledgements> heard = co_await member.read_barrier(everyone, timeout);
+    if (!heard.value.knows_members) {
+        throw_error(errc::unavailable, "expected a node that knows the members of its cluster");
+    }
+    co_return heard.value;
+}
+
+[[nodiscard]] std::string describe_answers(const acknowledgements& members) {
+    return fmt::format("only {} of {} members have answered; missing nodes: {}", members.nodes.size(),
+                       members.nodes.size() + members.missing.size(), fmt::join(members.missing, ", "));
+}
+
+/// Says why the answers may lack a write to an ordinary object that has met the level. Empty if they cannot.
+[[nodiscard]] std::string describe_gap(node& member, const acknowledgements& members,
+                                       consistency_level level) {
+    if (!level.is_met_by(members)) {
+        return describe_answers(members);
+    }
+    const std::vector<node_id> silent =
+        detail::client_access::members(member).find_sole_holders(members.nodes);
+    return silent.empty()
+               ? ""
+               : fmt::format("the members that have answered and kept their data are no majority, if "
+                             "removed nodes count: start {}, or remove it for good",
+                             describe_nodes(silent));
+}
+
+// --- Shards.
+
+/// Some shards of each keyspace, by its name.
+using shard_selection = std::map<std::string, shard_list>;
+
+struct shard_failures {
+    void add(const std::string& space, const result<shard_list>& barrier) {
+        if (!barrier) {
+            shards[space].insert(barrier.value.begin(), barrier.value.end());
+            reasons.push_back(barrier.reason);
+        }
+    }
+
+    /// Throws errc::unavailable if there is a reason.
+    void expect_none(std::string_view expected) const {
+        if (!reasons.empty()) {
+            throw_error(errc::unavailable, fmt::format("{}, but {}", expected, fmt::join(reasons, "; ")));
+        }
+    }
+
+    std::map<std::string, std::set<std::uint32_t>> shards;
+    std::vector<std::string> reasons;
+};
+
+/// One of the next two functions. `shards` is ascending, and the references outlive the task.
+using shard_step = net::task<> (*)(detail::shard_access& space, const std::string& name, shard_list shards,
+                                   consistency_level level, causal_token& seen, shard_failures& failed);
+
+/// Waits until the writes that `seen` names meet the level.
+[[nodiscard]] net::task<> spread_writes(detail::shard_access& space, const std::string& name,
+                                        shard_list shards, consistency_level level, causal_token& seen,
+                                        shard_failures& failed) {
+    const result<shard_list> spread =
+        co_await space.write_barrier(shards, level, detail::backup_timeout, &seen);
+    failed.add(name, spread);
+}
+
+/// Reads at the level, and spreads the writes that this finds, so that all later reads find them, too.
+[[nodiscard]] net::task<> gather_writes(detail::shard_access& space, const std::string& name,
+                                        shard_list shards, consistency_level level, causal_token& seen,
+                                        shard_failures& failed) {
+    // A majority may lack a write that was made a moment ago, at a lower level.
+    const bool needs_all = level.which() == consistency_level::kind::all;
+    const net::nanoseconds patience = needs_all ? detail::backup_timeout : straggler_timeout;
+    result<shard_list> heard = co_await space.read_barrier(shards, consistency_level::all, patience, &seen);
+    if (heard || !needs_all) {
+        heard =
+            co_await space.read_barrier(shards, consistency_level::majority, detail::backup_timeout, &seen);
+    }
+    failed.add(name, heard);
+    std::erase_if(shards,
+                  [&](std::uint32_t shard) { return std::ranges::binary_search(heard.value, shard); });
+    co_await spread_writes(space, name, shards, level, seen, failed);
+}
+
+/// Takes a step in all keyspaces at once, so that the time does not depend on the number of failures.
+[[nodiscard]] net::task<> step_in_all(node& member, shard_step step, const shard_selection& selected,
+                                      consistency_level level, causal_token& seen, shard_failures& failed) {
+    std::vector<net::task<>> steps;
+    for (const auto& each : selected) {
+        steps.push_back(step(*backup_catalog_of(member).keyspaces.at(each.first), each.first, each.second,
+                             level, seen, failed));
+    }
+    co_await net::when_all(std::move(steps));
+}
+
+// --- Saving.
+
+constexpr std::string_view backup_needs =
+    "writing a backup: expected a majority of the members and of each shard, unless it is to be partial";
+
+void omit_shards(detail::backup_run& run, std::string_view data, const std::string& space,
+                 const shard_list& shards) {
+    if (!shards.empty()) {
+        run.omit(fmt::format("{} in these shards of keyspace {}: {}", data, space, fmt::join(shards, ", ")));
+    }
+}
+
+/// Finds out which shards can be read, and returns those that have a majority.
+[[nodiscard]] net::task<shard_selection> survey_shards(node& source, std::string gap,
+                                                       detail::backup_run& run) {
+    detail::backup_catalog& catalog = backup_catalog_of(source);
+    shard_selection selected;
+    for (const auto& each : catalog.keyspaces) {
+        selected.emplace(each.first, each.second->all());
+    }
+    shard_failures failed;
+    if (!gap.empty()) {
+        failed.reasons.push_back(std::move(gap));
+    }
+    co_await step_in_all(source, &gather_writes, selected, consistency_level::majority, run.seen, failed);
+    if (!run.options.allows_partial) {
+        failed.expect_none(backup_needs);
+    }
+    for (const auto& each : failed.shards) {
+        std::erase_if(selected[each.first], [&](std::uint32_t shard) { return each.second.contains(shard); });
+        shard_list reached(each.second.begin(), each.second.end());
+        detail::shard_access& space = *catalog.keyspaces.at(each.first);
+        const result<shard_list> lost =
+            co_await space.read_barrier(reached, consistency_level::local, straggler_timeout, nullptr);
+        std::erase_if(reached,
+                      [&](std::uint32_t shard) { return std::ranges::binary_search(lost.value, shard); });
+        for (const std::uint32_t shard : each.second) {
+            run.degraded[each.first][shard] = std::ranges::binary_search(reached, shard);
+        }
+        omit_shards(run, "recent writes", each.first, reached);
+        omit_shards(run, "all objects", each.first, lost.value);
+    }
+    co_return selected;
+}
+
+/// Waits until a majority has all that was saved. A restore hears only a majority, and any increment that it missed
+/// there would later add to the restored sum.
+[[nodiscard]] net::task<> spread_saved_writes(node& source, const acknowledgements& members,
+                                              const shard_selection& selected, detail::backup_run& run) {
+    const consistency_level most = consistency_level::majority;
+    shard_failures failed;
+    co_await step_in_all(source, &spread_writes, selected, most, run.seen, failed);
+    if (!run.options.allows_partial) {
+        failed.expect_none(backup_needs);
+    }
+    for (const auto& each : failed.shards) {
+        omit_shards(run, "the confirmation of recent writes", each.first,
+                    {each.second.begin(), each.second.end()});
+    }
+    if (most.is_met_by(members)) {
+        const result<acknowledgements> spread = co_await source.write_barrier(most, detail::backup_timeout);
+        if (!spread) {
+            run.omit("the confirmation of recent writes: " + spread.reason);
+        }
+    }
+}
+
+[[nodiscard]] net::task<> save_ordinary_objects(node& source, detail::backup_writer& out,
+                                                detail::backup_run& run) {
+    constexpr std::size_t visits_max = 4096;
+    const object_store& objects = source.objects();
+    const std::set<std::uint64_t>& delegated = backup_catalog_of(source).delegated_types;
+    const crdt::replica_id self = source.self();
+    for (std::size_t index = objects.table().find_present(0); index != no_index;) {
+        crdt::byte_writer item;
+        for (std::size_t visits = 0;
+             index != no_index && item.size() < detail::backup_item_bytes && visits < visits_max; ++visits) {
+            if (const stored_object& each = objects.at(index); !delegated.contains(each.type().id())) {
+                detail::save_object(objects, each, item);
+            }
+            index = objects.table().find_present(index + 1);
+        }
+        co_await out.add(backup_item::objects, item.bytes());
+        co_await net::next_turn();
+        if (source.is_loading() || source.self() != self) {
+            throw_error(errc::unavailable, "writing a backup: the node has begun to reload its data");
+        }
+        index = index != no_index ? objects.table().find_present(index) : no_index;
+    }
+    for (const std::uint64_t type : objects.skipped_types()) {
+        run.omit(fmt::format("objects of type {}, which the node cannot read", type));
+    }
+}
+
+[[nodiscard]] net::task<> save_raft_group(raft::raft_service& groups, const std::string& name,
+                                          const acknowledgements& members, detail::backup_writer& out,
+                                          detail::backup_run& run) {
+    raft::group_snapshot taken;
+    try {
+        taken = co_await groups.snapshot_of(name, detail::backup_timeout);
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+        run.omit(fmt::format("group {}: {}", name, e.what()));
+        co_return;
+    }
+    if (taken.parts == nullptr) {
+        if (taken.holder != 0) {
+            run.omit(fmt::format("group {}, which lacks this node: use node {}", name, taken.holder));
+        } else if (!members.missing.empty()) {
+            run.omit(fmt::format("group {}, if one of these absent members has it: {}", name,
+                                 fmt::join(members.missing, ", ")));
+        }
+        co_return;
+    }
+    if (!taken.failure.empty()) {
+        run.omit(fmt::format("the end of the log of group {}: {}", name, taken.failure));
+    }
+    crdt::byte_writer item;
+    item.write_string(name);
+    item.write_varint(taken.last.value);
+    for (backup_item kind = backup_item::group; item.size() > 0; kind = backup_item::part) {
+        co_await out.add(kind, item.bytes());
+        item.clear();
+        taken.parts->write_next(item);
+    }
+}
+
+/// The name does not depend on that of `path`, so crashes leave at most one such file. Clusters may share a directory.
+[[nodiscard]] std::string unfinished_path(const node& source, const std::string& path) {
+    std::string cluster = source.options().cluster;
+    std::ranges::replace(cluster, '/', '-');
+    return fmt::format("{}.backup-{:.200}-{}.new", path.substr(0, path.rfind('/') + 1), cluster,
+                       source.self().node);
+}
+
+[[nodiscard]] net::task<> save_cluster(node& source, std::string path, backup_options options) {
+    detail::backup_run run{options};
+    const acknowledgements members = co_await hear_members(source, straggler_timeout);
+    const std::string gap = describe_gap(source, members, consistency_level::majority);
+    const shard_selection selected = co_await survey_shards(source, gap, run);
+    if (!gap.empty()) {
+        run.omit("recent writes, since " + gap);
+    }
+    net::file file = co_await net::file::open(path, write_truncated);
+    detail::backup_writer out(file);
+    co_await out.begin(source, detail::client_access::formats(source).rows());
+    expect_loaded_node(source);
+    co_await save_ordinary_objects(source, out, run);
+    for (const auto& each : backup_catalog_of(source).spaces) {
+        co_await out.add_text(backup_item::keyspace, each.first);
+        co_await each.second->save(out, run);
+    }
+    co_await spread_saved_writes(source, members, selected, run);
+    raft::raft_service& groups = detail::client_access::services(source).groups();
+    const std::vector<std::string> names = groups.group_names();
+    for (const std::string& name : names) {
+        if (name != detail::list_keeper::group_name && name != detail::fields_space) {
+            co_await save_raft_group(groups, name, members, out, run);
+        }
+    }
+    for (const std::string& each : run.omitted) {
+        co_await out.add_text(backup_item::omission, each);
+    }
+    co_await out.finish();
+}
+
+// --- Restoring.
+
+/// By the name of a format: the reason why this release cannot read its saved data.
+using format_obstacles = std::map<std::string, std::string>;
+
+[[nodiscard]] format_obstacles find_format_obstacles(node& target, const detail::backup_reader& in) {
+    format_obstacles found;
+    for (const codec::data_format& each : in.formats()) {
+        if (std::string why = detail::client_access::formats(target).admit(each, "the backup");
+            !why.empty()) {
+            found.emplace(each.name, std::move(why));
+        }
+    }
+    return found;
+}
+
+[[nodiscard]] std::string format_of(const detail::backup_reader& in, const detail::saved_object& saved) {
+    return in.section() == detail::fields_space
+               ? fmt::format("field {}", saved.key.substr(0, saved.key.find('/')))
+               : format_catalog::name_of_type(in.type_name(saved.type));
+}
+
+/// Reads the whole file, which verifies it, and records the needs of the selected objects.
+[[nodiscard]] net::task<> plan_restore(node& target, detail::backup_reader& in,
+                                       const restore_options& options, detail::restore_run& run) {
+    detail::backup_catalog& catalog = backup_catalog_of(target);
+    for (backup_item kind = backup_item::head; kind != backup_item::end;) {
+        kind = co_await in.next();
+        const auto space = catalog.spaces.find(in.section());
+        for (crdt::byte_reader objects(in.payload());
+             kind == backup_item::objects && objects.remaining() > 0;) {
+            const detail::saved_object each = detail::saved_object::read(objects);
+            if (!each.key.starts_with(options.prefix)) {
+                continue;
+            }
+            if (space != catalog.spaces.end()) {
+                space->second->plan(each, run);
+            } else if (in.section().empty() && !catalog.is_idempotent(each.type)) {
+                run.needs_lock = true;
+            }
+        }
+    }
+    // A partial backup may have increments that only a minority has. A majority would take them for missing.
+    run.needs_lock = run.needs_lock || !in.summary().omitted.empty();
+}
+
+/// Fetches the writes that decide whether a key is missing, and takes the lock if it is needed.
+[[nodiscard]] net::task<> prepare_restore(node& target, const shard_selection& selected,
+                                          detail::restore_run& run) {
+    detail::restore_lock& lock = backup_catalog_of(target).lock;
+    expect_loaded_node(target);
+    if (run.needs_lock) {
+        run.rules.ticket = co_await lock.acquire();
+    }
+    const consistency_level level = run.needs_lock ? consistency_level::all : consistency_level::majority;
+    const net::nanoseconds patience = run.needs_lock ? detail::backup_timeout : straggler_timeout;
+    const acknowledgements members = co_await hear_members(target, patience);
+    shard_failures failed;
+    if (std::string gap = describe_gap(target, members, level); !gap.empty()) {
+        failed.reasons.push_back(std::move(gap));
+    }
+    co_await step_in_all(target, &gather_writes, selected, level, run.seen, failed);
+    failed.expect_none(
+        fmt::format("restoring a backup: nothing was written; expected {} of the members and of "
+                    "each shard",
+                    run.needs_lock ? "all" : "a majority"));
+    if (run.needs_lock) {
+        co_await lock.verify();
+    }
+}
+
+/// Unlike node::until_durable(), this gives up on a disk that hangs. The caller may hold the lock of all members.
+[[nodiscard]] net::task<> sync_restored_writes(node& target) {
+    const consistency_level own_disk = consistency_level::local.durable();
+    const result<acknowledgements> synced =
+        co_await target.until_acknowledged(target.mark(), own_disk, detail::backup_timeout);
+    if (!synced) {
+        throw_error(errc::not_durable,
+                    "restoring a backup: expected this node's disk to take the keys that were "
+                    "written; repeat the restore at another node. " +
+                        synced.reason);
+    }
+}
+
+[[nodiscard]] net::task<> spread_restored_writes(node& target, const shard_selection& selected,
+                                                 detail::restore_run& run) {
+    const consistency_level most = consistency_level::majority;
+    shard_failures failed;
+    co_await step_in_all(target, &spread_writes, selected, most, run.seen, failed);
+    const result<acknowledgements> spread = co_await target.write_barrier(most, detail::backup_timeout);
+    if (!spread) {
+        failed.reasons.push_back(describe_answers(spread.value));
+    }
+    failed.expect_none("restoring a backup: expected a majority to confirm the keys that were written");
+    if (!target.options().directory.empty()) {
+        co_await sync_restored_writes(target);
+    }
+}
+
+[[nodiscard]] net::task<> restore_saved_objects(node& target, const detail::backup_reader& in,
+                                                const restore_options& options,
+                                                const format_obstacles& obstacles, detail::restore_run& run) {
+    restore_result& counts = run.counts;
+    detail::backup_catalog& catalog = backup_catalog_of(target);
+    const auto space = catalog.spaces.find(in.section());
+    crdt::byte_writer selected;
+    for (crdt::byte_reader objects(in.payload()); objects.remaining() > 0;) {
+        const detail::saved_object each = detail::saved_object::read(objects);
+        if (!each.key.starts_with(options.prefix)) {
+            continue;
+        }
+        if (!in.section().empty() && space == catalog.spaces.end()) {
+            ++counts.skipped["keyspace " + in.section() + ": it is not open"];
+        } else if (!obstacles.empty() && obstacles.contains(format_of(in, each))) {
+            ++counts.skipped[obstacles.at(format_of(in, each))];
+        } else if (target.objects().types().find(each.type) == nullptr) {
+            ++counts.skipped["type " + in.type_name(each.type) + ": this version of it is not registered"];
+        } else {
+            each.write(selected);
+        }
+    }
+    if (space != catalog.spaces.end()) {
+        co_await space->second->restore(selected.bytes(), run);
+    } else {
+        expect_loaded_node(target);
+        catalog.restore({target.objects(), detail::client_access::changes(target)}, selected.bytes(),
+                        run.rules, counts);
+    }
+    co_await net::next_turn();
+    co_await target.throttle();
+    if (target.is_disk_behind()) {
+        co_await sync_restored_writes(target);
+    }
+}
+
+/// Reads the parts of the present group, and restores it. Returns the kind of the item that follows them.
+[[nodiscard]] net::task<backup_item> restore_saved_group(node& target, detail::backup_reader& in,
+                                                         const restore_options& options,
+                                                         restore_result& counts) {
+    const std::string name = in.section();
+    const raft::log_index last(in.summary().groups.at(name));
+    const auto& restorers = backup_catalog_of(target).group_restorers;
+    const auto found = restorers.find(name);
+    std::unique_ptr<raft::state_machine> saved;
+    std::function<void(std::span<const std::byte>)> load;
+    if (found != restorers.end()) {
+        saved = found->second.make_machine();
+        load = raft::snapshot_loader(*saved);
+    }
+    backup_item kind = co_await in.next();
+    while (kind == backup_item::part) {
+        if (load) {
+            load(in.payload());
+        }
+        kind = co_await in.next();
+    }
+    if (saved != nullptr) {
+        co_await found->second.propose(*saved, last, options, counts);
+    } else {
+        ++counts.skipped["group " + name + ": it is not open, or needs enable_restore()"];
+    }
+    co_return kind;
+}
+
+} // namespace
+
+net::task<backup_summary> write_backup(node& source, std::string path, backup_options options) {
+    const net::semaphore::permit turn = co_await backup_catalog_of(source).turn.acquire();
+    const std::string unfinished = unfinished_path(source, path);
+    backup_summary summary;
+    std::exception_ptr failure;
+    try {
+        co_await save_cluster(source, unfinished, options);
+        summary = co_await verify_backup(unfinished);
+        co_await net::rename_file(unfinished, path);
+    } catch (...) {
+        failure = std::current_exception();
+    }
+    if (failure) {
+        co_await discard_file(unfinished);
+        std::rethrow_exception(failure);
+    }
+    const std::string directory = directory_of(path);
+    co_await net::sync_directory(directory);
+    co_return summary;
+}
+
+net::task<backup_summary> verify_backup(std::string path) {
+    const net::file file = co_await net::file::open(path);
+    const std::uint64_t bytes = co_await file.size();
+    detail::backup_reader in(file, bytes);
+    for (backup_item kind = backup_item::head; kind != backup_item::end;) {
+        kind = co_await in.next();
+    }
+    co_return in.summary();
+}
+
+net::task<restore_result> restore_backup(node& target, std::string path, restore_options options) {
+    const net::semaphore::permit turn = co_await backup_catalog_of(target).turn.acquire();
+    const net::file file = co_await net::file::open(path);
+    const std::uint64_t bytes = co_await file.size();
+    detail::restore_run run{{options.overwrite}};
+    detail::backup_reader whole(file, bytes);
+    co_await plan_restore(target, whole, options, run);
+    shard_selection selected;
+    for (const auto& each : run.shards) {
+        selected[each.first].assign(each.second.begin(), each.second.end());
+    }
+    const scope_exit at_end([&target] { backup_catalog_of(target).lock.release(); });
+    co_await prepare_restore(target, selected, run);
+
+    detail::backup_reader in(file, bytes);
+    backup_item kind = co_await in.next();
+    const format_obstacles obstacles = find_format_obstacles(target, in);
+    while (kind != backup_item::end) {
+        if (kind == backup_item::group) {
+            kind = co_await restore_saved_group(target, in, options, run.counts);
+            continue;
+        }
+        if (kind == backup_item::objects) {
+            co_await restore_saved_objects(target, in, options, obstacles, run);
+        }
+        kind = co_await in.next();
+    }
+    co_await spread_restored_writes(target, selected, run);
+    co_return std::move(run.counts);
+}
+
+void enable_restore(node& member, const std::string& group, group_restorer restorer) {
+    backup_catalog_of(member).group_restorers[group] = std::move(restorer);
+}
+
+void enable_restore(node& member, const object_type& type, object_restorer restorer) {
+    backup_catalog_of(member).object_restorers[type.id()] = std::move(restorer);
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,97 @@
+#include "node/backup/kv_restorer.hpp"
+
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
+
+#include "node/backup/backup_catalog.hpp"
+
+#include <charconv>
+#include <optional>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+[[nodiscard]] std::optional<std::int64_t> kv_integer(std::string_view text) {
+    std::int64_t number = 0;
+    const char* const end = text.data() + text.size();
+    const std::from_chars_result parsed = std::from_chars(text.data(), end, number);
+    return parsed.ec == std::errc() && parsed.ptr == end ? std::optional(number) : std::nullopt;
+}
+
+/// False if the key is a lock, or if the saved value would lower its number.
+[[nodiscard]] bool may_replace_kv_key(const raft::kv_machine::record& present, std::string_view saved) {
+    const std::optional<std::int64_t> number = kv_integer(present.value);
+    return !present.deadline && (!number || kv_integer(saved) > number);
+}
+
+[[nodiscard]] net::task<> restore_kv_key(raft::kv target, const raft::kv_machine& machine,
+                                         std::string_view key, std::string_view value, bool overwrite,
+                                         restore_result& counts) {
+    const raft::kv::time_to_live forever;
+    raft::group group = target.group();
+    for (;;) {
+        const result<> current = co_await group.catch_up(backup_timeout);
+        current.throw_if_failed();
+        const raft::kv_machine::record* const present = machine.records().find(key);
+        if (present != nullptr && !(overwrite && may_replace_kv_key(*present, value))) {
+            ++counts.present;
+            co_return;
+        }
+        const raft::log_index expected = machine.revision(key);
+        const result<raft::log_index> written =
+            co_await target.compare_and_set(key, expected, value, forever, backup_timeout);
+        if (written.error != errc::conflict) {
+            written.throw_if_failed();
+            ++counts.restored;
+            co_return;
+        }
+    }
+}
+
+[[nodiscard]] net::task<> restore_kv(raft::kv target, const raft::kv_machine& machine,
+                                     const raft::kv_machine& saved, raft::log_index last,
+                                     const restore_options& options, restore_result& counts) {
+    constexpr std::size_t concurrent_keys = 64;
+    raft::group group = target.group();
+
+    auto next = saved.records().lower_bound(options.prefix);
+    const auto has_next = [&] {
+        return next != saved.records().end() && next->first.starts_with(options.prefix);
+    };
+    if (!options.prefix.empty() && !has_next()) {
+        co_return; // the other keys need no majority of the group
+    }
+    const std::vector<std::byte> raise = raft::kv_machine::raise_command(saved.revision_at(last));
+    const result<raft::receipt> raised = co_await group.propose(raise, backup_timeout);
+    raised.throw_if_failed();
+    while (has_next()) {
+        std::vector<net::task<>> writes;
+        for (std::size_t visits = 0; visits < concurrent_keys && has_next(); ++visits, ++next) {
+            if (next->second.deadline) {
+                ++counts.expired;
+            } else {
+                writes.push_back(restore_kv_key(target, machine, next->first, next->second.value,
+                                                options.overwrite, counts));
+            }
+        }
+        co_await net::when_all(std::move(writes));
+        co_await net::next_turn();
+    }
+}
+
+} // namespace
+
+group_restorer kv_restorer(const raft::kv& target, const std::shared_ptr<const raft::kv_machine>& machine) {
+    return {[] { return std::make_unique<raft::kv_machine>(); },
+            [target, machine](const raft::state_machine& saved, raft::log_index last,
+                              const restore_options& options, restore_result& counts) {
+                return restore_kv(target, *machine, static_cast<const raft::kv_machine&>(saved), last,
+                                  options, counts);
+            }};
+}
+
+} // namespace phoenix::replication::detail

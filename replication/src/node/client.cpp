@@ -1,0 +1,81 @@
+#include <phoenix/replication/client.hpp>
+
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/service.hpp>
+
+#include "base/options_check.hpp"
+#include "node/client_impl.hpp"
+
+namespace phoenix::replication {
+
+void client_options::validate() const {
+    constexpr options_check expect("client_options");
+    expect(!members.empty(), "members", "at least one address");
+    for (const std::string& address : members) {
+        if (!net::endpoint::try_parse(address) && !net::is_service_name(address)) {
+            static_cast<void>(net::host_and_port::parse(address));
+        }
+    }
+    expect(repair_interval >= net::nanoseconds(0), "repair_interval", "0 or more");
+    using limits = codec::client_subscribe;
+    expect(space.size() <= limits::space_bytes_max, "space", "at most 200 bytes long");
+    expect(keys.size() <= (space.empty() ? 0 : limits::keys_max), "keys",
+           "at most 1,024 keys, and none without `space`");
+    expect(prefixes.size() <= (space.empty() || space == agent_fields ? 0 : limits::prefixes_max), "prefixes",
+           "at most 16 prefixes, and none unless `space` is a keyspace");
+    session.validate();
+    detail::handshake_of(*this, type_registry()).validate("client_options");
+}
+
+client::client(net::loop& owner, type_registry types, const client_options& options) {
+    options.validate();
+    impl_ = std::make_unique<detail::client_impl>(owner, std::move(types), options);
+}
+
+client::~client() = default;
+
+net::task<> client::run() {
+    return impl_->run();
+}
+
+net::task<> client::caught_up() {
+    return impl_->caught_up();
+}
+
+const object_store& client::objects() const noexcept {
+    return impl_->copy().objects();
+}
+
+subscription client::on_change(change_callback callback) {
+    return changes().subscribe(std::move(callback));
+}
+
+change_feed& client::changes() noexcept {
+    return impl_->changes();
+}
+
+void client::expect_followed(const object_type& type, const std::string& key) const {
+    impl_->expect_followed(type, key);
+}
+
+std::uint64_t client::cluster_time() const noexcept {
+    return impl_->cluster_time();
+}
+
+void client::repair_now() noexcept {
+    impl_->repair_now();
+}
+
+void client::replace_credentials(const net::tls_credentials& credentials) {
+    impl_->replace_credentials(credentials);
+}
+
+client_status client::status() const {
+    return impl_->status();
+}
+
+net::task<result<>> client::write(codec::client_write message, const client_write_options& options) {
+    return impl_->write(std::move(message), options);
+}
+
+} // namespace phoenix::replication

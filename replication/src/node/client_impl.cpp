@@ -1,0 +1,460 @@
+#include "node/client_impl.hpp"
+
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+
+#include "node/node_impl.hpp"
+#include "node/upgrade_coordinator.hpp"
+#include "transport/backoff.hpp"
+#include "transport/socket_transport.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <span>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+constexpr std::string_view client_component = "replication.client";
+
+void set_client_level(codec::client_write& message, consistency_level wanted, net::nanoseconds timeout) {
+    static_assert(static_cast<int>(consistency_level::kind::all) ==
+                  static_cast<int>(codec::client_level::all));
+    message.level = static_cast<codec::client_level>(wanted.which());
+    message.level_nodes = static_cast<std::uint32_t>(std::min<std::size_t>(wanted.node_count(), UINT32_MAX));
+    message.is_durable = wanted.is_durable();
+    message.timeout_ms = static_cast<std::uint32_t>(
+        std::clamp<std::int64_t>(timeout / std::chrono::milliseconds(1), 1, UINT32_MAX));
+}
+
+[[nodiscard]] result<> unanswered_write(bool is_linked) {
+    if (is_linked) {
+        return {outcome::unknown, net::errc::timed_out, "the member has not answered in time"};
+    }
+    return {outcome::unknown, errc::closed, "the link has ended before the member's answer"};
+}
+
+[[nodiscard]] result<> answered_write(const codec::client_result& answer) {
+    switch (answer.outcome) {
+    case codec::client_outcome::unconfirmed:
+        return {outcome::unconfirmed, errc::level_not_met, answer.reason};
+    case codec::client_outcome::invalid:
+        return result<>::rejected(errc::invalid_request, answer.reason);
+    case codec::client_outcome::unavailable:
+        return result<>::rejected(errc::unavailable, answer.reason);
+    case codec::client_outcome::unknown:
+        return result<>::unknown(errc::interrupted, answer.reason);
+    case codec::client_outcome::applied:
+        break;
+    }
+    return {};
+}
+
+} // namespace
+
+handshake_options handshake_of(const client_options& options, const type_registry& types) {
+    node_options as_node{.cluster = options.cluster,
+                         .secret = options.secret,
+                         .software = "phoenix client",
+                         .session = options.session,
+                         .security = options.security};
+    as_node.delta.frames = options.frames;
+    as_node.delta.window_bytes = options.frames.frame_bytes_max;
+    return handshake_of(as_node, types, {node_id(codec::client_node), 1});
+}
+
+client_impl::client_impl(net::loop& owner, type_registry types, client_options options)
+    : loop_(owner), types_(std::move(types)), options_(std::move(options)),
+      identity_(handshake_of(options_, types_)), credentials_(credentials_of(identity_)),
+      handshaker_(owner, identity_, options_.session, *this, counters_, credentials_.get()),
+      copy_(types_, options_.frames,
+            [this](object_store& complete) {
+                complete.set_wall_clock([this] { return cluster_time(); });
+                complete.set_packing_alert([this] { tidy_due_.set(); });
+                subscribers_.replace_store(complete);
+            }),
+      subscribers_(owner, copy_.objects(), [] { return false; }, client_component) {
+    // The incarnation stays the same, so that a new link replaces one whose end the member has not noticed.
+    owner.random_bytes(std::as_writable_bytes(std::span(&identity_.self.incarnation, 1)));
+    identity_.self.incarnation |= 1U;
+}
+
+client_impl::~client_impl() {
+    PHOENIX_ASSERT(phase_ != phase::running, "a client is destroyed after its run() has ended");
+}
+
+// --- Links.
+
+net::task<> client_impl::run() {
+    PHOENIX_ASSERT(phase_ == phase::created, "a client runs once");
+    phase_ = phase::running;
+    const scope_exit at_end([this] {
+        phase_ = phase::ended;
+        progress_.notify();
+        for (; !queued_.empty(); queued_.pop_front()) {
+            if (const auto unsent = queued_.front().lock()) {
+                unsent->ended.set();
+            }
+        }
+    });
+    co_await net::when_all(keep_link(), subscribers_.run(), tidy_copy());
+}
+
+net::task<> client_impl::keep_link() {
+    backoff pauses(loop_, options_.session.first_pause, options_.session.longest_pause);
+    for (std::uint64_t index = loop_.random();; ++index) {
+        const std::uint64_t copies = status_.copies;
+        const std::string& name = options_.members[index % options_.members.size()];
+        co_await try_name(name);
+        if (status_.copies != copies) {
+            pauses.reset();
+        }
+        const net::nanoseconds pause = pauses.next();
+        co_await net::sleep_for(pause);
+    }
+}
+
+net::task<> client_impl::try_name(std::string name) {
+    std::vector<net::endpoint> addresses;
+    try {
+        addresses = co_await net::resolve_address(name);
+    } catch (...) {
+        record_failure(name, std::current_exception());
+    }
+    const std::uint64_t first = loop_.random() / 2;
+    for (std::size_t index = 0; index < addresses.size(); ++index) {
+        const net::endpoint address = addresses[(first + index) % addresses.size()];
+        try {
+            co_await run_link(address);
+        } catch (...) {
+            record_failure(address.to_string(), std::current_exception());
+        }
+    }
+}
+
+void client_impl::record_failure(const std::string& address, const std::exception_ptr& failure) {
+    if (net::loop::is_cancellation(failure)) {
+        std::rethrow_exception(failure);
+    }
+    // A part of an invalid frame may have been applied.
+    subscribers_.notify(false);
+    const std::string reason = net::message_of(failure);
+    status_.last_failure = address + ": " + reason;
+    loop_.log(net::log_level::warning, client_component, "member_unavailable",
+              "no link to the member at " + status_.last_failure, {{"address", address}, {"reason", reason}});
+}
+
+net::task<> client_impl::run_link(net::endpoint address) {
+    std::unique_ptr<transport> connection = co_await net::with_deadline(
+        connect_socket(address, options_.session.stream), options_.session.connect_deadline);
+    frame_stream stream(std::move(connection), options_.frames);
+    const handshaker::admission anyone;
+    const greeting met = co_await handshaker_.greet(stream, handshake::side::dialer, 0, anyone);
+    if (!met.welcomed) {
+        std::rethrow_exception(met.failure);
+    }
+    session link(loop_, session_id{}, std::move(stream), *met.welcomed, handshake::side::dialer,
+                 address.to_string(), options_.session);
+    copy_.begin();
+    link_ = &link;
+    const scope_exit at_end([this] { end_link(); });
+    frames_ = lowered(options_.frames, link.peer().capabilities);
+    received_frames_ = 0;
+    link.set_windows(0, codec::client_write::in_flight_max * frames_.frame_bytes_max);
+    const codec::client_subscribe wanted{options_.whole_states, options_.space, options_.keys,
+                                         options_.prefixes};
+    link.send(codec::encode(wanted, frames_));
+    co_await net::with_scope(&client_impl::serve, this);
+}
+
+net::task<> client_impl::serve(net::scope& children, client_impl* self) {
+    children.spawn(self->expect_objects());
+    if (self->options_.space.empty()) {
+        children.spawn(self->repair_at_intervals());
+    }
+    co_await self->link_->run(*self);
+}
+
+net::task<> client_impl::expect_objects() {
+    co_await net::sleep_for(options_.session.handshake_deadline);
+    if (received_frames_ == 0) {
+        link_->end(
+            session_closed(close_reason::too_slow,
+                           "the member sends no objects: it may be loading, or cut off from replicas"));
+    }
+}
+
+std::vector<codec::data_format> client_impl::offered_formats() const {
+    format_catalog own;
+    declare_types(own, types_);
+    std::vector<codec::data_format> formats = own.offers();
+    for (codec::data_format& each : formats) {
+        each.stage = codec::format_stage::readable;
+    }
+    return formats;
+}
+
+void client_impl::end_link() noexcept {
+    link_ = nullptr;
+    for (const auto& [number, sent] : writes_) {
+        sent->ended.set();
+    }
+    writes_.clear();
+}
+
+void client_impl::replace_credentials(const net::tls_credentials& credentials) {
+    if (credentials_ == nullptr) {
+        throw_error(errc::invalid_options, "replacing credentials: expected a client with TLS");
+    }
+    credentials_->replace(credentials);
+}
+
+void client_impl::received(session& /*from*/, const codec::received_frame& frame) {
+    const codec::frame_kind kind = frame.kind();
+    const bool is_answer = kind == codec::state_digest::kind || kind == codec::merkle_reply::kind ||
+                           kind == codec::object_copies::kind;
+    if (kind == codec::client_objects::kind) {
+        receive_objects(codec::decode<codec::client_objects>(frame, options_.frames));
+    } else if (kind == codec::client_result::kind) {
+        receive_result(codec::decode<codec::client_result>(frame, options_.frames));
+    } else if (is_answer && repair_ != nullptr) {
+        repair_->receive(frame);
+        answered_.set();
+    } else if (is_answer || !codec::is_optional(kind)) {
+        throw_error(errc::protocol_violation, "expected objects or an answer from the member, found " +
+                                                  std::string(codec::to_string(kind)));
+    }
+    subscribers_.notify(false);
+    if (copy_.tidy(loop_.now()) != net::no_deadline) {
+        tidy_due_.set();
+    }
+}
+
+// --- The copy.
+
+net::task<> client_impl::tidy_copy() {
+    net::event_timer timer(loop_, tidy_due_);
+    for (;;) {
+        co_await tidy_due_.wait();
+        tidy_due_.reset();
+        timer.set(copy_.tidy(loop_.now()));
+        co_await net::next_turn();
+    }
+}
+
+void client_impl::receive_objects(codec::client_objects message) {
+    // A delayed frame must not set the time back, or expired objects would reappear. A larger step is a correction.
+    const auto delay_max =
+        static_cast<std::uint64_t>(options_.session.silence_max / std::chrono::microseconds(1));
+    const std::uint64_t now = cluster_time();
+    time_floor_us_ = now <= message.time_us + delay_max ? now : 0;
+    time_us_ = message.time_us;
+    time_received_ = loop_.now();
+    if (repair_ != nullptr) {
+        for (const codec::copy_entry& entry : message.entries) {
+            repair_->skip(entry);
+        }
+    }
+    const bool was_complete = copy_.is_complete();
+    copy_.apply(std::move(message));
+    link_->send(codec::encode(codec::client_ack{++received_frames_}));
+    if (!was_complete && copy_.is_complete()) {
+        ++status_.copies;
+        record_unknown_types();
+        send_queued();
+        progress_.notify();
+    }
+}
+
+void client_impl::record_unknown_types() {
+    unknown_types_.clear();
+    const session_peer& member = link_->peer();
+    const std::vector<std::uint64_t>& known = member.capabilities.types;
+    for (const auto& type : types_.all()) {
+        if (!std::ranges::binary_search(known, type->id()) &&
+            !std::ranges::binary_search(known, type->previous_id())) {
+            unknown_types_.push_back(type.get());
+            loop_.log(net::log_level::warning, client_component, "type_unknown_to_member",
+                      fmt::format("node {} does not know the type \"{}\", so its objects cannot be read: "
+                                  "compare the names and versions of the types",
+                                  member.replica.node, type->name()),
+                      {{"peer", member.replica.node}, {"type", type->name()}});
+        }
+    }
+}
+
+void client_impl::expect_followed(const object_type& type, const std::string& key) const {
+    if (std::ranges::count(unknown_types_, &type) > 0) {
+        throw_error(
+            errc::unsupported_type,
+            fmt::format("reading {}: expected a type that the member knows, found \"{}\": compare the names "
+                        "and versions of the types",
+                        quote_key(key), type.name()));
+    }
+    const auto is_prefix = [&](const std::string& each) {
+        return key.starts_with(each);
+    };
+    if (!options_.space.empty() && std::ranges::find(options_.keys, key) == options_.keys.end() &&
+        std::ranges::none_of(options_.prefixes, is_prefix)) {
+        throw_error(
+            errc::invalid_request,
+            fmt::format("reading an object: expected a key that the client follows, found {}: add it to "
+                        "client_options::keys or prefixes",
+                        quote_key(key)));
+    }
+}
+
+std::uint64_t client_impl::cluster_time() const noexcept {
+    const auto elapsed =
+        static_cast<std::uint64_t>((loop_.now() - time_received_) / std::chrono::microseconds(1));
+    return time_us_ != 0 ? std::max(time_us_ + elapsed, time_floor_us_) : 0;
+}
+
+net::task<> client_impl::caught_up() {
+    while (!is_current()) {
+        if (phase_ == phase::ended) {
+            throw_error(errc::stopping, "the client has stopped, so its copy is not current");
+        }
+        [[maybe_unused]] const bool is_notified = co_await progress_.wait_until(net::no_deadline);
+    }
+}
+
+net::task<> client_impl::repair_at_intervals() {
+    co_await caught_up();
+    net::event_timer timer(loop_, repair_due_);
+    for (;;) {
+        if (const net::nanoseconds interval = options_.repair_interval; interval.count() > 0) {
+            // Clients that have connected together must not compare together.
+            const net::nanoseconds jitter(loop_.random() % static_cast<std::uint64_t>(interval.count()));
+            timer.set(net::later(net::later(loop_.now(), interval / 2), jitter));
+        }
+        co_await repair_due_.wait();
+        repair_due_.reset();
+        co_await compare();
+    }
+}
+
+net::task<> client_impl::compare() {
+    copy_repair repair(copy_, repair_key_of(options_.cluster, options_.secret), options_.repair,
+                       link_->peer().capabilities.types, frames_);
+    repair_ = &repair;
+    const scope_exit at_end([this] { status_.repaired += std::exchange(repair_, nullptr)->replaced(); });
+    while (!repair.is_done()) {
+        const std::optional<codec::frame> question = repair.work();
+        if (question) {
+            link_->send(*question);
+            answered_.reset();
+            co_await answered_.wait();
+        } else {
+            co_await net::next_turn();
+        }
+    }
+    if (repair.is_comparable()) {
+        ++status_.comparisons;
+    } else {
+        loop_.log(net::log_level::warning, client_component, "copy_not_compared",
+                  "the copy cannot be compared with the member's objects: expected the same secret, repair "
+                  "method and versions of types");
+    }
+}
+
+client_status client_impl::status() const {
+    client_status now = status_;
+    now.is_current = is_current();
+    now.objects = copy_.objects().size();
+    if (link_ != nullptr) {
+        now.member = link_->peer().replica.node;
+        now.received_bytes = link_->total().received_bytes;
+    }
+    return now;
+}
+
+// --- Writes.
+
+net::task<result<>> client_impl::write(codec::client_write message, client_write_options options) {
+    const auto pending = std::make_shared<pending_write>();
+    pending->message = std::move(message);
+    pending->wanted = options.wanted;
+    pending->deadline = net::later(loop_.now(), options.timeout);
+    net::event_timer timeout(loop_, pending->ended);
+    if (phase_ != phase::ended) {
+        timeout.set(pending->deadline);
+        queued_.push_back(pending);
+        send_queued();
+        co_await pending->ended.wait();
+    }
+    if (pending->number == 0) {
+        co_return result<>::rejected(errc::unavailable, describe_obstacle());
+    }
+    if (writes_.contains(pending->number)) {
+        // The member answers at the deadline, so its result may still be on the way.
+        pending->ended.reset();
+        timeout.set(net::later(pending->deadline, options_.session.silence_max));
+        co_await pending->ended.wait();
+    }
+    if (pending->result) {
+        co_return answered_write(*pending->result);
+    }
+    co_return unanswered_write(writes_.contains(pending->number));
+}
+
+void client_impl::send_queued() {
+    while (!queued_.empty() && (queued_.front().expired() ||
+                                (is_current() && writes_.size() < codec::client_write::in_flight_max))) {
+        const std::shared_ptr<pending_write> next = queued_.front().lock();
+        queued_.pop_front();
+        if (next == nullptr || next->ended.is_set()) {
+            continue;
+        }
+        codec::client_write message = std::move(next->message);
+        message.number = next->number = ++last_write_;
+        set_client_level(message, next->wanted, next->deadline - loop_.now());
+        codec::frame frame;
+        try {
+            frame = codec::encode(message, frames_);
+        } catch (const std::system_error& e) {
+            next->result = codec::client_result{next->number, codec::client_outcome::invalid, e.what()};
+            next->ended.set();
+            continue;
+        }
+        writes_.emplace(next->number, next);
+        link_->send(std::move(frame));
+    }
+}
+
+std::string client_impl::describe_obstacle() const {
+    if (phase_ != phase::running) {
+        return "the client is not running";
+    }
+    if (link_ == nullptr) {
+        return "the client has no link to a member. " + status_.last_failure;
+    }
+    return is_current() ? "too many writes await their results" : "the client's copy is not complete yet";
+}
+
+void client_impl::receive_result(codec::client_result result) {
+    const auto found = writes_.find(result.number);
+    if (found == writes_.end()) {
+        throw_error(
+            errc::protocol_violation,
+            fmt::format("expected the result of an unanswered write, found number {}", result.number));
+    }
+    found->second->result = std::move(result);
+    found->second->ended.set();
+    writes_.erase(found);
+    send_queued();
+}
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,44 @@
+// Defined here, so that only programs with keyspaces link this folder.
+#include <phoenix/replication/client_writes.hpp>
+#include <phoenix/replication/node.hpp>
+
+#include "keyspace/keyspace_clients.hpp"
+#include "keyspace/placement_service.hpp"
+#include "node/keyspace/keyspace_backup.hpp"
+#include "node/node_impl.hpp"
+#include "node/service_host.hpp"
+
+#include <memory>
+
+namespace phoenix::replication {
+
+placement::keyspace& node::open_keyspace(const placement::space_options& layout) {
+    if (services_->keyspaces == nullptr) {
+        const auto added = std::make_shared<placement::placement_service>(options().placement);
+        services_->keep(added);
+        services_->add_at_any_time(*added);
+        services_->keyspaces = added.get();
+    }
+    placement::keyspace& opened = services_->keyspaces->add_space(layout);
+    services_->backups.keyspaces[layout.name] = std::make_unique<placement::detail::keyspace_shards>(opened);
+    // Clients and backups reach the cells of fields only through the fields.
+    if (!layout.name.starts_with(codec::client_subscribe::agent_fields)) {
+        services_->backups.spaces[layout.name] =
+            std::make_unique<placement::detail::keyspace_backup>(opened, services_->backups);
+        impl_->clients().add_space(layout.name,
+                                   std::make_unique<placement::detail::keyspace_clients>(opened));
+    }
+    return opened;
+}
+
+void detail::client_access::accept(node& member, const placement::keyspace& space, const object_type& type,
+                                   placed_writer body, client_check check) {
+    auto* const clients = dynamic_cast<placement::detail::keyspace_clients*>(
+        member.impl_->clients().find_space(space.options().name));
+    if (clients == nullptr) {
+        throw_error(errc::invalid_options, "accepting writes of clients: expected a keyspace of this node");
+    }
+    clients->accept(type, body, std::move(check));
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,353 @@
+// The implementation of replication::node: owns the identity, the links and the members, and hosts one shard.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/scope.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/cluster_lag.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/status.hpp>
+#include <phoenix/replication/telemetry.hpp>
+
+#include "base/pacing.hpp"
+#include "cluster/failure_detector.hpp"
+#include "cluster/identity_watch.hpp"
+#include "cluster/member_source.hpp"
+#include "keyspace/domain_settings.hpp"
+#include "node/departure_check.hpp"
+#include "node/directory_stamp.hpp"
+#include "node/rights_exchange.hpp"
+#include "node/status_rows.hpp"
+#include "node/upgrade_coordinator.hpp"
+#include "services/client/client_server.hpp"
+#include "services/presence/presence_service.hpp"
+#include "services/pubsub/pubsub_service.hpp"
+#include "shard/shard.hpp"
+#include "telemetry/frame_recorder.hpp"
+#include "transport/mesh.hpp"
+#include "transport/protocol_host.hpp"
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::detail {
+
+[[nodiscard]] handshake_options handshake_of(const node_options& options, const type_registry& types,
+                                             const crdt::replica_id& self);
+
+/// Returns the options with the limit of each buffer lowered to its share of node_options::memory_max.
+[[nodiscard]] node_options with_memory_shares(node_options options);
+
+/// Returns the share of each buffer. `options` must be a result of with_memory_shares().
+[[nodiscard]] memory_status memory_shares_of(const node_options& options) noexcept;
+
+/// Returns the key with which the members of a cluster hash their objects.
+[[nodiscard]] digest256 repair_key_of(const std::string& cluster, const std::string& secret);
+
+/// Returns the machine's wall time in microseconds since 1970 UTC.
+[[nodiscard]] std::uint64_t wall_us(net::loop& of) noexcept;
+
+class node_impl final : private mesh_handler, private shard_host, private member_host, private client_host {
+public:
+    node_impl(net::loop& owner, type_registry types, const node_options& options);
+
+    node_impl(const node_impl&) = delete;
+    node_impl& operator=(const node_impl&) = delete;
+    ~node_impl() override;
+
+    [[nodiscard]] net::task<> run();
+
+    /// Wakes the tasks that wait for this node. Must be called after run(), however it has ended.
+    void close() noexcept;
+
+    void add(service& added);
+
+    [[nodiscard]] net::task<result<>> remove_member(departure_plan wanted, net::nanoseconds timeout);
+
+    [[nodiscard]] bool is_banned() const noexcept { return is_banned_; }
+
+    [[nodiscard]] net::task<result<>> until_durable();
+
+    [[nodiscard]] shard& data() noexcept { return shard_; }
+
+    [[nodiscard]] directory_stamp& stamp() noexcept { return stamp_; }
+
+    /// Sets the function that gets separation::former_disk before the first tick, if the directory was ever separated.
+    void on_separated(std::function<void(std::uint64_t)> callback) { separated_ = std::move(callback); }
+
+    [[nodiscard]] bool is_throttled() const noexcept override {
+        return shard_.delta().options().lag_max.count() != 0 &&
+               (shard_.is_throttled() || protocols_.is_throttled());
+    }
+
+    [[nodiscard]] client_server& clients() noexcept { return clients_; }
+
+    [[nodiscard]] format_catalog& formats() noexcept override { return list_.formats(); }
+
+    [[nodiscard]] upgrade_coordinator& upgrades() noexcept { return upgrades_; }
+
+    [[nodiscard]] rpc& calls() noexcept { return rpc_; }
+
+    [[nodiscard]] rights_exchange& rights() noexcept { return rights_; }
+
+    [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept { return presence_; }
+
+    [[nodiscard]] pubsub& channels() noexcept { return pubsub_; }
+
+    [[nodiscard]] bool is_suspected(node_id node) const noexcept {
+        return detector_.is_suspected(loop_.now(), node);
+    }
+
+    [[nodiscard]] mesh& sessions() noexcept { return mesh_; }
+
+    [[nodiscard]] const membership& others() const noexcept { return shard_.progress(); }
+
+    [[nodiscard]] bool is_fenced() const noexcept override { return shard_.is_fenced(); }
+
+    [[nodiscard]] std::uint64_t cluster_time() const { return clocks_.at(loop_.now()); }
+
+    void for_each_copy(const std::function<void(shard&)>& visit) const { protocols_.for_each_copy(visit); }
+
+    [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
+
+    [[nodiscard]] node_status status(status_scope scope) const;
+
+    [[nodiscard]] telemetry::registry& metrics() noexcept { return metrics_; }
+
+    [[nodiscard]] cluster_lag lag();
+
+private:
+    [[nodiscard]] const crdt::replica_id& self() const noexcept { return shard_.self(); }
+
+    /// Restores the node's data from disk.
+    [[nodiscard]] net::task<> recover();
+    [[nodiscard]] net::task<> read_directory();
+    /// Throws when the node is stopped, unless it has accepted writes. Only a recovered node can save and send those.
+    [[nodiscard]] net::task<> interrupt_recovery();
+    /// Switches to an incarnation above `highest`. Another process with this node's id has already used `highest`.
+    void overtake(std::uint64_t highest) override;
+    /// Switches to a later incarnation, and closes all links.
+    void begin_incarnation(std::uint64_t incarnation);
+
+    [[nodiscard]] static net::task<> serve(net::scope& children, node_impl* self);
+    [[nodiscard]] net::task<> synchronize();
+    void tick();
+    void stop_writing(std::uint64_t later);
+    /// Takes a new incarnation if `identity_` asks for it, and undoes stop_writing().
+    void renew_if_due();
+    [[nodiscard]] net::monotonic_time renewal_due() const noexcept;
+    /// Returns a random incarnation above `highest` and the present one.
+    [[nodiscard]] std::uint64_t incarnation_above(std::uint64_t highest);
+    void trace(const session& from, const codec::received_frame& frame);
+    /// Returns the settings for the shards of placement.
+    [[nodiscard]] placement::domain_settings domain_settings_of(const node_options& options);
+    void members_changed();
+    /// Returns mesh::targets(), which is too slow for each turn. Valid until a target or a session changes.
+    [[nodiscard]] const std::vector<target_status>& targets() const;
+    /// Sets codec::member::is_named for the members that have answered at a dialled address.
+    void mark_named_members();
+    void write_metrics(telemetry::metric_writer& out);
+
+    // --- mesh_handler
+    void received(session& from, const codec::received_frame& frame) override;
+    void ping_received(const session& from) noexcept override;
+    void ping_sent(const session& to) noexcept override;
+    void pong_received(const session& from) noexcept override;
+
+    [[nodiscard]] bool has_many_links() const noexcept override { return are_many_links(mesh_.peers()); }
+
+    [[nodiscard]] net::nanoseconds stretch(net::nanoseconds usual) const noexcept override {
+        return mesh_.storm().stretch(loop_.now(), usual);
+    }
+
+    /// True if the peer may leave out pings, so that its pongs are the heartbeats.
+    [[nodiscard]] bool counts_pongs(const session& from) const noexcept;
+
+    [[nodiscard]] std::uint64_t highest_incarnation(node_id node) const override {
+        return shard_.highest_incarnation(node);
+    }
+
+    void session_up(session& added) override;
+    void session_down(session& gone, const std::string& why) noexcept override;
+    void fenced(std::uint64_t highest) override;
+    [[nodiscard]] std::uint64_t kept_time() const override;
+
+    [[nodiscard]] codec::admission_terms terms_for(node_id node, handshake::side side) const override;
+
+    [[nodiscard]] std::vector<codec::data_format> offered_formats() const override;
+
+    /// See codec::admission_terms::is_established.
+    [[nodiscard]] bool is_established() const noexcept;
+
+    void targets_changed() noexcept override {
+        targets_.reset();
+        have_targets_changed_ = true;
+        work_.set();
+    }
+
+    /// Reacts to the claims of peers that contradict this node's identity.
+    void check_fenced();
+
+    /// Rejects a removal that the present members forbid.
+    [[nodiscard]] result<> expect_removable(const departure_plan& plan) const;
+    /// Throws handshake_refused if the peer or this node is banned.
+    void exchange_bans(const session_peer& peer);
+    /// Closes the links of banned nodes. If this node is banned, it stops working.
+    void enforce_bans();
+    [[nodiscard]] bool relies_on_banned_peer() const;
+    /// Keeps codec::member::may_lack_writes() of this node up to date. Precondition: the node has loaded.
+    void review_own_copy();
+
+    // --- member_host
+    [[nodiscard]] result<> expect_no_ban() const override;
+
+    [[nodiscard]] net::task<result<std::uint64_t>> check_departure(std::shared_ptr<const departure_plan> plan,
+                                                                   net::monotonic_time deadline) override {
+        return departures_.check(std::move(plan), deadline);
+    }
+
+    void adopt(const codec::raft_member_list& list) override;
+    void open_link(link_id link) override;
+    void close_link(link_id link, const std::string& why) override;
+
+    [[nodiscard]] std::optional<batch_vector> refuse_writes() override { return shard_.refuse_writes(); }
+
+    void accept_writes() noexcept override { shard_.accept_writes(); }
+
+    void set_leaving(leaving_step step) override;
+
+    [[nodiscard]] std::string leaving_obstacle() const override;
+
+    [[nodiscard]] const holder_record& holders() const noexcept override { return placed_.holders(); }
+
+    [[nodiscard]] bool keeps_data() const noexcept override { return shard_.has_disk(); }
+
+    [[nodiscard]] bool is_durable_at(const crdt::replica_id& peer,
+                                     const batch_vector& batches) const noexcept override {
+        return shard_.durable().is_durable_at(peer, batches);
+    }
+
+    bool dial(const std::string& address) override { return mesh_.dial(address); }
+
+    bool stop_dialling(std::string_view address) override { return mesh_.stop_dialling(address); }
+
+    [[nodiscard]] std::string missing_peers() const override { return describe_missing(mesh_.targets()); }
+
+    void announce_feature(std::uint64_t feature) noexcept override { mesh_.announce_feature(feature); }
+
+    void set_source(member_source& source) override;
+    [[nodiscard]] bool is_held_back(node_id node) const noexcept;
+    /// True if a node's refusal of this one suggests that the cluster is on that node's side.
+    [[nodiscard]] bool has_weight(node_id refuser) const;
+
+    // --- client_host
+    [[nodiscard]] bool can_serve_clients() const noexcept override {
+        return shard_.is_current() && !is_non_member_;
+    }
+
+    [[nodiscard]] level_check watch_level(const object_type& type, consistency_level wanted) override {
+        return shard_.watch_level(type, wanted);
+    }
+
+    [[nodiscard]] std::uint64_t level_progress() const noexcept override {
+        return shard_.writes().progress();
+    }
+
+    [[nodiscard]] std::string admit_format(const codec::data_format& written) override {
+        return formats().admit(written, "the client");
+    }
+
+    void spawn(net::task<> work) override { tasks_->spawn(std::move(work)); }
+
+    // --- shard_host
+    [[nodiscard]] named_peers expected_peers() const override;
+    [[nodiscard]] std::string unheard_peers() const override;
+    [[nodiscard]] bool expects_peers() const override;
+    [[nodiscard]] std::string loading_obstacle() const override;
+
+    [[nodiscard]] bool has_unsent_frames() const noexcept override { return protocols_.has_unsent(); }
+
+    void renew_incarnation() override;
+
+    /// Returns the number of other nodes that this node dials. An address that has never answered counts as one node.
+    [[nodiscard]] std::size_t named_nodes() const;
+    void record_peer(const crdt::replica_id& peer, bool is_up, const std::string& reason) noexcept;
+
+    net::loop& loop_;
+    const std::string cluster_;
+    const std::string shared_settings_;
+    /// See codec::member_zone::id.
+    const std::uint64_t zone_;
+    /// The nodes 1 to this number create the Raft-managed member list; 0 if none do.
+    const std::size_t initial_members_;
+    const type_registry types_;
+    /// Set when tick() is to be called.
+    net::event work_;
+    member_list list_;
+    member_exchange members_;
+    clock_exchange clocks_;
+    directory_stamp stamp_;
+    std::function<void(std::uint64_t)> separated_;
+    /// Null without node_options::directory.
+    const std::unique_ptr<shard_log> log_;
+    shard shard_;
+    placed_shards placed_;
+    const placement::domain_settings domains_;
+    /// Empty without recording_options::path.
+    std::optional<frame_recorder> recorder_;
+    mutable std::optional<std::vector<target_status>> targets_;
+    mesh mesh_;
+    failure_detector detector_;
+    /// Shared with the handles of presence.hpp.
+    const std::shared_ptr<presence_service> presence_;
+    pubsub_service pubsub_;
+    client_server clients_;
+    rpc rpc_;
+    rights_exchange rights_{loop_, shard_, *rpc_.service()};
+    protocol_host protocols_;
+    telemetry::registry metrics_{[this](const std::string& what) {
+        loop_.log(net::log_level::error, node_component, "collector_failed", what,
+                  {{"node", self().node}, {"reason", what}});
+    }};
+    /// The collectors of this node and of its protocols.
+    std::vector<telemetry::registration> collectors_;
+    net::event_timer next_tick_{loop_, work_};
+    net::event stop_requested_;
+    /// The scope of serve(); valid during each tick.
+    net::scope* tasks_ = nullptr;
+    /// The share of each buffer. The `used` fields stay 0: status() fills them in.
+    memory_status memory_;
+    identity_watch identity_{shard_.delta().options().acks.repeat_interval};
+    const bool admits_restrictive_nodes_;
+    upgrade_coordinator upgrades_;
+    /// True if the disk had members or changes of an earlier process.
+    bool has_past_ = false;
+    /// The cluster time at which this process first opened, or 0; and the incarnations to which it was linked then.
+    std::uint64_t opened_us_ = 0;
+    std::map<node_id, std::uint64_t> loaded_from_;
+    /// True while each tick must call review_own_copy().
+    bool is_review_due_ = true;
+    departure_check departures_{
+        {loop_, shard_, placed_, protocols_, *rpc_.service(), memory_.limit, has_past_}};
+    /// Null unless the member list is Raft-managed.
+    member_source* source_ = nullptr;
+    /// The links that `source_` has not opened yet.
+    std::set<link_id> held_back_;
+    /// Without `source_`: the last node that has refused this one as a non-member, until it accepts a link; else 0.
+    node_id refused_by_ = 0;
+    /// True until `source_` has supplied a list, and while that list does not contain this node.
+    bool is_non_member_ = false;
+    bool have_targets_changed_ = false;
+    bool is_running_ = false;
+    /// Never reset. A banned node is also fenced.
+    bool is_banned_ = false;
+};
+
+} // namespace phoenix::replication::detail

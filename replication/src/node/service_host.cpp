@@ -1,0 +1,129 @@
+#include "node/service_host.hpp"
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "node/list_keeper.hpp"
+#include "node/node_impl.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <functional>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+[[nodiscard]] raft::service_settings raft_settings_of(const node_options& options) {
+    raft::service_settings settings{options.raft, options.bootstrap_expect, options.bootstrap_delay};
+    if (settings.directory.empty() && !options.directory.empty()) {
+        settings.parent = options.directory;
+        settings.directory = options.directory + "/raft";
+    }
+    return settings;
+}
+
+/// The member service reads and writes a file of its own, which it must not do in a copy that is refused.
+[[nodiscard]] net::task<> run_after_check(directory_stamp* stamp, service* delayed) {
+    co_await stamp->until_checked();
+    co_await delayed->run();
+}
+
+} // namespace
+
+service_host::service_host(net::loop& owner, const node_options& options)
+    : loop_(owner), options_(options), groups_(owner, options.id, raft_settings_of(options)) {}
+
+service_host::~service_host() {
+    while (!owned_.empty()) {
+        owned_.pop_back();
+    }
+}
+
+void service_host::attach(node_impl& core) {
+    core_ = &core;
+    groups_.set_scheduler(std::bind_front(&change_feed::defer, &core.data().subscribers().changes()));
+    core.on_separated(std::bind_front(&raft::raft_service::separate_from, &groups_));
+    add(groups_);
+    backups.types = &core.data().objects().types();
+    add(backups.lock);
+    if (std::optional<member_options> list = options_.raft_members) {
+        if (list->directory.empty()) {
+            list->directory = options_.directory.empty() ? options_.raft.directory : options_.directory;
+        }
+        add(members_.emplace(loop_, *list, groups_));
+    }
+}
+
+void service_host::add(service& added) {
+    if (has_started_) {
+        throw_error(errc::invalid_options,
+                    "adding a service or causal broadcast: expected a node that does not run yet");
+    }
+    add_at_any_time(added);
+}
+
+void service_host::add_at_any_time(service& added) {
+    core_->add(added);
+    services_.push_back(&added);
+    if (tasks_ != nullptr) {
+        tasks_->spawn(added.run());
+    }
+}
+
+void service_host::keep(std::shared_ptr<void> owned) {
+    PHOENIX_ASSERT(owned != nullptr, "a service, a state machine or a handler is not null");
+    owned_.push_back(std::move(owned));
+}
+
+net::task<> service_host::run() {
+    has_started_ = true;
+    // Waiting tasks fail only now, so that their errors cannot hide the one that has ended the node.
+    const scope_exit at_end([this] { core_->close(); });
+    try {
+        co_await net::when_all(core_->run(), net::with_scope(&run_services, this));
+    } catch (const std::system_error& e) {
+        if (e.code() != errc::unknown_type || agents == nullptr) {
+            throw;
+        }
+        throw_error(
+            errc::unknown_type,
+            fmt::format("starting a node with agents: if this release has removed or changed the last field "
+                        "of a CRDT type, declare a field of that type again, for example with a new name and "
+                        "policy::local. The directory is intact. The cause: {}",
+                        e.what()));
+    }
+}
+
+net::task<> service_host::run_services(net::scope& children, service_host* host) {
+    for (service* const each : host->services_) {
+        children.spawn(each == host->members() ? run_after_check(&host->core_->stamp(), each) : each->run());
+    }
+    host->tasks_ = &children;
+    const scope_exit at_end([host] { host->tasks_ = nullptr; });
+    co_await net::sleep_until(net::no_deadline);
+}
+
+net::task<> service_host::bootstrap(net::nanoseconds timeout) {
+    if (members_ && members_->status().number == 0) {
+        const auto created = co_await members_->bootstrap(timeout);
+        if (members_->status().number == 0) {
+            // Another node may be the one to create the list.
+            const net::nanoseconds patience = std::max(timeout, 2 * options_.bootstrap_delay);
+            [[maybe_unused]] const auto joined = co_await members_->until_joined(patience);
+        }
+        if (members_->status().number == 0) {
+            throw_error(errc::unavailable, "bootstrapping the member list: " + created.reason);
+        }
+    }
+    co_await groups_.bootstrap_groups(list_keeper::group_name, timeout);
+}
+
+} // namespace phoenix::replication::detail

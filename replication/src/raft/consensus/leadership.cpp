@@ -1,0 +1,494 @@
+#include "raft/consensus/leadership.hpp"
+
+#include <algorithm>
+#include <bit>
+#include <chrono>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+leadership::leadership(entry_log& log, const raft_options& options, outbox& out, election_cause cause,
+                       net::nanoseconds promise, net::monotonic_time now)
+    : log_(log), options_(options), out_(out), began_(now), time_before_(log.last_time()),
+      first_(log.last().next()), rounds_(promise / 100 * (100 - options.clock_drift_percent)),
+      heartbeat_due_(now), worked_at_(now), awake_since_(now),
+      preference_due_(net::later(now, 10 * options.election_timeout)) {
+    add_peers(first_);
+    crdt::byte_writer data;
+    data.write_byte(static_cast<std::uint8_t>(cause));
+    data.write_varint(out_.self().node);
+    append(entry_kind::no_op, shared_bytes::copy_of(data.bytes()), now);
+}
+
+replica_progress* leadership::find(const member_id& id) noexcept {
+    const auto found = std::ranges::find(peers_, id, &replica_progress::id);
+    return found != peers_.end() ? &*found : nullptr;
+}
+
+void leadership::wake(net::monotonic_time now) noexcept {
+    worked_at_ = now;
+    if (std::exchange(is_quiet_, false)) {
+        heartbeat_due_ = awake_since_ = now;
+    }
+}
+
+// --- Requests.
+
+void leadership::refuse(const member_id& to, std::uint64_t id, refusal why) {
+    if (to == out_.self()) {
+        out_.out.refused.push_back({id, why});
+    } else {
+        out_.send(to, proposal_refused{id, why});
+    }
+}
+
+void leadership::propose(net::monotonic_time now, const member_id& from, const proposal& offered) {
+    wake(now);
+    if (from != out_.self() && !log_.members().has(from)) {
+        refuse(from, offered.id, refusal::no_leader);
+    } else if (transfer_) {
+        refuse(from, offered.id, refusal::transferring);
+    } else if (log_.uncommitted_bytes() >= options_.uncommitted_bytes_max) {
+        refuse(from, offered.id, refusal::too_much);
+    } else {
+        append(offered.kind, offered.data, now);
+    }
+}
+
+void leadership::append(entry_kind kind, shared_bytes data, net::monotonic_time now) {
+    wake(now);
+    if (log_.durable() == log_.last()) {
+        unwritten_since_ = now;
+    }
+    log_.append({out_.vote().term, time(now), kind, std::move(data)});
+}
+
+// --- Reads.
+
+void leadership::read(net::monotonic_time now, const member_id& from, std::uint64_t id) {
+    wake(now);
+    if (options_.uses_leases && rounds_.has_lease(now) && is_ready_to_read()) {
+        answer({from, id}, log_.committed(), {});
+    } else {
+        rounds_.add({from, id});
+    }
+}
+
+bool leadership::is_ready_to_read() const noexcept {
+    // Until this leader has committed an entry of its own term, it may not know which earlier entries are committed.
+    return log_.committed() >= first_;
+}
+
+void leadership::answer(const read_rounds::read& asked, log_index index, refusal why) {
+    if (asked.from == out_.self()) {
+        out_.out.reads.push_back({asked.id, index, why});
+    } else {
+        out_.send(asked.from, read_reply{asked.id, index, why});
+    }
+}
+
+void leadership::confirm_reads() {
+    rounds_.confirm(log_.members().reached([&](const member_id& id) {
+        const replica_progress* const peer = find(id);
+        return peer != nullptr ? peer->answered_round : id == out_.self() ? rounds_.latest() : 0;
+    }));
+    if (!is_ready_to_read()) {
+        return;
+    }
+    while (const std::optional<read_rounds::read> next = rounds_.take_confirmed()) {
+        answer(*next, log_.committed(), {});
+    }
+}
+
+void leadership::end() {
+    while (const std::optional<read_rounds::read> next = rounds_.take()) {
+        answer(*next, {}, refusal::leader_changed);
+    }
+}
+
+// --- Replies.
+
+void leadership::receive(net::monotonic_time now, const member_id& from, const append_reply& reply) {
+    replica_progress* const peer = find(from);
+    if (peer == nullptr || peer->state() == replication_state::unreliable || reply.index > log_.last()) {
+        return;
+    }
+    if (is_quiet_ && (reply.is_refused || reply.round == 0 || is_silent(*peer, now))) {
+        wake(now); // the member expects heartbeats: it woke up, or missed the start of the quiet period
+    }
+    peer->heard_at = now;
+    peer->is_unfit = reply.is_unfit;
+    peer->answered_round = std::max(peer->answered_round, reply.round);
+    if (reply.session == peer->session()) {
+        if (!reply.is_refused) {
+            peer->acknowledged(reply.index);
+            advance_members(now);
+        } else if (reply.index > peer->matched()) {
+            peer->refused(log_.last_within(reply.hint, reply.hint_term));
+        } else if (peer->doubt()) {
+            peer->distrust();
+            out_.out.unreliable.push_back(from);
+        }
+    }
+    update_commit(now);
+    confirm_reads();
+}
+
+void leadership::log_written(net::monotonic_time now) {
+    unwritten_since_ = log_.durable() == log_.last() ? net::no_deadline : now;
+    update_commit(now);
+    confirm_reads();
+}
+
+bool leadership::needs_snapshot(const snapshot_task& task) const noexcept {
+    const auto found = std::ranges::find(peers_, task.to, &replica_progress::id);
+    return found != peers_.end() && found->session() == task.session &&
+           found->state() == replication_state::restoring;
+}
+
+void leadership::snapshot_ended(const snapshot_task& task) noexcept {
+    replica_progress* const found = find(task.to);
+    if (found != nullptr && found->session() == task.session) {
+        found->snapshot_ended();
+    }
+}
+
+void leadership::lost(net::monotonic_time now, const member_id& peer) {
+    wake(now);
+    replica_progress* const found = find(peer);
+    if (found != nullptr && found->state() != replication_state::unreliable) {
+        found->reconnect();
+    }
+}
+
+void leadership::update_commit(net::monotonic_time now) {
+    const log_index agreed(log_.members().reached([&](const member_id& id) {
+        const replica_progress* const peer = find(id);
+        const log_index own = log_.durable();
+        return (peer != nullptr ? peer->matched() : id == out_.self() ? own : log_index()).value;
+    }));
+    // Entries of earlier terms are committed only together with an entry of this term (Ongaro, section 3.6.2).
+    const bool is_of_this_term = agreed >= first_;
+    if (agreed <= log_.committed() || !is_of_this_term) {
+        return;
+    }
+    log_.commit(agreed);
+    advance_members(now);
+}
+
+log_index leadership::needed_from(net::monotonic_time now) const noexcept {
+    log_index needed = log_.last();
+    for (const replica_progress& each : peers_) {
+        if (is_responsive(each, now)) {
+            needed = std::min(needed, each.matched());
+        } else if (each.state() == replication_state::restoring ||
+                   (each.state() == replication_state::probing && !is_silent(each, now))) {
+            needed = std::min(needed, each.next().previous());
+        }
+    }
+    return needed;
+}
+
+// --- Sending.
+
+bool leadership::is_idle(net::monotonic_time now) const noexcept {
+    return now - worked_at_ >= options_.quiet_after && !rounds_.has_reads() && !transfer_ &&
+           log_.committed() == log_.last() && log_.durable() == log_.last() &&
+           std::ranges::all_of(peers_, [&](const replica_progress& each) {
+               return is_silent(each, now) ||
+                      (each.state() == replication_state::replicating && each.matched() == log_.last() &&
+                       each.sent_commit == log_.committed());
+           });
+}
+
+bool leadership::flush(net::monotonic_time now) {
+    if (is_quiet_) {
+        return true;
+    }
+    const bool has_quorum = log_.members().has_quorum([&](const member_id& id) {
+        const replica_progress* const peer = find(id);
+        return peer != nullptr ? peer->has_answered_within(options_.election_timeout, now)
+                               : id == out_.self();
+    });
+    if (!has_quorum && now - awake_since_ >= options_.election_timeout) {
+        return false;
+    }
+    check_own_fitness(now);
+    const bool is_beat = now >= heartbeat_due_;
+    is_quiet_ = is_beat && is_idle(now);
+    std::uint64_t round = 0;
+    if (is_beat || rounds_.needs_round()) {
+        round = rounds_.begin(now);
+    }
+    if (is_beat) {
+        heartbeat_due_ = net::later(now, options_.heartbeat_interval);
+    }
+    for (replica_progress& each : peers_) {
+        if (is_beat) {
+            each.retry();
+        }
+        // A member that is being probed also gets a heartbeat, which it can answer without waiting for its disk.
+        const bool is_enough = send_entries(each, round, now) &&
+                               (each.state() != replication_state::probing || !is_beat || now == began_);
+        if (!is_enough && (round != 0 || each.is_behind(log_.committed()))) {
+            send_heartbeat(each, round);
+        }
+    }
+    drop_former_peers(now);
+    if (log_.committed() >= log_.members_since() && !log_.members().is_voter(out_.self())) {
+        if (const replica_progress* const next = successor(now)) {
+            out_.send(next->id, campaign_request{election_cause::leader_removed});
+        }
+        return false;
+    }
+    advance_transfer(now);
+    update_commit(now);
+    confirm_reads();
+    return true;
+}
+
+bool leadership::is_silent(const replica_progress& peer, net::monotonic_time now) const noexcept {
+    return !peer.has_answered_within(4 * options_.election_timeout, now);
+}
+
+bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::monotonic_time now) {
+    bool has_sent = false;
+    while (to.next() <= log_.last() && to.can_send(options_)) {
+        if (to.next() <= log_.base()) {
+            if (is_silent(to, now)) {
+                break; // the member gets a snapshot when it answers again
+            }
+            to.wait_for_snapshot(log_.snapshot().index);
+            out_.out.snapshots.push_back({to.id, to.session()});
+            break;
+        }
+        append_request request = request_after(to, to.next().previous(), round);
+        // Probes are kept small, since they may be refused and are repeated until they are answered.
+        const std::size_t bytes_wanted = to.state() == replication_state::probing
+                                             ? std::min<std::size_t>(options_.append_bytes_max, 4096)
+                                             : options_.append_bytes_max;
+        index_range sent = log_.prefix({to.next(), log_.last()}, bytes_wanted);
+        if (to.state() == replication_state::probing && log_.at(sent.last).is_large()) {
+            if (sent.last == to.next()) {
+                break; // the next heartbeat serves as the probe
+            }
+            sent.last = sent.last.previous();
+        }
+        request.entries = log_.copy(sent);
+        to.sent_commit = std::max(to.sent_commit, std::min(log_.committed(), sent.last));
+        to.sent(sent.last, log_.cost(sent));
+        out_.send(to.id, std::move(request));
+        has_sent = true;
+    }
+    return has_sent;
+}
+
+void leadership::send_heartbeat(replica_progress& to, std::uint64_t round) {
+    // After a failed snapshot transfer, there may be no entry to send, so the heartbeat serves as the probe.
+    const bool is_probe =
+        to.state() == replication_state::probing &&
+        (to.next() > log_.last() || (to.next() > log_.base() && log_.at(to.next()).is_large()));
+    const bool is_replicating = to.state() == replication_state::replicating;
+    log_index previous = is_replicating || is_probe ? to.next().previous() : to.matched();
+    if (previous < log_.base()) {
+        previous = {};
+    }
+    append_request request = request_after(to, previous, round);
+    request.is_last = is_quiet_;
+    to.sent_commit = std::max(to.sent_commit, std::min(log_.committed(), previous));
+    out_.send(to.id, std::move(request));
+}
+
+append_request leadership::request_after(const replica_progress& to, log_index previous,
+                                         std::uint64_t round) const {
+    append_request made;
+    made.session = to.session();
+    made.round = round;
+    made.previous = previous;
+    made.previous_term = *log_.term_at(previous);
+    made.fingerprint = log_.fingerprint(previous);
+    made.committed = log_.committed();
+    const auto timeout_ms =
+        static_cast<std::uint64_t>(options_.election_timeout / std::chrono::milliseconds(1));
+    made.timeout_bits = static_cast<std::uint8_t>(std::min(64 - std::countl_zero(timeout_ms), 31));
+    return made;
+}
+
+// --- Members.
+
+void leadership::add_peers(log_index next) {
+    for (const member& each : log_.members().all()) {
+        if (each.id != out_.self() && find(each.id) == nullptr) {
+            peers_.emplace_back(each.id, next);
+        }
+    }
+}
+
+void leadership::tell_if_removed(net::monotonic_time now, const member_id& peer) {
+    if (peer.node != out_.self().node && find(peer) == nullptr) {
+        wake(now);
+        peers_.emplace_back(peer, log_.last().next()).heard_at = now;
+    }
+}
+
+void leadership::drop_former_peers(net::monotonic_time now) {
+    // A member that has removed itself waits for the commit. So it is kept until then, even if it is slow.
+    if (log_.committed() < log_.members_since()) {
+        return;
+    }
+    for (replica_progress& each : peers_) {
+        const net::monotonic_time limit = net::later(now, 4 * options_.election_timeout);
+        each.kept_until = log_.members().has(each.id) ? net::no_deadline : std::min(each.kept_until, limit);
+    }
+    std::erase_if(peers_, [&](const replica_progress& each) {
+        const bool is_informed = each.state() == replication_state::replicating &&
+                                 each.next() > log_.members_since() &&
+                                 each.sent_commit >= log_.members_since();
+        return !log_.members().has(each.id) &&
+               (is_informed || each.kept_until <= now || is_silent(each, now) ||
+                each.state() == replication_state::unreliable);
+    });
+}
+
+bool leadership::is_responsive(const replica_progress& peer, net::monotonic_time now) const noexcept {
+    return peer.state() == replication_state::replicating &&
+           peer.has_answered_within(options_.election_timeout, now);
+}
+
+void leadership::append(const configuration& members, net::monotonic_time now) {
+    append(entry_kind::configuration, members.encoded(), now);
+    add_peers(log_.last());
+}
+
+std::optional<refusal> leadership::check_change(net::monotonic_time now, log_index base,
+                                                const configuration& wanted) const {
+    // A leader that has not committed an entry of its term may be unaware of a change by its predecessor.
+    const bool is_settled = log_.committed() >= std::max(first_, log_.members_since());
+    if (transfer_ || !is_settled || base < log_.members_since() || log_.members().is_joint() ||
+        log_.spans_recovery()) {
+        return refusal::change_pending;
+    }
+    const bool has_new_quorum = wanted.has_quorum([&](const member_id& id) {
+        const auto peer = std::ranges::find(peers_, id, &replica_progress::id);
+        return peer == peers_.end() || is_responsive(*peer, now);
+    });
+    if (has_new_quorum) {
+        return std::nullopt;
+    }
+    return now - awake_since_ < options_.election_timeout ? refusal::change_pending : refusal::no_new_quorum;
+}
+
+void leadership::change(net::monotonic_time now, const member_id& from, const change_request& request) {
+    wake(now);
+    configuration wanted = configuration::decode(request.wanted);
+    const configuration& present = log_.members();
+    if (const std::optional<refusal> why = check_change(now, request.base, wanted)) {
+        refuse(from, request.id, *why);
+        return;
+    }
+    // Voters that do not exist would stop the group for good, so other members can only promote learners.
+    const auto is_known = [&](const member& each) {
+        return present.has(each.id);
+    };
+    if (from != out_.self() && (!present.has(from) || !std::ranges::all_of(wanted.voters, is_known))) {
+        refuse(from, request.id, refusal::invalid_members);
+        return;
+    }
+    const bool has_same_voters =
+        std::ranges::equal(wanted.voters, present.voters, {}, &member::id, &member::id);
+    wanted.cluster_id = present.cluster_id;
+    wanted.old_voters = has_same_voters ? std::vector<member>() : present.voters;
+    append(wanted, now);
+}
+
+void leadership::advance_members(net::monotonic_time now) {
+    const configuration& present = log_.members();
+    if (log_.committed() < std::max(log_.members_since(), first_)) {
+        return;
+    }
+    if (present.is_joint()) {
+        configuration next = present;
+        next.old_voters.clear();
+        append(next, now);
+        return;
+    }
+    const auto ready = std::ranges::find_if(present.learners, [&](const member& each) {
+        const replica_progress* const peer = find(each.id);
+        return each.is_joining && peer != nullptr && peer->state() == replication_state::replicating &&
+               peer->matched() >= log_.members_since();
+    });
+    if (ready != present.learners.end() && !transfer_) {
+        append(present.promoting(*ready), now);
+    }
+}
+
+// --- Handing over.
+
+const replica_progress* leadership::successor(net::monotonic_time now) const noexcept {
+    const replica_progress* best = nullptr;
+    for (const replica_progress& each : peers_) {
+        if (log_.members().is_voter(each.id) && is_responsive(each, now) && !each.is_unfit &&
+            (best == nullptr || each.matched() > best->matched())) {
+            best = &each;
+        }
+    }
+    return best;
+}
+
+void leadership::transfer(net::monotonic_time now, node_id node, election_cause cause) {
+    wake(now);
+    const member* const to = find_node(log_.members().voters, node);
+    if (!transfer_ && to != nullptr && to->id != out_.self()) {
+        transfer_ = handover{to->id, cause, net::later(now, 2 * options_.election_timeout)};
+    }
+}
+
+void leadership::resign(net::monotonic_time now, election_cause cause) {
+    if (is_quiet_) {
+        wake(now); // choosing a successor needs recent replies, and a quiet group has none
+    } else if (const replica_progress* const next = successor(now)) {
+        transfer(now, next->id.node, cause);
+    }
+}
+
+void leadership::check_own_fitness(net::monotonic_time now) {
+    if (transfer_) {
+        return;
+    }
+    if (unwritten_since_ != net::no_deadline && now - unwritten_since_ >= options_.disk_timeout) {
+        // If all disks have stalled, another leader would be no better.
+        const replica_progress* const next = successor(now);
+        if (next != nullptr && next->matched() > log_.durable()) {
+            transfer(now, next->id.node, election_cause::disk_stalled);
+        }
+        return;
+    }
+    if (now < preference_due_) {
+        return;
+    }
+    const std::uint32_t own = log_.members().priority_of(out_.self());
+    for (const replica_progress& each : peers_) {
+        if (log_.members().priority_of(each.id) > own && is_responsive(each, now) && !each.is_unfit &&
+            each.matched() >= log_.committed()) {
+            transfer(now, each.id.node, election_cause::priority);
+            // Proposals are refused during a transfer, so wait a long time before retrying a failed transfer.
+            preference_due_ = net::later(now, 50 * options_.election_timeout);
+        }
+    }
+}
+
+void leadership::advance_transfer(net::monotonic_time now) {
+    if (!transfer_) {
+        return;
+    }
+    const replica_progress* const target = find(transfer_->to);
+    if (target == nullptr || now >= transfer_->deadline) {
+        transfer_.reset();
+    } else if (!transfer_->has_asked && target->matched() == log_.last()) {
+        transfer_->has_asked = true;
+        rounds_.give_up_lease();
+        out_.send(transfer_->to, campaign_request{transfer_->cause});
+    }
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,65 @@
+// The outgoing messages of one member. If a message relies on a vote or on entries, it waits until they are durable.
+#pragma once
+
+#include <phoenix/replication/raft/ids.hpp>
+
+#include "raft/consensus/message.hpp"
+#include "raft/consensus/output.hpp"
+
+#include <cstdint>
+#include <deque>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+class outbox {
+public:
+    outbox(const member_id& self, const vote_record& durable) noexcept
+        : self_(self), vote_(durable), written_(durable), durable_(durable) {}
+
+    [[nodiscard]] const member_id& self() const noexcept { return self_; }
+
+    [[nodiscard]] const vote_record& vote() const noexcept { return vote_; }
+
+    /// Sets the term and the vote. Later messages wait until the change is durable.
+    void set_vote(const vote_record& now) noexcept { vote_ = now; }
+
+    [[nodiscard]] bool is_durable() const noexcept { return vote_ == durable_; }
+
+    [[nodiscard]] bool has_unwritten() const noexcept { return vote_ != written_; }
+
+    /// Records that the current vote is part of the write with this number.
+    void note_written(std::uint64_t write) {
+        written_ = vote_;
+        writes_.emplace_back(write, vote_);
+    }
+
+    /// Records that this write and all earlier ones are durable.
+    void note_durable(std::uint64_t write) noexcept {
+        for (; !writes_.empty() && writes_.front().first <= write; writes_.pop_front()) {
+            durable_ = writes_.front().second;
+        }
+    }
+
+    /// Sends a message in the current term. `waits` is true if it depends on entries that are not durable yet.
+    void send(const member_id& to, decltype(message::body) body, bool waits = false) {
+        send_in(vote_.term, to, std::move(body), waits);
+    }
+
+    void send_in(term named, const member_id& to, decltype(message::body) body, bool waits = false) {
+        auto& queue = waits || !is_durable() ? out.messages_after : out.messages;
+        queue.push_back({self_, to, named, std::move(body)});
+    }
+
+    /// The output since the last consensus::tick().
+    output out;
+
+private:
+    const member_id self_;
+    vote_record vote_;
+    vote_record written_;
+    vote_record durable_;
+    std::deque<std::pair<std::uint64_t, vote_record>> writes_;
+};
+
+} // namespace phoenix::replication::raft

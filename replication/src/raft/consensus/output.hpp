@@ -1,0 +1,80 @@
+// The work that a Raft group asks its host to do.
+#pragma once
+
+#include <phoenix/replication/raft/ids.hpp>
+
+#include "raft/consensus/entry_log.hpp"
+#include "raft/consensus/message.hpp"
+
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+/// A member's promise: it votes for nobody else in this term. Must survive restarts.
+struct vote_record {
+    raft::term term;
+    member_id voted_for;
+
+    friend bool operator==(const vote_record&, const vote_record&) = default;
+};
+
+/// The answer to a read. The entries up to `index` include everything that was committed when the read began.
+struct read_outcome {
+    std::uint64_t id;
+    /// 0 if the read was refused.
+    log_index index;
+    refusal why;
+};
+
+struct snapshot_task {
+    member_id to;
+    std::uint64_t session;
+};
+
+/// Filled by consensus::tick(). Process the fields in the order of their declaration.
+struct output {
+    /// Messages to send now.
+    std::vector<message> messages;
+
+    /// The number of the next write; 0 if there is nothing to write. Write `vote`, if it is set, then the entries in
+    /// `unwritten`, then make both durable, and call consensus::written(write).
+    std::uint64_t write = 0;
+    std::optional<vote_record> vote;
+    /// The range may overlap entries that were written earlier; it then replaces all entries from its first index on.
+    index_range unwritten;
+    /// Messages to send once this write and all earlier ones are durable.
+    std::vector<message> messages_after;
+
+    /// Committed entries to apply in order; see consensus::log().
+    index_range applicable;
+    std::vector<read_outcome> reads;
+    std::vector<proposal_refused> refused;
+
+    /// Members to which the latest snapshot must be sent. Each receiver must then call consensus::installed().
+    std::vector<snapshot_task> snapshots;
+    /// Members that reported entries as durable, but have lost them. They no longer count towards a quorum, and must be
+    /// replaced.
+    std::vector<member_id> unreliable;
+
+    void clear() noexcept {
+        messages.clear();
+        write = 0;
+        vote.reset();
+        unwritten = {};
+        messages_after.clear();
+        applicable = {};
+        reads.clear();
+        refused.clear();
+        snapshots.clear();
+        unreliable.clear();
+    }
+
+    [[nodiscard]] bool empty() const noexcept {
+        return messages.empty() && write == 0 && messages_after.empty() && applicable.empty() &&
+               reads.empty() && refused.empty() && snapshots.empty() && unreliable.empty();
+    }
+};
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,188 @@
+#include "raft/group/bootstrap.hpp"
+
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/net/sleep.hpp>
+
+#include "base/failure.hpp"
+#include "raft/log/log_directory.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+std::string absent_initial_members(const service_context& context) {
+    for (node_id node = 1; node <= context.options.bootstrap_expect; ++node) {
+        if (node != context.self.node && context.links.greeting_of(node) == nullptr) {
+            return fmt::format("expected links to the nodes 1 to {}, found none to node {}. Start it, and "
+                               "add it to this node's peers",
+                               context.options.bootstrap_expect, node);
+        }
+    }
+    return {};
+}
+
+configuration first_configuration(const hosted_group& group) {
+    const service_context& context = group.context();
+    configuration first;
+    if (!context.options.is_initial_member(context.self.node) || !absent_initial_members(context).empty()) {
+        return first;
+    }
+    const std::uint64_t voters = std::min(context.options.bootstrap_expect, context.options.voters_max);
+    first.cluster_id = crdt::bytes_hash(std::pair(group.id(), voters));
+    for (node_id node = 1; node <= context.options.bootstrap_expect; ++node) {
+        const member_id id(node, node == context.self.node ? context.self.disk
+                                                           : context.links.greeting_of(node)->disk);
+        (node <= voters ? first.voters : first.learners).push_back({id});
+        first.cluster_id = crdt::bytes_hash(std::pair(first.cluster_id, id.disk)) | 1;
+    }
+    return first;
+}
+
+net::task<> bootstrap::run() {
+    constexpr net::nanoseconds patience = std::chrono::seconds(2);
+    std::string logged;
+    while (group_.is_running() && !group_.has_data()) {
+        const std::string obstacle = co_await advance();
+        group_.bootstrap_obstacle = obstacle;
+        if (obstacle.empty()) {
+            continue;
+        }
+        if (holders_.empty() && group_.uptime() - patience > context_.options.bootstrap_delay &&
+            std::exchange(logged, obstacle) != obstacle) {
+            context_.loop.log(net::log_level::warning, raft_component, "raft_bootstrap_delayed",
+                              fmt::format("group {} cannot be bootstrapped yet: {}", group_.name(), obstacle),
+                              {{"node", context_.self.node}, {"group", group_.name()}, {"reason", obstacle}});
+        }
+        const net::nanoseconds pause = holders_.empty() ? survey_interval : patience;
+        co_await net::sleep_for(pause);
+    }
+    group_.bootstrap_obstacle.clear();
+}
+
+net::task<std::string> bootstrap::advance() {
+    survey peers(group_);
+    co_await peers.complete(&group_.bootstrap_obstacle);
+    if (!group_.is_running() || group_.has_data()) {
+        co_return std::string();
+    }
+    if (group_.claims > 0 || peers.find(&codec::raft_survey::is_bootstrapping) != 0) {
+        co_return "an operator is bootstrapping the group";
+    }
+    for (const auto& [node, answer] : peers.answers()) {
+        if (group_.promised.has(context_.self) && answer.cluster_id == group_.promised.cluster_id) {
+            start_group();
+            co_return std::string();
+        }
+        if (answer.has_group) {
+            holders_.insert(node_id(node));
+        } else {
+            holders_.erase(node_id(node));
+        }
+    }
+    const configuration first = first_configuration(group_);
+    if (first.cluster_id == 0) {
+        unlinked_at_ = group_.uptime();
+    }
+    std::string obstacle = suspicion(peers);
+    if (obstacle.empty()) {
+        obstacle = disagreement(peers, first);
+    }
+    if (!obstacle.empty()) {
+        co_return obstacle;
+    }
+    if (group_.promised != first) {
+        co_return co_await promise(first);
+    }
+    for (const auto& [node, answer] : peers.answers()) {
+        if (context_.options.is_initial_member(node_id(node)) && answer.promised != first.cluster_id) {
+            co_return fmt::format("node {} has not agreed yet. If this lasts, see its log", node);
+        }
+    }
+    start_group();
+    co_return std::string();
+}
+
+std::string bootstrap::suspicion(const survey& peers) const {
+    if (!holders_.empty()) {
+        return fmt::format("node {} has the group. If a majority of its voters is lost, recover it there",
+                           *holders_.begin());
+    }
+    // A single initial member has no witness of an earlier bootstrapping, so it needs the same evidence as
+    // group::bootstrap().
+    const bool is_single = context_.options.bootstrap_expect == 1;
+    std::string absent = is_single ? context_.cluster.absent_peers() : absent_initial_members(context_);
+    if (absent.empty() && (is_single || context_.cluster.is_raft_managed())) {
+        absent = context_.cluster.absent_members();
+    }
+    const bool has_begun = group_.promised.cluster_id != 0 || peers.find(&codec::raft_survey::promised) != 0;
+    if (absent.empty() && !has_begun && group_.uptime() - unlinked_at_ < context_.options.bootstrap_delay) {
+        return "the initial members have just linked, and give the members of an existing group time to dial "
+               "them";
+    }
+    return absent;
+}
+
+std::string bootstrap::disagreement(const survey& peers, const configuration& first) const {
+    const auto& answers = peers.answers();
+    for (const auto& [node, answer] : answers) {
+        if (answer.initial_members != context_.options.bootstrap_expect &&
+            (answer.initial_members != 0 || context_.options.is_initial_member(node_id(node)))) {
+            return fmt::format("expected bootstrap_expect to be {} on all nodes, found {} on node {}",
+                               context_.options.bootstrap_expect, answer.initial_members, node);
+        }
+    }
+    for (const member& each : first.all()) {
+        const auto answer = answers.find(each.id.node);
+        if (each.id != context_.self &&
+            (answer == answers.end() || answer->second.proposed != first.cluster_id)) {
+            return fmt::format(
+                "node {} is not linked to all initial members, has another maximum of voters, or has "
+                "not opened the group",
+                each.id.node);
+        }
+    }
+    if (group_.promised.has_quorum([&](const member_id& id) { return !first.has(id); })) {
+        return "most of the disks that began to found the group are gone, and may have committed commands. "
+               "Bring them back, or empty this node's Raft directory to begin anew";
+    }
+    const auto is_damaged = [&](const member_id& id) {
+        return id == context_.self ? context_.has_damaged_files : answers.at(id.node).has_damaged_files;
+    };
+    if (first.has_quorum(is_damaged)) {
+        return "the group's data may be in the initial members' files damaged-*. To give it up, remove "
+               "these files and start the nodes again. Restore a backup afterwards";
+    }
+    return {};
+}
+
+net::task<std::string> bootstrap::promise(configuration first) {
+    if (log_ != nullptr) {
+        std::string failure =
+            co_await failure_of(write_promise(context_.options.directory, group_.id(), first));
+        if (!failure.empty()) {
+            co_return failure;
+        }
+    }
+    group_.promised = std::move(first);
+    co_return std::string();
+}
+
+void bootstrap::start_group() {
+    saved_state first;
+    first.vote.term = term(1);
+    first.entries.push_back({term(1), {}, entry_kind::configuration, group_.promised.encoded()});
+    group_.start(group_.host(), std::move(first));
+    if (log_ != nullptr) {
+        log_->append_checkpoint(group_.id());
+    }
+    context_.loop.log(net::log_level::info, raft_component, "raft_bootstrapped",
+                      fmt::format("group {} was bootstrapped by the nodes 1 to {}", group_.name(),
+                                  group_.promised.all().size()),
+                      {{"node", context_.self.node}, {"group", group_.name()}});
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,66 @@
+#include "raft/group/cluster_view.hpp"
+
+#include "cluster/member_source.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace phoenix::replication::raft {
+
+std::vector<node_id> cluster_view::members() const {
+    return is_closed() ? others_->members().configured() : others_->members_and_self();
+}
+
+net::task<> cluster_view::until_tick() {
+    has_ticked_.reset();
+    request_tick_();
+    co_await has_ticked_.wait();
+}
+
+std::vector<node_id> cluster_view::linked_hosts() const {
+    std::vector<node_id> nodes;
+    for (const auto& [link, peer] : links_) {
+        if (peer.has_groups) {
+            nodes.push_back(peer.node);
+        }
+    }
+    return nodes;
+}
+
+bool cluster_view::is_former(node_id node) const noexcept {
+    return !others_->members().is_listed(node) && (is_closed() || node != others_->members().self());
+}
+
+std::optional<std::uint64_t> cluster_view::zone_of(node_id node) const {
+    const auto& rows = others_->members().rows();
+    const auto row = rows.find(node);
+    return row != rows.end() && row->second.incarnation != 0 ? std::optional(row->second.zone.id)
+                                                             : std::nullopt;
+}
+
+std::string cluster_view::absent_peers() const {
+    const std::string missing = host_->missing_peers();
+    if (missing.empty()) {
+        return {};
+    }
+    return "expected all peers to confirm that they do not have the group, found no link to " + missing +
+           ". Start them, or remove them from this node's peers";
+}
+
+std::string cluster_view::absent_members() const {
+    for (const node_id node : members()) {
+        const auto leads_there = [node](const auto& link) {
+            return link.second.node == node;
+        };
+        if (node != others_->members().self() && std::ranges::none_of(links_, leads_there)) {
+            return fmt::format("expected all members to confirm that they do not have the group, found no "
+                               "link to node {}. Start it, or remove it from the members",
+                               node);
+        }
+    }
+    const bool is_loading = others_->phase() == codec::node_phase::loading;
+    return is_loading && !is_closed() ? "this node is still loading, and may not know all members yet" : "";
+}
+
+} // namespace phoenix::replication::raft

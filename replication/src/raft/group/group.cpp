@@ -1,0 +1,203 @@
+#include <phoenix/replication/raft/group.hpp>
+
+#include <phoenix/replication/error.hpp>
+
+#include "raft/group/hosted_group.hpp"
+#include "raft/group/member_changes.hpp"
+#include "raft/group/snapshot_store.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+namespace {
+
+// The tasks of a group take the hosted_group as an argument, so that they do not depend on the lifetime of the handle.
+
+[[nodiscard]] net::task<result<receipt>> propose_at_leader(hosted_group* to, std::vector<std::byte> command,
+                                                           net::nanoseconds timeout) {
+    const member_id leader = to->is_running() ? to->core().leader() : member_id();
+    if (leader && leader == to->core().self()) {
+        co_return co_await to->run(command_entry, std::move(command), timeout);
+    }
+    result<receipt> refused =
+        result<>::rejected(errc::not_leader, leader ? fmt::format("node {} leads the group", leader.node)
+                                                    : "the group has no leader at the moment");
+    refused.value.leader = leader.node;
+    co_return refused;
+}
+
+[[nodiscard]] net::task<result<receipt>> settle_operation(hosted_group* in, operation_id which,
+                                                          net::nanoseconds timeout) {
+    result<receipt> fence = co_await in->run(fence_entry, encode_fence(which), timeout);
+    if (fence.is_ok()) {
+        co_return decode_verdict(which, fence.value.reply);
+    }
+    if (fence.error == errc::outcome_expired) {
+        fence.error = errc::unavailable; // only the fence was forgotten, so another call may succeed
+    }
+    fence.outcome = outcome::unknown;
+    fence.value.id = which;
+    co_return fence;
+}
+
+[[nodiscard]] net::task<> until_complete(hosted_group* of, net::nanoseconds timeout) {
+    const hosted_group::obstacle restoring = [of] {
+        return of->is_restoring() ? "this node is restoring a snapshot" : "";
+    };
+    co_await of->wait_while(restoring, "reading", timeout);
+}
+
+} // namespace
+
+net::task<result<receipt>> group::propose(std::vector<std::byte> command, net::nanoseconds timeout) {
+    return hosted_->run(command_entry, std::move(command), timeout);
+}
+
+net::task<result<receipt>> group::propose_if_leading(std::vector<std::byte> command,
+                                                     net::nanoseconds timeout) {
+    return propose_at_leader(hosted_, std::move(command), timeout);
+}
+
+net::task<result<receipt>> group::resolve(operation_id which, net::nanoseconds timeout) {
+    return settle_operation(hosted_, which, timeout);
+}
+
+net::task<result<>> group::catch_up(net::nanoseconds timeout) {
+    return hosted_->catch_up(timeout);
+}
+
+net::task<> group::allow_stale_read(net::nanoseconds timeout) {
+    return until_complete(hosted_, timeout);
+}
+
+bool group::is_readable() const noexcept {
+    return hosted_->is_running() && !hosted_->is_restoring();
+}
+
+log_index group::applied() const noexcept {
+    return hosted_->applied();
+}
+
+raft::watch group::watch(log_index from) {
+    return {*hosted_, std::max(from, log_index(1))};
+}
+
+net::task<> group::bootstrap(net::nanoseconds timeout) {
+    return bootstrap_group(hosted_, false, timeout);
+}
+
+net::task<> group::force_bootstrap() {
+    return bootstrap_without_asking(hosted_);
+}
+
+void group::follow_members(std::size_t voters_max) noexcept {
+    PHOENIX_ASSERT(!hosted_->is_running(), "follow_members() is called right after open_group()",
+                   hosted_->name());
+    hosted_->voters_wanted = std::min(voters_max, configuration::members_max);
+}
+
+bool group::follows_members() const noexcept {
+    return hosted_->voters_wanted != 0;
+}
+
+net::task<> group::add_member(node_id node, member_kind kind, std::uint32_t priority,
+                              net::nanoseconds timeout) {
+    return add_to_group(hosted_, node, kind == member_kind::voter, priority, timeout);
+}
+
+net::task<> group::remove_member(node_id node, net::nanoseconds timeout) {
+    return remove_from_group(hosted_, node, timeout);
+}
+
+net::task<> group::transfer(node_id node, net::nanoseconds timeout) {
+    return transfer_leadership(hosted_, node, timeout);
+}
+
+void group::recover() {
+    recover_alone(*hosted_);
+}
+
+net::task<> group::discard(net::nanoseconds timeout) {
+    return discard_group(hosted_, timeout);
+}
+
+void group::prefer_cluster_id(std::uint64_t cluster_id) noexcept {
+    hosted_->preferred_cluster_id = cluster_id;
+}
+
+group_status group::status() const {
+    return hosted_->status();
+}
+
+subscription group::on_leader(leader_callback callback) const {
+    return hosted_->leaders().subscribe(std::move(callback));
+}
+
+bool group::is_durable() const noexcept {
+    return !hosted_->context().options.directory.empty();
+}
+
+const consensus* group::core() const noexcept {
+    return hosted_->is_running() ? &hosted_->core() : nullptr;
+}
+
+pipeline::pipeline(hosted_group& of) noexcept : group_(&of) {}
+
+pipeline::pipeline(pipeline&& other) noexcept = default;
+
+pipeline::~pipeline() {
+    for (waiting_operation& each : operations_) {
+        group_->withdraw(each);
+    }
+}
+
+void pipeline::push(std::vector<std::byte> command, net::nanoseconds timeout) {
+    waiting_operation& added =
+        operations_.emplace_back(command_entry, std::move(command), group_->context().loop.now());
+    added.deadline = net::later(added.began, timeout);
+    added.predecessor = last_;
+    group_->begin(added);
+    if (!added.result) {
+        last_ = added.id.number;
+    }
+}
+
+net::task<result<receipt>> pipeline::next() {
+    PHOENIX_ASSERT(!empty(), "next() is called once for each push()");
+    result<receipt> found = co_await group_->until_ended(operations_.front());
+    operations_.pop_front();
+    if (empty() && found.is_ok()) {
+        last_ = 0;
+    }
+    co_return found;
+}
+
+std::size_t pipeline::size() const noexcept {
+    return operations_.size();
+}
+
+net::task<change> watch::next() {
+    for (;;) {
+        co_await group_->until_applied(next_);
+        const entry_log& log = group_->core().log();
+        if (next_ <= log.base()) {
+            throw_error(errc::compacted, fmt::format("watching group {} from entry {}: the log begins with "
+                                                     "entry {}: read the state, and watch from there on",
+                                                     group_->name(), next_.value, log.base().next().value));
+        }
+        const log_index index = std::exchange(next_, next_.next());
+        if (group_->has_executed(index)) {
+            const entry& found = log.at(index);
+            const std::span<const std::byte> data = operation::decode(found.kind, found.data.bytes()).data;
+            change made{index, found.time, {data.begin(), data.end()}};
+            co_return made;
+        }
+    }
+}
+
+} // namespace phoenix::replication::raft

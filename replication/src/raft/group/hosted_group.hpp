@@ -1,0 +1,330 @@
+// One member of a Raft group in this process: consensus, the applied state, and the coroutines that wait for them.
+//
+// A hosted_group lives as long as its raft_service, and does no I/O. While the service runs, a group_host passes
+// messages to the group, and does the work that tick() returns.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/semaphore.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/raft/group_status.hpp>
+
+#include "raft/consensus/consensus.hpp"
+#include "raft/group/applied_state.hpp"
+#include "raft/group/draft_queue.hpp"
+#include "raft/group/group_history.hpp"
+#include "raft/group/leader_feed.hpp"
+#include "raft/group/member_watch.hpp"
+#include "raft/group/proposal_queue.hpp"
+#include "raft/group/read_queue.hpp"
+#include "raft/group/service_context.hpp"
+#include "raft/group/state_comparison.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+class survey;
+
+/// A request to found a group. The caller and the host share ownership, since either may finish first.
+struct bootstrap_request {
+    bool is_done = false;
+    std::exception_ptr failure;
+};
+
+class group_host {
+public:
+    /// Asks for a call of hosted_group::tick().
+    virtual void wake() = 0;
+    /// Saves a snapshot immediately. Called when a `save_entry` is applied, so that all members save the same state.
+    virtual void save_with_all() = 0;
+    virtual void found(std::shared_ptr<bootstrap_request> request) = 0;
+
+protected:
+    ~group_host() = default;
+};
+
+class hosted_group {
+public:
+    /// Returns the reason to keep waiting, or an empty string.
+    using obstacle = std::function<std::string()>;
+
+    /// `with` and `machine` must outlive the group.
+    hosted_group(service_context& context, std::string name, state_machine& machine);
+
+    [[nodiscard]] const std::string& name() const noexcept { return name_; }
+
+    /// Identifies the group on the wire and on disk.
+    [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
+
+    [[nodiscard]] service_context& context() const noexcept { return context_; }
+
+    /// The election timeout that is in force. It follows the round trip.
+    [[nodiscard]] net::nanoseconds election_timeout() const noexcept { return options_.election_timeout; }
+
+    [[nodiscard]] leader_feed& leaders() noexcept { return leaders_; }
+
+    // --- Starting and stopping.
+
+    /// Starts taking part in the group. May be called again after stop(). If there is a snapshot, the host must
+    /// restore it next.
+    void start(group_host& host, saved_state before);
+
+    /// Stops taking part, and ends all requests with this reason.
+    void stop(const std::string& why);
+
+    /// Like stop(), but also refuses all later requests.
+    void close(const std::string& why);
+
+    [[nodiscard]] bool is_running() const noexcept { return host_ != nullptr; }
+
+    /// Precondition: is_running().
+    [[nodiscard]] group_host& host() const noexcept { return *host_; }
+
+    /// Precondition: start() was called.
+    [[nodiscard]] consensus& core() noexcept { return *core_; }
+
+    /// Asks for a call of tick(), if the group is running.
+    void wake();
+
+    /// Makes the service restart all groups, and this one without its data. Precondition: there is a directory.
+    void discard(const std::string& why);
+
+    /// Ends this process's session, and hands over if this member is the leader.
+    void prepare_stop();
+
+    // --- Bootstrapping, and the members.
+
+    /// True if this node belongs to the group, or has heard from one of its members. Precondition: start() was called.
+    [[nodiscard]] bool has_data() const noexcept {
+        return !core_->log().members().voters.empty() || core_->vote().term != term();
+    }
+
+    /// The surveys that await answers.
+    std::vector<survey*> surveys;
+    /// The number of calls that are about to found the group on this node. Other nodes found none meanwhile.
+    std::size_t claims = 0;
+    /// The configuration that this node has promised (bootstrap.hpp); empty if there is none.
+    configuration promised;
+    /// The reason why this initial member does not have the group yet.
+    std::string bootstrap_obstacle;
+    /// See group::follow_members().
+    std::size_t voters_wanted = 0;
+    /// Kept by plan_changes() while this member leads.
+    member_watch followers;
+
+    // --- Messages.
+
+    /// Throws like consensus::step().
+    void step(const message& received);
+
+    /// Reports that messages to and from a node may have been lost.
+    void reset_peer(node_id node);
+
+    /// Applies entries, and returns the messages and writes that are due. The result is valid until the next call.
+    output& tick();
+
+    [[nodiscard]] net::monotonic_time next_tick() const;
+
+    // --- The state.
+
+    /// The last entry that was applied to the state; 0 while the state is incomplete.
+    [[nodiscard]] log_index applied() const noexcept { return is_restoring_ ? log_index() : state_.index(); }
+
+    /// The total entry::cost() of all entries that this process has applied. Excludes save entries and state reports,
+    /// so that one snapshot cannot trigger the next.
+    [[nodiscard]] std::uint64_t applied_bytes() const noexcept { return applied_bytes_; }
+
+    /// True if the state machine has executed a command at this index. Precondition: the entry is in the log, and
+    /// applied.
+    [[nodiscard]] bool has_executed(log_index index) const;
+
+    [[nodiscard]] applied_state& state() noexcept { return state_; }
+
+    /// Returns the position of the state in the log. Precondition: !is_restoring().
+    [[nodiscard]] snapshot_point point() const;
+
+    /// Marks the state as incomplete. Meanwhile, no entry is applied, no read completes, and the member avoids leading.
+    void set_restoring(bool is_restoring);
+
+    [[nodiscard]] bool is_restoring() const noexcept { return is_restoring_; }
+
+    /// Lets the group switch to the latest snapshot version. Returns true once this member needs no earlier one.
+    [[nodiscard]] bool finalize_upgrade();
+
+    /// True if the log still has entries from before the last change of the snapshot version.
+    [[nodiscard]] bool has_outdated_entries() const noexcept {
+        return core_->log().base() < version_raised_at_;
+    }
+
+    /// Stops applying entries, and records the reason.
+    void stop_applying(const std::string& why);
+
+    /// The reason why no further entry is applied; empty if all is well.
+    [[nodiscard]] const std::string& failure() const noexcept { return failure_; }
+
+    /// True if the only failure is an entry that cannot be applied. The state before that entry is then available.
+    [[nodiscard]] bool is_stuck() const noexcept {
+        return has_failed_entry_ && is_running() && !is_restoring_ && doubt.empty();
+    }
+
+    /// Makes this member the only one. If it is_stuck(), it skips the entries in its log that cannot be applied.
+    void recover();
+
+    /// The reason why this member must drop its data and join again; empty if all is well.
+    std::string doubt;
+    /// True if `doubt` is a confirmed contradiction.
+    bool is_overruled = false;
+    /// See group::prefer_cluster_id().
+    std::uint64_t preferred_cluster_id = 0;
+    /// True from discard() until the group has started again, without its data.
+    bool is_discarded = false;
+    group_counters counters;
+
+    // --- Requests.
+
+    /// See group::propose().
+    [[nodiscard]] net::task<result<receipt>> run(entry_kind kind, std::vector<std::byte> data,
+                                                 net::nanoseconds timeout);
+
+    /// Proposes an operation, or rejects it at once. It must live until until_ended() returns or withdraw() is called.
+    void begin(waiting_operation& own);
+
+    /// Waits for the result of an operation, at most until its deadline.
+    [[nodiscard]] net::task<result<receipt>> until_ended(waiting_operation& own);
+
+    /// Cancels an operation, unless it has ended.
+    void withdraw(waiting_operation& own);
+
+    /// True if this member's backlog exceeds service_options::apply_backlog_max.
+    [[nodiscard]] bool is_overloaded() const noexcept;
+
+    /// True if this leader must refuse the commands of other members for now.
+    [[nodiscard]] bool is_busy() const noexcept { return is_overloaded() || drafts_.is_full(); }
+
+    /// See group::catch_up().
+    [[nodiscard]] net::task<result<>> catch_up(net::nanoseconds timeout, std::string action = "reading");
+
+    /// Waits until the entry with this index was applied. Throws errc::unavailable if it never will be.
+    [[nodiscard]] net::task<> until_applied(log_index index);
+
+    /// Waits until the group is running and `reason` returns an empty string. Calls `reason` after each applied entry,
+    /// and at short intervals. After the timeout, throws errc::unavailable with `action` and the last reason.
+    [[nodiscard]] net::task<> wait_while(obstacle reason, std::string action, net::nanoseconds timeout);
+
+    /// Asks the leader to change the members. If the leader refuses, `*refused` is set to the reason.
+    void request_change(configuration wanted, const std::shared_ptr<std::optional<refusal>>& refused);
+
+    /// Returns the probable reason why a request makes no progress, such as "no answer from node 2, 3".
+    [[nodiscard]] std::string diagnose() const;
+
+    /// How long this member has been running.
+    [[nodiscard]] net::nanoseconds uptime() const noexcept { return context_.loop.now() - started_at_; }
+
+    [[nodiscard]] group_status status() const;
+
+    /// Like status(), but without the name, the events, the members and the followers.
+    [[nodiscard]] group_status brief_status() const;
+
+    /// True for this member, and for one whose last message arrived within two election timeouts.
+    [[nodiscard]] bool hears(const member_id& who) const;
+
+private:
+    void notice_leader();
+    void take_answers();
+    /// The number of commands and other entries that this member must apply before a new one.
+    [[nodiscard]] std::uint64_t backlog() const noexcept;
+    /// True if this follower must let its state machine catch up before it takes further entries.
+    [[nodiscard]] bool pauses_appends();
+    void apply();
+    void apply(log_index index);
+    void apply_or_skip(log_index index);
+    /// True if the operator has allowed this member to skip the entry.
+    [[nodiscard]] bool may_skip(log_index index) const;
+    /// Logs a new contradiction, and sets `doubt` if it is confirmed. Precondition for both: core().contradicted().
+    void report_contradiction();
+    [[nodiscard]] std::string describe_contradiction() const;
+    void log_event(const group_event& event) const;
+    void compare(const state_report& next);
+    /// Proposes a `version_entry` if one is due. Precondition: this member leads.
+    void raise_version();
+    /// The time at which the leader must propose the next `time_entry`; `no_deadline` if nothing can expire.
+    [[nodiscard]] net::monotonic_time time_due() const;
+    /// True if requests can be passed to a leader.
+    [[nodiscard]] bool can_submit() const noexcept;
+    /// Ends the requests that cannot succeed because too few nodes answer.
+    void give_up_without_quorum();
+    void end_requests(const std::string& why);
+    [[noreturn]] void throw_unavailable(const std::string& action, const std::string& why) const;
+    void follow_round_trip();
+
+    service_context& context_;
+    /// `election_timeout` is that of the core.
+    raft_options options_;
+    net::monotonic_time round_trip_due_;
+    const std::string name_;
+    const std::uint64_t id_;
+
+    group_host* host_ = nullptr;
+    net::monotonic_time started_at_;
+    std::optional<consensus> core_;
+    output out_;
+    /// The term of the last leader that this member has known.
+    term led_term_;
+    /// True once a configuration has contained this member.
+    bool was_member_ = false;
+    member_id leader_seen_;
+    /// The time at which `leader_seen_` last changed.
+    net::monotonic_time leader_seen_at_;
+    leader_feed leaders_{context_};
+    std::map<member_id, net::monotonic_time> heard_at_;
+    /// The earliest time at which the leader may propose another time entry.
+    net::monotonic_time time_allowed_;
+
+    applied_state state_;
+    bool is_restoring_ = false;
+    std::string failure_;
+    bool has_failed_entry_ = false;
+    /// The term of the last contradiction that was logged.
+    term contradicted_in_;
+    std::uint64_t applied_bytes_ = 0;
+    apply_budget::ticket apply_ticket_;
+    apply_speed apply_speed_;
+    net::monotonic_time appends_paused_until_;
+    /// Commands in the log that had no effect: repeated, early, settled by a fence, or without a session.
+    std::set<log_index> skipped_;
+    state_comparison comparison_;
+    /// The number of times that this process has dropped a differing state since a quorum last confirmed its state.
+    unsigned states_dropped_ = 0;
+    /// The last applied_state::encoding() of another member that was logged.
+    std::uint64_t other_encoding_ = 0;
+    bool is_finalized_ = false;
+    log_index version_raised_at_;
+    /// The term and the version of this member's last `version_entry`.
+    std::pair<term, std::uint32_t> version_proposed_;
+    group_history history_;
+    /// An earlier process has already written log messages for the events up to this entry.
+    log_index logged_until_;
+
+    draft_queue drafts_;
+    proposal_queue proposals_;
+    read_queue reads_;
+    /// The id of the latest request_change(), and the place to store the leader's refusal of that request.
+    std::uint64_t change_id_ = 0;
+    std::weak_ptr<std::optional<refusal>> change_refused_;
+    /// Set whenever waiting coroutines should recheck their conditions. Waiters reset it.
+    net::event changed_;
+};
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,278 @@
+#include "raft/group/peer_links.hpp"
+
+#include "raft/group/wire.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <variant>
+
+namespace phoenix::replication::raft {
+
+namespace {
+
+/// A link does not signal that a frame has left, so held messages are checked at this interval.
+constexpr std::chrono::milliseconds held_check_interval(1);
+
+[[nodiscard]] bool has_large_entry(const message& sent) noexcept {
+    if (const auto* const request = std::get_if<append_request>(&sent.body)) {
+        return std::ranges::any_of(request->entries, &entry::is_large);
+    }
+    const auto* const offered = std::get_if<proposal>(&sent.body);
+    return offered != nullptr && offered->data.size() > entry::large_bytes;
+}
+
+} // namespace
+
+std::optional<node_id> peer_links::node_of(link_id link) const noexcept {
+    const auto found = std::ranges::find(peers_, link, &peer::link);
+    return found != peers_.end() ? std::optional(found->process.node) : std::nullopt;
+}
+
+void peer_links::remove(link_id link) noexcept {
+    std::erase_if(peers_, [link](const peer& each) { return each.link == link; });
+}
+
+void peer_links::set_greeting(link_id link, const codec::raft_hello& greeting) noexcept {
+    std::ranges::find(peers_, link, &peer::link)->theirs = greeting;
+}
+
+std::optional<std::size_t> peer_links::index_of(node_id node) const noexcept {
+    for (std::size_t at = 0; at < peers_.size(); ++at) {
+        if (peers_[at].process.node == node && peers_[at].route) {
+            return at;
+        }
+    }
+    return direct_index_of(node);
+}
+
+std::optional<std::size_t> peer_links::direct_index_of(node_id node) const noexcept {
+    // Do not rely on the order of the links. If a process has exited and was replaced, the handshake with the old
+    // process can still finish after the handshake with the new one.
+    std::optional<std::size_t> best;
+    for (std::size_t at = 0; at < peers_.size(); ++at) {
+        const crdt::replica_id& process = peers_[at].process;
+        if (process.node == node && !peers_[at].route &&
+            (!best || process.incarnation >= peers_[*best].process.incarnation)) {
+            best = at;
+        }
+    }
+    return best;
+}
+
+const codec::raft_hello* peer_links::greeting_of(node_id node) const noexcept {
+    const std::optional<std::size_t> index = index_of(node);
+    return index && peers_[*index].theirs.disk != 0 ? &peers_[*index].theirs : nullptr;
+}
+
+bool peer_links::reaches(const member_id& who) const noexcept {
+    const codec::raft_hello* const greeting = greeting_of(who.node);
+    return greeting != nullptr && greeting->disk == who.disk;
+}
+
+net::nanoseconds peer_links::round_trip_to(node_id node) const {
+    const auto measured = [this](std::optional<std::size_t> index) {
+        return index && peers_[*index].round_trip ? peers_[*index].round_trip() : net::nanoseconds(0);
+    };
+    // Only the first hop of a route is measured.
+    const net::nanoseconds direct = measured(direct_index_of(node));
+    return relay_of(node) ? std::max(direct, 2 * measured(index_of(node))) : direct;
+}
+
+std::vector<node_id> peer_links::aliases_in(const configuration& members) const {
+    std::vector<node_id> nodes;
+    for (const member& listed : members.all()) {
+        for (const peer& each : peers_) {
+            if (each.theirs.disk == listed.id.disk && each.process.node != listed.id.node) {
+                nodes.push_back(each.process.node);
+            }
+        }
+    }
+    return nodes;
+}
+
+void peer_links::announce(const codec::raft_hello& own) {
+    const bool is_leaving = own_.is_leaving;
+    own_ = own;
+    set_leaving(is_leaving);
+}
+
+void peer_links::set_leaving(bool is_leaving) {
+    own_.is_leaving = is_leaving;
+    request_tick_();
+}
+
+void peer_links::send_doubt(const member_id& who) {
+    codec::raft_hello doubting = own_;
+    doubting.doubted = who.disk;
+    send(who.node, codec::encode(doubting));
+}
+
+void peer_links::send(std::uint64_t group, std::uint64_t cluster_id, std::vector<message>& messages) {
+    for (message& each : messages) {
+        if (reaches(each.to)) {
+            peers_[*index_of(each.to.node)].messages.push_back({group, cluster_id, std::move(each)});
+        }
+    }
+    messages.clear();
+}
+
+void peer_links::send(node_id node, codec::frame frame) {
+    if (const std::optional<std::size_t> index = index_of(node)) {
+        peers_[*index].frames.push_back(std::move(frame));
+        request_tick_();
+    }
+}
+
+void peer_links::flush(net::monotonic_time now, protocol_output& out) {
+    next_flush_ = net::no_deadline;
+    for (peer& each : peers_) {
+        const std::size_t first = out.frames.size();
+        if (each.ours != own_) {
+            each.ours = own_;
+            out.send(each.link, codec::encode(own_));
+        }
+        if (!each.messages.empty() || !each.held.empty()) {
+            flush_messages(each, out);
+        }
+        if (!each.held.empty()) {
+            next_flush_ = net::later(now, held_check_interval);
+        }
+        for (codec::frame& frame : each.frames) {
+            out.send(each.link, std::move(frame));
+        }
+        each.frames.clear();
+        for (std::size_t at = first; each.route && at < out.frames.size(); ++at) {
+            codec::frame& frame = out.frames[at].frame;
+            const codec::raft_relay envelope{.from = each.route->from,
+                                             .to = each.process.node,
+                                             .action = codec::relay_action::data,
+                                             .data = frame.bytes()};
+            frame = codec::encode(envelope, {}, frame.on());
+        }
+    }
+}
+
+void peer_links::flush_messages(peer& to, protocol_output& out) {
+    if (to.bulk_bytes > 0) {
+        to.bulk_bytes = to.bulk_backlog(codec::raft_steps::kind);
+    }
+    std::size_t backlog = (to.backlog ? to.backlog() : 0) + to.bulk_bytes + to.held_bytes;
+    std::vector<group_message> control;
+    if (to.bulk_bytes == 0) {
+        control.swap(to.held);
+        to.held_bytes = 0;
+    }
+    control.reserve(control.size() + to.messages.size());
+    for (group_message& each : to.messages) {
+        const message& sent = each.content;
+        const auto* const request = std::get_if<append_request>(&sent.body);
+        const bool is_large = to.bulk_backlog && has_large_entry(sent);
+        const bool is_ordered = request != nullptr || std::holds_alternative<proposal>(sent.body);
+        const bool is_delayed = is_large || (is_ordered && to.bulk_bytes > 0);
+        if (is_delayed && request != nullptr && request->round != 0) {
+            control.push_back(
+                {each.group, each.cluster_id, {sent.from, sent.to, sent.term, request->bare_heartbeat()}});
+        }
+        const std::size_t size = bytes_of(sent);
+        if (backlog > backlog_max && (is_delayed || size > sizeof(codec::raft_step))) {
+            continue;
+        }
+        backlog += size;
+        (is_delayed ? to.held : control).push_back(std::move(each));
+        to.held_bytes += is_delayed ? size : 0;
+        if (is_large) {
+            send_steps(to.link, control, codec::lane::control, out);
+            send_steps(to.link, to.held, codec::lane::bulk, out);
+            to.bulk_bytes += std::exchange(to.held_bytes, 0);
+        }
+    }
+    to.messages.clear();
+    send_steps(to.link, control, codec::lane::control, out);
+}
+
+void peer_links::send_steps(link_id link, std::vector<group_message>& messages, codec::lane lane,
+                            protocol_output& out) {
+    // A member sees no message until the whole frame has arrived. On a slow link, large frames would therefore make it
+    // time out and start an election.
+    constexpr std::size_t frame_bytes_wanted = 64UL * 1024;
+    codec::raft_steps steps;
+    std::size_t bytes = 0;
+    for (const group_message& each : messages) {
+        const std::size_t size = bytes_of(each.content);
+        if (bytes > 0 && bytes + size > frame_bytes_wanted) {
+            out.send(link, codec::encode(std::exchange(steps, {}), {}, lane));
+            bytes = 0;
+        }
+        add_step(steps, each.group, each.cluster_id, each.content);
+        bytes += size;
+    }
+    if (bytes > 0) {
+        out.send(link, codec::encode(steps, {}, lane));
+    }
+    messages.clear();
+}
+
+// --- Routes.
+
+void peer_links::add_route(node_id self, node_id node, node_id via) {
+    const codec::raft_hello* const greeting = greeting_of(node);
+    const peer& relay = peers_[*direct_index_of(via)];
+    peer added{relay.link, {node, 0}, relay.backlog, relay.round_trip, {}};
+    added.theirs = greeting != nullptr ? *greeting : codec::raft_hello();
+    added.route = relayed_path{self, via};
+    std::erase_if(peers_, [node](const peer& each) { return each.route && each.process.node == node; });
+    peers_.push_back(std::move(added));
+}
+
+void peer_links::remove_route(node_id node) noexcept {
+    std::erase_if(peers_, [node](const peer& each) { return each.route && each.process.node == node; });
+    if (const std::optional<std::size_t> index = direct_index_of(node)) {
+        peers_[*index].ours = {}; // a repeated greeting tells the node that frames may have been lost
+    }
+}
+
+void peer_links::set_route_greeting(node_id node, const codec::raft_hello& greeting) noexcept {
+    peer& found = peers_[*index_of(node)];
+    found.theirs = greeting;
+    found.route->is_confirmed = true;
+}
+
+bool peer_links::is_route_confirmed(node_id node) const noexcept {
+    return peers_[*index_of(node)].route->is_confirmed;
+}
+
+std::optional<node_id> peer_links::relay_of(node_id node) const noexcept {
+    const std::optional<std::size_t> index = index_of(node);
+    return index && peers_[*index].route ? std::optional(peers_[*index].route->via) : std::nullopt;
+}
+
+std::vector<node_id> peer_links::routed_through(node_id via) const {
+    std::vector<node_id> nodes;
+    for (const peer& each : peers_) {
+        if (each.route && each.route->via == via) {
+            nodes.push_back(each.process.node);
+        }
+    }
+    return nodes;
+}
+
+bool peer_links::send_directly(node_id node, codec::frame frame) {
+    const std::optional<std::size_t> index = direct_index_of(node);
+    if (index) {
+        peers_[*index].frames.push_back(std::move(frame));
+        request_tick_();
+    }
+    return index.has_value();
+}
+
+bool peer_links::is_overloaded(node_id node) const {
+    const std::optional<std::size_t> index = direct_index_of(node);
+    return index && peers_[*index].backlog && peers_[*index].backlog() > backlog_max;
+}
+
+bool peer_links::leads_to_latest_process(link_id link) const noexcept {
+    const crdt::replica_id& process = std::ranges::find(peers_, link, &peer::link)->process;
+    return peers_[*direct_index_of(process.node)].process == process;
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,232 @@
+#include "raft/group/proposal_queue.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+proposal_queue::proposal_queue(net::loop& owner, const raft_options& options, draft_queue& drafts)
+    : loop_(owner), options_(options), drafts_(drafts), proposal_base_(owner.random() / 2) {
+    choose_session();
+}
+
+void proposal_queue::choose_session() {
+    session_ = loop_.random() | 1;
+    is_open_ = false;
+    session_due_ = {};
+}
+
+void proposal_queue::add(waiting_operation& added) {
+    added.id = {session_, ++last_number_};
+    waiting_.emplace_hint(waiting_.end(), last_number_, &added);
+}
+
+void proposal_queue::remove(waiting_operation& gone) {
+    if (waiting_.erase(gone.id.number) == 0) {
+        return;
+    }
+    set_in_flight(gone, false);
+    if (gone.is_in_doubt() && gone.copies > 0) {
+        // The caller of a cancelled operation never learns its id, so the group need not keep the fence's verdict.
+        const bool is_kept = gone.result.has_value();
+        add(fences_.try_emplace(last_number_ + 1, gone.id, is_kept, loop_.now()).first->second.operation);
+    }
+}
+
+void proposal_queue::end(waiting_operation& which, result<receipt> found) {
+    which.result = std::move(found);
+    which.done.set();
+    remove(which);
+}
+
+std::uint64_t proposal_queue::settled_before() const noexcept {
+    std::uint64_t lowest = waiting_.empty() ? last_number_ + 1 : waiting_.begin()->first;
+    for (const auto& [number, each] : fences_) {
+        lowest = std::min(lowest, each.settles);
+    }
+    return lowest;
+}
+
+// --- Proposing.
+
+void proposal_queue::submit(consensus& to) {
+    const net::monotonic_time now = loop_.now();
+    if (now < next_due()) {
+        return;
+    }
+    if (!is_open_) {
+        propose_session(begin_session_entry, to);
+        session_due_ = net::later(now, 2 * options_.election_timeout);
+        return;
+    }
+    if (now >= retry_due_) {
+        submitted_ = 0;
+        retry_due_ = net::no_deadline;
+    }
+    const std::uint64_t settled = settled_before();
+    // Links and the leader accept a limited number of bytes at once. Further operations wait until earlier ones end.
+    const std::size_t window_bytes =
+        to.leading() != nullptr ? options_.uncommitted_bytes_max : options_.forwarded_bytes_max;
+    if (submitted_ == 0) {
+        for (const auto& [number, each] : waiting_) {
+            set_in_flight(*each, each->is_in_flight && now < each->due);
+        }
+        // Fences go first, since the commands that fill the window may be unable to proceed without them.
+        for (auto& [number, each] : fences_) {
+            if (now >= each.operation.due) {
+                propose(each.operation, settled, to);
+            }
+        }
+    }
+    for (auto next = waiting_.upper_bound(submitted_); next != waiting_.end(); ++next) {
+        waiting_operation& each = *next->second;
+        if (now >= each.due) {
+            is_window_full_ = bytes_in_flight_ >= window_bytes;
+            if (is_window_full_) {
+                submitted_ = next->first - 1;
+                // Schedule a retry, since operations after this one may have been sent earlier and lost.
+                retry_due_ = std::min(retry_due_, net::later(now, 4 * options_.election_timeout));
+                return;
+            }
+            propose(each, settled, to);
+        }
+        retry_due_ = std::min(retry_due_, each.due);
+    }
+    submitted_ = last_number_;
+}
+
+void proposal_queue::propose(waiting_operation& which, std::uint64_t settled, consensus& to) {
+    const net::monotonic_time now = loop_.now();
+    set_in_flight(which, true);
+    if (which.copies++ == 0) {
+        which.id.session = session_;
+    }
+    const std::uint64_t predecessor = which.predecessor >= settled ? which.predecessor : 0;
+    const entry_kind kind = predecessor != 0 ? chained_command_entry : which.kind;
+    const std::vector<std::byte> data =
+        operation{which.id, settled, which.data, predecessor, attempt_}.encode();
+    const proposal offered{proposal_base_ + which.id.number, kind, shared_bytes::copy_of(data)};
+    if (!drafts_.hold(to, to.self(), offered)) {
+        to.propose(now, offered);
+    }
+    // A lost connection or a new leader triggers an immediate retry. The only other cause of a lost message is an
+    // overloaded link, and early retries would add to its load. So the delay starts long, and doubles with each copy.
+    const unsigned doublings = std::min(which.copies + 2, 8U);
+    which.due = to.leading() != nullptr ? net::no_deadline
+                                        : net::later(now, (1U << doublings) * 2 * options_.election_timeout);
+}
+
+void proposal_queue::propose_session(entry_kind kind, consensus& to) {
+    crdt::byte_writer data;
+    data.write_fixed64(session_);
+    to.propose(loop_.now(), {proposal_base_, kind, shared_bytes::copy_of(data.bytes())});
+}
+
+void proposal_queue::end_session(consensus& to) {
+    if (is_open_ && waiting_.empty()) {
+        propose_session(end_session_entry, to);
+        choose_session();
+    }
+}
+
+void proposal_queue::set_in_flight(waiting_operation& which, bool is_in_flight) noexcept {
+    if (std::exchange(which.is_in_flight, is_in_flight) != is_in_flight) {
+        bytes_in_flight_ =
+            is_in_flight ? bytes_in_flight_ + which.data.size() : bytes_in_flight_ - which.data.size();
+        is_window_full_ = is_window_full_ && is_in_flight;
+    }
+}
+
+void proposal_queue::set_due(waiting_operation& which, net::monotonic_time due) noexcept {
+    which.due = due;
+    retry_due_ = std::min(retry_due_, due);
+}
+
+void proposal_queue::retry() noexcept {
+    ++attempt_;
+    session_due_ = {};
+    for (const auto& [number, each] : waiting_) {
+        set_due(*each, loop_.now());
+    }
+}
+
+// --- Outcomes.
+
+void proposal_queue::refused(const proposal_refused& which) {
+    const bool is_busy = which.why == refusal::too_much;
+    const net::monotonic_time due =
+        net::later(loop_.now(), is_busy ? options_.heartbeat_interval : options_.heartbeat_interval / 4);
+    if (which.id == proposal_base_) {
+        session_due_ = std::min(session_due_, due);
+    } else if (const auto found = waiting_.find(which.id - proposal_base_);
+               found != waiting_.end() && found->second->copies > 0) {
+        waiting_operation& own = *found->second;
+        set_due(own, due);
+        --own.copies;
+        if (which.why == refusal::invalid_command && own.kind == command_entry) {
+            end(own, own.abandoned(errc::invalid_request, std::string(to_string(which.why))));
+        }
+    }
+}
+
+void proposal_queue::applied(result<receipt> found) {
+    const auto waiter = waiting_.find(found.value.id.number);
+    if (waiter == waiting_.end() || waiter->second->id != found.value.id) {
+        return;
+    }
+    waiting_operation& own = *waiter->second;
+    set_in_flight(own, false);
+    if (found.error == errc::outcome_expired) {
+        // The group has ended the session to make room for others.
+        if (found.value.id.session == session_) {
+            choose_session();
+        }
+        if (own.copies == 1) {
+            // The only copy had no effect, so the operation can be proposed in the new session.
+            own.copies = 0;
+            set_due(own, loop_.now());
+            return;
+        }
+    }
+    if (const auto fence = fences_.find(own.id.number); fence != fences_.end()) {
+        waiting_.erase(waiter);
+        fences_.erase(fence);
+        return;
+    }
+    end(own, std::move(found));
+}
+
+void proposal_queue::skipped(const operation& early) noexcept {
+    // All commands behind a gap are skipped. The first one causes a retry, which also covers the others.
+    const auto waiter = waiting_.find(early.id.number);
+    if (waiter != waiting_.end() && waiter->second->id == early.id && early.attempt == attempt_) {
+        retry();
+    }
+}
+
+void proposal_queue::give_up(net::monotonic_time began, const std::string& reason) {
+    for (auto next = waiting_.begin(); next != waiting_.end();) {
+        waiting_operation& each = *(next++)->second;
+        if (each.began <= began && !fences_.contains(each.id.number)) {
+            end(each, each.abandoned(errc::unavailable, reason));
+        }
+    }
+}
+
+net::monotonic_time proposal_queue::next_due() const noexcept {
+    if (waiting_.empty()) {
+        return net::no_deadline;
+    }
+    if (!is_open_) {
+        return session_due_;
+    }
+    return submitted_ < last_number_ && !is_window_full_ ? net::monotonic_time() : retry_due_;
+}
+
+net::monotonic_time proposal_queue::oldest() const noexcept {
+    const auto first =
+        std::ranges::find_if(waiting_, [this](const auto& each) { return !fences_.contains(each.first); });
+    return first == waiting_.end() ? net::no_deadline : first->second->began;
+}
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,543 @@
+#include "raft/group/raft_service.hpp"
+
+#include <phoenix/codec/detail/raft_messages.hpp>
+#include <phoenix/codec/detail/state_compression.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/detail/storage/data_directory.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/service_options.hpp>
+
+#include "base/options_check.hpp"
+#include "cluster/member_source.hpp"
+#include "raft/group/group_metrics.hpp"
+#include "raft/group/group_runner.hpp"
+#include "raft/group/member_changes.hpp"
+#include "raft/group/survey.hpp"
+#include "raft/log/disk_id.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <functional>
+#include <optional>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication::raft {
+
+namespace {
+
+constexpr const char* stopped_reason = "the Raft service of this node has stopped";
+
+[[nodiscard]] net::task<bool> has_any_file(std::string folder) {
+    try {
+        const std::vector<std::string> names = co_await net::list_directory(folder);
+        co_return !names.empty();
+    } catch (const std::system_error& e) {
+        if (e.code() != std::errc::no_such_file_or_directory) {
+            throw;
+        }
+    }
+    co_return false;
+}
+
+[[nodiscard]] net::task<> create_subfolder(std::string parent, std::string folder) {
+    try {
+        co_await net::create_directory(folder);
+    } catch (const std::system_error& e) {
+        if (e.code() == std::errc::no_such_file_or_directory) {
+            co_return; // lock_directory() has the better message
+        }
+        if (e.code() != std::errc::file_exists) {
+            throw;
+        }
+    }
+    co_await net::sync_directory(parent);
+}
+
+[[nodiscard]] std::uint64_t new_disk_id(net::loop& here) {
+    return here.random() | 1;
+}
+
+/// Reads the directory, and sets the id of this member. Sets the data aside and takes a new id if the data is damaged,
+/// or if `doubt` (a reason to distrust the data) is not empty. The old files then get the prefix `aside`.
+[[nodiscard]] net::task<directory_content> open_directory(service_context* with, std::string doubt,
+                                                          std::string_view aside) {
+    const std::string& folder = with->options.directory;
+    std::optional<std::uint64_t> disk = co_await read_disk_id(folder);
+    directory_content content;
+    try {
+        if (doubt.empty()) {
+            content = co_await read_directory(folder);
+        }
+    } catch (const std::system_error& e) {
+        if (!is_damage(e)) {
+            throw;
+        }
+        doubt = e.what();
+    }
+    if (!disk || !doubt.empty()) {
+        // The new id is written before the files are renamed: a node without its old data must not vote as the old
+        // member.
+        disk = new_disk_id(with->loop);
+        co_await write_disk_id(folder, *disk);
+    }
+    if (!doubt.empty()) {
+        with->loop.log(
+            net::log_level::error, raft_component, "raft_data_damaged",
+            fmt::format("the Raft data of this node cannot be trusted, so the groups get their data from the "
+                        "other members. The files in {} are renamed to {}*. The reason: {}",
+                        folder, aside, doubt),
+            {{"reason", doubt}});
+        co_await set_aside(folder, aside, *disk % 1'000'000);
+        content = co_await read_directory(folder);
+    }
+    const bool has_copy = co_await has_contradicted_files(folder);
+    with->was_contradicted = has_copy;
+    with->self.disk = *disk;
+    with->has_damaged_files = content.has_damaged_files;
+    co_return content;
+}
+
+} // namespace
+
+raft_service::raft_service(net::loop& owner, node_id node, const service_settings& options)
+    : context_(std::make_unique<service_context>(owner, node, options, [this] { request_tick(); })) {
+    context_->routes.on_reset = std::bind_front(&raft_service::reset_peer, this);
+    context_->routes.on_frame = std::bind_front(&raft_service::dispatch, this);
+}
+
+raft_service::~raft_service() {
+    PHOENIX_ASSERT(runner_ == nullptr, "a Raft service outlives its run()");
+}
+
+group raft_service::open(const std::string& name, state_machine& machine) {
+    auto made = std::make_unique<hosted_group>(*context_, name, machine);
+    made->voters_wanted = options().voters_max;
+    const auto [opened, is_new] = groups_.try_emplace(made->id(), std::move(made));
+    if (!is_new) {
+        throw_error(errc::invalid_options, "opening a Raft group: \"" + name + "\" is already open");
+    }
+    if (has_stopped_) {
+        opened->second->close(stopped_reason);
+    }
+    is_wanted_.set();
+    has_groups_.set();
+    request_tick();
+    return group(*opened->second);
+}
+
+hosted_group& raft_service::group_named(const std::string& name) const {
+    const auto found =
+        std::ranges::find_if(groups_, [&](const auto& each) { return each.second->name() == name; });
+    PHOENIX_ASSERT(found != groups_.end(), "the group is open");
+    return *found->second;
+}
+
+void raft_service::set_scheduler(std::function<void(std::function<void()>)> defer) {
+    context_->defer = std::move(defer);
+}
+
+format_declaration raft_service::format_of(const std::string& name, state_machine& machine) {
+    const auto [oldest, latest] = machine.snapshot_versions();
+    if (oldest == 0 || latest < oldest || latest - oldest > 1) {
+        throw_error(errc::invalid_options,
+                    fmt::format("opening the Raft group {}: expected one snapshot version or two successive "
+                                "ones, from 1 on, found {} to {}",
+                                name, oldest, latest));
+    }
+    // With two versions, nothing says which of them the parts describe.
+    const std::unique_ptr<snapshot_parts> parts = oldest == latest ? machine.stream_parts() : nullptr;
+    const std::string shape = parts != nullptr ? parts->shape() : "";
+    const std::string opaque = "?state";
+    format_declaration format{
+        .name = "group " + name, .version = latest, .shape = shape.empty() ? opaque : shape};
+    if (oldest < latest) {
+        format.previous_shape = opaque;
+        format.convert = [this, id = crdt::bytes_hash(name)] {
+            return groups_.contains(id) && groups_.at(id)->finalize_upgrade();
+        };
+    }
+    return format;
+}
+
+void raft_service::separate_from(std::uint64_t former_disk) noexcept {
+    context_->former_disk = former_disk;
+}
+
+bool raft_service::is_separated() const noexcept {
+    return context_->former_disk.has_value();
+}
+
+bool raft_service::is_running() const noexcept {
+    return runner_ != nullptr && runner_->is_running();
+}
+
+const service_settings& raft_service::options() const noexcept {
+    return context_->options;
+}
+
+void raft_service::write_metrics(telemetry::metric_writer& out) const {
+    if (groups_.empty()) {
+        return;
+    }
+    group_metrics metrics(out, context_->options.metrics_groups_max);
+    for (const auto& [id, each] : groups_) {
+        metrics.add(*each);
+    }
+    metrics.finish();
+}
+
+// --- Running.
+
+net::task<> raft_service::run() {
+    const scope_exit guard([this] {
+        has_stopped_ = true;
+        for (const auto& [id, each] : groups_) {
+            each->close(stopped_reason);
+        }
+    });
+    try {
+        co_await until_needed();
+        co_await run_groups();
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code()) || options().failure_stops_node) {
+            throw;
+        }
+        context_->loop.log(
+            net::log_level::error, raft_component, "raft_failed",
+            fmt::format("Raft groups cannot be used on this node until it is restarted: {}", e.what()),
+            {{"reason", e.what()}});
+    }
+}
+
+net::task<> raft_service::until_needed() {
+    co_await is_wanted_.wait();
+    if (groups_.empty() && !options().directory.empty()) {
+        const bool has_data = co_await has_any_file(options().directory);
+        if (has_data) {
+            co_return;
+        }
+    }
+    is_blank_ = groups_.empty();
+    co_await has_groups_.wait();
+    is_blank_ = false;
+}
+
+net::task<> raft_service::run_groups() {
+    if (!options().directory.empty()) {
+        // The node first checks that this release can read its directory. Otherwise, no file may change.
+        co_await context_->cluster.until_tick();
+    }
+    if (!options().parent.empty()) {
+        co_await create_subfolder(options().parent, options().directory);
+    }
+    std::optional<net::file> lock;
+    if (!context_->options.directory.empty()) {
+        lock = co_await lock_directory(context_->options.directory);
+    }
+    std::string doubt;
+    const auto is_discarded = [](const auto& each) {
+        return each.second->is_discarded;
+    };
+    do {
+        doubt = co_await run_as_member(doubt);
+    } while (!doubt.empty() || std::ranges::any_of(groups_, is_discarded));
+}
+
+net::task<std::string> raft_service::run_as_member(std::string doubt) {
+    const bool is_overruled = !doubt.empty() && std::ranges::any_of(groups_, [](const auto& each) {
+        return each.second->is_overruled;
+    });
+    context_->was_contradicted = context_->was_contradicted || is_overruled;
+    std::optional<directory_content> content;
+    if (!context_->options.directory.empty()) {
+        for (const auto& [id, each] : groups_) {
+            if (each->is_discarded) {
+                co_await mark_discarded(context_->options.directory, id);
+            }
+        }
+        const std::string_view aside = is_overruled ? contradicted_prefix : damaged_prefix;
+        content = co_await open_directory(context_.get(), doubt, aside);
+    } else {
+        context_->self.disk = new_disk_id(context_->loop);
+        if (!doubt.empty()) {
+            context_->loop.log(net::log_level::error, raft_component, "raft_data_damaged",
+                               "the Raft data of this node cannot be trusted, so the groups get their data "
+                               "from the other members. The reason: " +
+                                   doubt,
+                               {{"reason", doubt}});
+        }
+    }
+    if (context_->was_contradicted) {
+        context_->loop.log(net::log_level::error, raft_component, "raft_entries_lost",
+                           context_->describe_loss(), {{"node", context_->self.node}});
+    }
+    group_runner runner(*context_, groups_, std::move(content));
+    runner_ = &runner;
+    const scope_exit guard([this] { runner_ = nullptr; });
+    co_return co_await runner.run();
+}
+
+// --- Backups.
+
+std::vector<std::string> raft_service::group_names() const {
+    std::vector<std::string> names;
+    for (const auto& each : groups_) {
+        names.push_back(each.second->name());
+    }
+    return names;
+}
+
+net::task<group_snapshot> raft_service::snapshot_of(std::string name, net::nanoseconds timeout) {
+    hosted_group& group = group_named(name);
+    group_snapshot taken;
+    if (group.is_running() && !group.has_data()) {
+        survey peers(group);
+        std::string obstacle;
+        try {
+            co_await net::with_deadline(peers.complete(&obstacle), timeout);
+        } catch (const std::system_error& e) {
+            rethrow_if_canceled(e);
+            throw_error(errc::unavailable, fmt::format("looking for group {}: {}", name, obstacle));
+        }
+        taken.holder = node_id(peers.find(&codec::raft_survey::has_group));
+        if (!group.has_data() && (taken.holder == 0 || group.voters_wanted == 0)) {
+            co_return taken;
+        }
+    }
+    if (const group_status now = group.status();
+        group.voters_wanted == 0 && !now.members.voters.empty() && !now.members.has(now.self)) {
+        taken.holder = now.members.voters.front().id.node;
+        co_return taken;
+    }
+    if (group.is_stuck()) {
+        taken.failure = group.failure();
+    } else {
+        const result<> current = co_await group.catch_up(timeout);
+        if (!group.has_data() || !group.is_running() || group.is_restoring()) {
+            current.throw_if_failed();
+        }
+        taken.failure = current ? "" : to_string(current);
+    }
+    taken.parts = group.state().snapshot();
+    taken.last = group.applied();
+    co_return taken;
+}
+
+std::function<void(std::span<const std::byte>)> snapshot_loader(state_machine& machine) {
+    return [state = std::make_shared<applied_state>(machine),
+            is_first = true](std::span<const std::byte> part) mutable {
+        state->restore(part, std::exchange(is_first, false));
+    };
+}
+
+// --- Joining and leaving.
+
+net::task<> raft_service::bootstrap_groups(std::string_view skipped, net::nanoseconds timeout) {
+    for (const auto& each : groups_) {
+        if (hosted_group* const group = each.second.get(); group->name() != skipped) {
+            co_await bootstrap_group(group, true, timeout);
+        }
+    }
+}
+
+std::vector<member_change> raft_service::plan_changes(const std::string& name, wanted_members wanted) {
+    return raft::plan_changes(group_named(name), std::move(wanted));
+}
+
+net::task<> raft_service::make_change(const std::string& name, member_change change,
+                                      net::nanoseconds timeout) {
+    return raft::make_change(&group_named(name), change, timeout);
+}
+
+net::task<> raft_service::until_rejoined(net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(context_->loop.now(), timeout);
+    for (const auto& each : groups_) {
+        hosted_group* const group = each.second.get();
+        co_await wait_for_membership(group, deadline);
+    }
+}
+
+net::task<std::string> raft_service::give_up_votes(net::nanoseconds timeout) {
+    constexpr net::nanoseconds poll_interval = std::chrono::milliseconds(10);
+    const net::monotonic_time deadline = net::later(context_->loop.now(), timeout);
+    ++giving_up_;
+    const scope_exit guard([this] {
+        --giving_up_;
+        announce_leaving();
+    });
+    announce_leaving();
+    for (;;) {
+        const auto needed = std::ranges::find_if(groups_, [](const auto& each) {
+            return each.second->voters_wanted != 0 && may_be_voter(*each.second);
+        });
+        if (needed == groups_.end()) {
+            co_return std::string();
+        }
+        if (context_->loop.now() >= deadline) {
+            co_return "the Raft group " + needed->second->name() +
+                " still needs this node's vote: check that its other voters are up, and that a member with a "
+                "disk can take over";
+        }
+        co_await net::sleep_for(poll_interval);
+    }
+}
+
+void raft_service::set_leaving(leaving_step step) {
+    is_leaving_ = step != leaving_step::none;
+    announce_leaving();
+}
+
+void raft_service::announce_leaving() {
+    context_->links.set_leaving(is_leaving_ || giving_up_ > 0);
+}
+
+// --- The protocol.
+
+void raft_service::attach(const node_context& node) {
+    context_->cluster.attach(node);
+    node.host.announce_feature(codec::feature::raft_survey);
+}
+
+std::span<const codec::frame_kind> raft_service::kinds() const noexcept {
+    static constexpr std::array all{codec::frame_kind::raft_hello,    codec::frame_kind::raft_steps,
+                                    codec::frame_kind::raft_snapshot, codec::frame_kind::raft_snapshot_ack,
+                                    codec::frame_kind::raft_survey,   codec::frame_kind::raft_relay};
+    return all;
+}
+
+void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    const node_id node = peer.replica.node;
+    const codec::limits needed;
+    const bool has_small_frames = peer.capabilities.frame_bytes_max < needed.frame_bytes_max;
+    context_->cluster.link_up(link, node,
+                              !has_small_frames && (peer.features & codec::feature::raft_survey) != 0);
+    if (has_small_frames) {
+        unfit_peers_.emplace(link, peer);
+        return;
+    }
+    context_->routes.link_up(node);
+    context_->links.add(link, peer);
+    reset_peer(node); // the link may replace a link to an earlier process of that node
+}
+
+void raft_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
+    context_->cluster.link_down(link);
+    unfit_peers_.erase(link);
+    if (const std::optional<node_id> node = context_->links.node_of(link)) {
+        context_->routes.link_down(*node);
+        context_->links.remove(link);
+        if (!context_->links.relay_of(*node)) {
+            reset_peer(*node);
+        }
+    }
+}
+
+void raft_service::reset_peer(node_id node) {
+    if (is_running()) {
+        runner_->reset_peer(node);
+    }
+}
+
+void raft_service::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
+    const std::optional<node_id> node = context_->links.node_of(link);
+    if (!node) {
+        return;
+    }
+    if (frame.kind() == codec::frame_kind::raft_hello) {
+        context_->links.set_greeting(link, codec::decode<codec::raft_hello>(frame, codec::limits()));
+    }
+    if (frame.kind() != codec::frame_kind::raft_relay) {
+        dispatch(*node, frame);
+    } else if (is_wanted_.is_set()) {
+        context_->routes.receive(link, frame);
+    }
+}
+
+void raft_service::dispatch(node_id node, const codec::received_frame& frame) {
+    const codec::limits bounds;
+    if (!is_running()) {
+        answer_while_dormant(node, frame);
+    } else if (frame.kind() == codec::frame_kind::raft_hello) {
+        runner_->receive(node, codec::decode<codec::raft_hello>(frame, bounds));
+    } else if (frame.kind() == codec::frame_kind::raft_steps) {
+        runner_->receive(node, codec::decode<codec::raft_steps>(frame, bounds));
+    } else if (frame.kind() == codec::frame_kind::raft_survey) {
+        runner_->receive(node, codec::decode<codec::raft_survey>(frame, bounds));
+    } else if (frame.kind() == codec::frame_kind::raft_snapshot) {
+        runner_->receive(node, codec::decode<codec::raft_snapshot>(frame, bounds));
+    } else if (frame.kind() == codec::frame_kind::raft_snapshot_ack) {
+        runner_->receive(node, codec::decode<codec::raft_snapshot_ack>(frame, bounds));
+    }
+}
+
+void raft_service::answer_while_dormant(node_id node, const codec::received_frame& frame) {
+    if (frame.kind() != codec::frame_kind::raft_survey) {
+        return;
+    }
+    is_wanted_.set();
+    // The peer repeats its question until this node has looked at its disk.
+    const auto question = codec::decode<codec::raft_survey>(frame, codec::limits());
+    if (is_blank_ && !question.is_answer && question.number != 0) {
+        context_->links.send(node,
+                             codec::encode(codec::raft_survey{.group = question.group,
+                                                              .number = question.number,
+                                                              .initial_members = options().bootstrap_expect,
+                                                              .is_answer = true}));
+    }
+}
+
+void raft_service::tick(net::monotonic_time now, protocol_output& out) {
+    if (!is_wanted_.is_set()) {
+        return;
+    }
+    if (is_running()) {
+        for (; !unfit_peers_.empty(); unfit_peers_.erase(unfit_peers_.begin())) {
+            const link_peer& peer = unfit_peers_.begin()->second;
+            context_->loop.log(net::log_level::error, raft_component, "raft_frames_too_small",
+                               fmt::format("node {} cannot take part in Raft groups: expected it to accept "
+                                           "frames of {} bytes, found {}",
+                                           peer.replica.node, codec::limits().frame_bytes_max,
+                                           peer.capabilities.frame_bytes_max),
+                               {{"peer", peer.replica.node}});
+        }
+        runner_->tick(now);
+    }
+    context_->cluster.tick();
+    context_->links.flush(now, out);
+}
+
+bool raft_service::delays_stop() const noexcept {
+    return is_running() && runner_->is_stopping();
+}
+
+net::monotonic_time raft_service::next_tick() const noexcept {
+    return is_running() ? std::min(runner_->next_tick(), context_->links.next_flush()) : net::no_deadline;
+}
+
+void service_options::validate() const {
+    group.validate();
+    log.journal.validate();
+    constexpr options_check expect("service_options");
+    // A message with a full batch of entries and the largest command must fit into a frame.
+    expect(group.append_bytes_max <= 256UL * 1024, "group.append_bytes_max", "at most 256 KiB");
+    expect(log.checkpoint_after_bytes > 0, "log.checkpoint_after_bytes", "at least 1");
+    expect(apply_turn_max.count() > 0, "apply_turn_max", "more than zero");
+    expect(apply_backlog_max.count() > 0, "apply_backlog_max", "more than zero");
+    expect(snapshot_after_entries > 0, "snapshot_after_entries", "at least 1");
+    expect(snapshot_after_bytes > 0, "snapshot_after_bytes", "at least 1");
+    expect(codec::is_available(snapshot_compression), "snapshot_compression",
+           "an algorithm that this build has, such as zlib");
+    expect(snapshot_bytes_per_second > 0, "snapshot_bytes_per_second", "at least 1");
+    expect(voters_max >= 3 && voters_max <= 7, "voters_max", "from 3 to 7");
+}
+
+} // namespace phoenix::replication::raft

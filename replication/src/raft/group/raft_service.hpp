@@ -1,0 +1,163 @@
+// The Raft groups of a node. Every node has this service; programs use it through node::open_group().
+//
+// The service is dormant until a group is opened: it has no files, and sends nothing. If a peer asks whether this node
+// has some group, the service looks for data on disk. It starts if there is any, and otherwise answers that it has
+// none.
+//
+// A member of a group is a node together with its data directory. If the directory was emptied or is a copy, the node
+// automatically rejoins as a new member, unless node_options::on_copy applies. A node without a directory rejoins at
+// every start.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/metric_writer.hpp>
+#include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/raft/group.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
+
+#include "cluster/format_catalog.hpp"
+#include "raft/group/member_plan.hpp"
+#include "raft/group/service_settings.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+class group_runner;
+class service_context;
+
+struct group_snapshot {
+    /// Null if no linked node has the group, or if it has chosen members and this node is not among them.
+    std::unique_ptr<snapshot_parts> parts;
+    /// In the second case, a node that has the group; otherwise 0.
+    node_id holder = 0;
+    /// The last entry that the state includes.
+    log_index last;
+    /// Not empty if committed entries may follow `last`: this node cannot apply them, or reaches no majority.
+    std::string failure;
+};
+
+/// Returns a function that restores `machine` from the parts of a group_snapshot, one part in each call. The function
+/// throws crdt::decode_error and the errors of the machine, and must not outlive it.
+[[nodiscard]] std::function<void(std::span<const std::byte>)> snapshot_loader(state_machine& machine);
+
+class raft_service final : public protocol {
+public:
+    /// `owner` must outlive the service.
+    raft_service(net::loop& owner, node_id node, const service_settings& options);
+    ~raft_service() override;
+
+    /// Opens a group, which starts in a later turn. `machine` must outlive run(), and be in the same initial state on
+    /// all nodes. Throws errc::invalid_options if the group is already open.
+    [[nodiscard]] group open(const std::string& name, state_machine& machine);
+
+    /// Describes the snapshots of a group that is about to be opened. Throws errc::invalid_options for invalid versions.
+    [[nodiscard]] format_declaration format_of(const std::string& name, state_machine& machine);
+
+    /// Takes part in the groups until the task is cancelled. This node then hands over the groups that it leads.
+    /// Throws errc::storage_in_use, and the errors of net::file.
+    /// Throws errc::not_durable if the disk fails; restart the process in that case.
+    [[nodiscard]] net::task<> run() override;
+
+    /// Sets the function that runs a subscriber's callback later, in order. Call this before open().
+    void set_scheduler(std::function<void(std::function<void()>)> defer);
+
+    /// Declares that the directory was separated from a cluster in which it had this disk id. The node recovers each
+    /// group that still has that member, and so becomes its only voter. Call this before the node's first tick.
+    void separate_from(std::uint64_t former_disk) noexcept;
+
+    [[nodiscard]] bool is_separated() const noexcept;
+
+    /// True once the data on disk has been loaded.
+    [[nodiscard]] bool is_running() const noexcept;
+
+    [[nodiscard]] const service_settings& options() const noexcept;
+
+    [[nodiscard]] std::vector<std::string> group_names() const;
+
+    /// Returns the state of an open group, with all commands that were committed before the call unless
+    /// group_snapshot::failure is set. Throws errc::unavailable.
+    [[nodiscard]] net::task<group_snapshot> snapshot_of(std::string name, net::nanoseconds timeout);
+
+    /// Creates each open group that no node has, except the one named `skipped`. Throws like group::bootstrap().
+    [[nodiscard]] net::task<> bootstrap_groups(std::string_view skipped, net::nanoseconds timeout);
+
+    /// Returns the changes that are due in an open group; none unless this node leads it. Supplies `wanted.zone_of`.
+    /// Call this several times per second, since it also finds out which members are lost.
+    [[nodiscard]] std::vector<member_change> plan_changes(const std::string& name, wanted_members wanted);
+
+    /// Makes one of these changes. Throws like group::add_member().
+    [[nodiscard]] net::task<> make_change(const std::string& name, member_change change,
+                                          net::nanoseconds timeout);
+
+    /// See node::until_rejoined().
+    [[nodiscard]] net::task<> until_rejoined(net::nanoseconds timeout);
+
+    /// Waits until no group that follows the members needs this node's vote. Returns the reason if the time is up,
+    /// otherwise an empty string. The node can become a voter again afterwards, unless it is leaving the cluster by
+    /// then. member_service::leave() calls this.
+    [[nodiscard]] net::task<std::string> give_up_votes(net::nanoseconds timeout);
+
+private:
+    [[nodiscard]] std::string_view name() const noexcept override { return "raft"; }
+
+    /// True because each group has its own members, and because one group decides who is a member of the cluster.
+    [[nodiscard]] bool serves_non_members() const noexcept override { return true; }
+
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
+    void link_down(net::monotonic_time now, link_id link) noexcept override;
+    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
+    void tick(net::monotonic_time now, protocol_output& out) override;
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
+    [[nodiscard]] bool delays_stop() const noexcept override;
+    void set_leaving(leaving_step step) override;
+    void attach(const node_context& node) override;
+    void write_metrics(telemetry::metric_writer& out) const override;
+
+    /// Precondition: the group is open.
+    [[nodiscard]] hosted_group& group_named(const std::string& name) const;
+
+    /// Handles a frame that came over a link or a route.
+    void dispatch(node_id node, const codec::received_frame& frame);
+    void reset_peer(node_id node);
+    void announce_leaving();
+
+    /// Waits until a group is open, or until a peer's question has made the service find data on disk.
+    [[nodiscard]] net::task<> until_needed();
+    void answer_while_dormant(node_id node, const codec::received_frame& frame);
+    [[nodiscard]] net::task<> run_groups();
+
+    /// Runs the groups under one member id. If `doubt` is not empty, it says why the old data must be dropped first.
+    /// Returns such a reason if the node must rejoin as a new member, otherwise an empty string.
+    [[nodiscard]] net::task<std::string> run_as_member(std::string doubt);
+
+    const std::unique_ptr<service_context> context_;
+    std::map<std::uint64_t, std::unique_ptr<hosted_group>> groups_;
+    /// Null unless run() has read the directory.
+    group_runner* runner_ = nullptr;
+    /// The peers whose frames are too small for Raft, until that is logged.
+    std::map<link_id, link_peer> unfit_peers_;
+    /// Set by the first group, and by the first question of a peer.
+    net::event is_wanted_;
+    net::event has_groups_;
+    /// True while the service is dormant, and knows that it has no data.
+    bool is_blank_ = false;
+    bool has_stopped_ = false;
+    bool is_leaving_ = false;
+    /// The number of active calls of give_up_votes().
+    std::size_t giving_up_ = 0;
+};
+
+} // namespace phoenix::replication::raft

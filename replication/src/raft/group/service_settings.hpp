@@ -1,0 +1,25 @@
+// The options of a raft_service, as the node has completed them.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/service_options.hpp>
+
+#include <cstddef>
+#include <string>
+
+namespace phoenix::replication::raft {
+
+struct service_settings : service_options {
+    /// As in node_options.
+    std::size_t bootstrap_expect = 0;
+    net::nanoseconds bootstrap_delay = {};
+    /// If not empty, the service creates `directory` in this directory.
+    std::string parent = {};
+
+    [[nodiscard]] bool is_initial_member(node_id node) const noexcept {
+        return node != 0 && node <= bootstrap_expect;
+    }
+};
+
+} // namespace phoenix::replication::raft

@@ -1,0 +1,39 @@
+// Conversions between the messages of raft/core and those of the wire protocol.
+#pragma once
+
+#include <phoenix/codec/detail/raft_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
+
+#include "raft/consensus/message.hpp"
+
+#include <cstdint>
+#include <vector>
+
+namespace phoenix::replication::raft {
+
+/// Appends a message of a group. The entries in `to` point into `from`, so `from` must outlive `to`.
+void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t cluster_id, const message& from);
+
+/// Returns the approximate size of a message in a frame.
+[[nodiscard]] std::size_t bytes_of(const message& from) noexcept;
+
+/// Reads the messages of a frame, in order. The data of each message's entries is copied into one buffer. Messages do
+/// not share a buffer, since one group may keep its entries much longer than another.
+class step_reader {
+public:
+    /// `all` and the payload that it refers to must outlive the reader.
+    explicit step_reader(const codec::raft_steps& all) noexcept : all_(all) {}
+
+    /// Returns the next message. `sender` and `receiver` are the nodes at the ends of the link. Throws
+    /// errc::protocol_violation. Precondition: the frame has an unread message.
+    [[nodiscard]] message next(node_id sender, node_id receiver);
+
+private:
+    [[nodiscard]] std::vector<entry> take_entries(std::uint32_t count);
+
+    const codec::raft_steps& all_;
+    std::size_t step_ = 0;
+    std::size_t entry_ = 0;
+};
+
+} // namespace phoenix::replication::raft

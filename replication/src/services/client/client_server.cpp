@@ -1,0 +1,508 @@
+#include "services/client/client_server.hpp"
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+
+#include "cluster/format_catalog.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+namespace {
+
+constexpr std::size_t client_window_min = 16UL * 1024;
+constexpr std::size_t client_window_max = 1024UL * 1024;
+constexpr std::size_t client_frames_a_turn = 4;
+constexpr net::nanoseconds client_heartbeat = std::chrono::seconds(1);
+constexpr std::uint32_t client_timeout_ms = 5000;
+/// A forwarded write may outlast its client, so its time is limited.
+constexpr std::uint32_t forwarded_timeout_ms_max = 60'000;
+
+[[nodiscard]] std::uint32_t timeout_ms_of(const codec::client_write& write) noexcept {
+    return write.timeout_ms != 0 ? write.timeout_ms : client_timeout_ms;
+}
+
+[[nodiscard]] std::size_t forwarding_cost(const codec::client_write& write) noexcept {
+    constexpr std::size_t task_bytes = 1024;
+    return task_bytes + write.key.size() + write.operation.size();
+}
+
+[[nodiscard]] bool uses_space(const std::optional<codec::client_subscribe>& subscribed) noexcept {
+    return subscribed && !subscribed->space.empty();
+}
+
+/// Returns the pause between two announcements of changes. It grows with their cost, which is a frame for each client.
+[[nodiscard]] net::nanoseconds pause_for_clients(std::size_t clients) noexcept {
+    return std::chrono::microseconds(1000 + 50 * clients);
+}
+
+[[nodiscard]] consistency_level requested_level(const codec::client_write& write) noexcept {
+    // In the order of codec::client_level.
+    const consistency_level levels[] = {consistency_level::local, consistency_level::nodes(write.level_nodes),
+                                        consistency_level::others(write.level_nodes),
+                                        consistency_level::majority, consistency_level::all};
+    const consistency_level wanted = levels[static_cast<std::size_t>(write.level)];
+    return write.is_durable ? wanted.durable() : wanted;
+}
+
+/// True if the same write may succeed later, or at another member.
+[[nodiscard]] bool is_temporary_refusal(const std::error_code& code) noexcept {
+    return code == errc::unavailable || code == errc::stopping || code == errc::fenced ||
+           code == errc::reloading || code == errc::storage_full || code == errc::unsupported_type ||
+           code == errc::provisional_time || code == errc::members_absent || code == errc::memory_full ||
+           code == errc::not_ready || code == errc::busy || code == errc::interrupted ||
+           code == net::errc::timed_out;
+}
+
+[[nodiscard]] codec::client_outcome outcome_for_client(const result<>& status) noexcept {
+    switch (status.outcome) {
+    case outcome::ok:
+        return codec::client_outcome::applied;
+    case outcome::unconfirmed:
+        return codec::client_outcome::unconfirmed;
+    case outcome::rejected:
+        return is_temporary_refusal(status.error) ? codec::client_outcome::unavailable
+                                                  : codec::client_outcome::invalid;
+    case outcome::unknown:
+        break;
+    }
+    return codec::client_outcome::unknown;
+}
+
+} // namespace
+
+void client_server::set_handler(const object_type& type, write_handler handler) {
+    handlers_[type.id()] = std::move(handler);
+}
+
+void client_server::add_space(const std::string& name, std::unique_ptr<client_space> space) {
+    if (!spaces_.try_emplace(name, offered_space{std::move(space)}).second) {
+        throw_error(errc::invalid_options, "offering '" + name + "' to clients: expected an unused name");
+    }
+}
+
+client_space* client_server::find_space(const std::string& name) const {
+    const auto found = spaces_.find(name);
+    return found != spaces_.end() ? found->second.space.get() : nullptr;
+}
+
+const object_store& client_server::objects_of(const client_link& link) const {
+    return link.selection != nullptr ? link.selection->copy().source()->objects() : objects_;
+}
+
+std::span<const codec::frame_kind> client_server::kinds() const noexcept {
+    static constexpr codec::frame_kind all[] = {codec::client_subscribe::kind, codec::client_ack::kind,
+                                                codec::client_write::kind};
+    return all;
+}
+
+void client_server::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    if (peer.is_client()) {
+        links_.emplace(link, client_link{peer.capabilities, peer.formats});
+    }
+}
+
+void client_server::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
+    links_.erase(link);
+    writers_.erase(link);
+    states_.dequeue(link);
+    if (links_.empty()) {
+        ready_.clear();
+    }
+}
+
+void client_server::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
+    const auto found = links_.find(link);
+    if (found == links_.end()) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected {} only from a client, found another sender",
+                                codec::to_string(frame.kind())));
+    }
+    client_link& sender = found->second;
+    if (frame.kind() == codec::frame_kind::client_write) {
+        writers_.insert(link);
+        receive_write(now, link, sender, codec::decode<codec::client_write>(frame, frames_));
+    } else if (frame.kind() == codec::frame_kind::client_subscribe && !sender.subscribed) {
+        sender.subscribed = codec::decode<codec::client_subscribe>(frame, frames_);
+        if (uses_space(sender.subscribed) && sender.last_write != 0) {
+            throw_error(errc::protocol_violation, "expected the subscription to a space before all writes");
+        }
+    } else if (frame.kind() == codec::frame_kind::client_ack && sender.stream) {
+        sender.stream->acknowledge(codec::decode<codec::client_ack>(frame, frames_).frames);
+        sender.acknowledged = now;
+    } else {
+        throw_error(errc::protocol_violation,
+                    "expected one subscription and then acknowledgements of objects, found " +
+                        std::string(codec::to_string(frame.kind())));
+    }
+    schedule(link, sender);
+}
+
+// --- Writes.
+
+void client_server::receive_write(net::monotonic_time now, link_id id, client_link& link,
+                                  const codec::client_write& write) {
+    if (write.number <= link.last_write) {
+        throw_error(errc::protocol_violation, fmt::format("expected a write with a number above {}, found {}",
+                                                          link.last_write, write.number));
+    }
+    if (link.results.size() >= codec::client_write::in_flight_max) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected at most {} writes without a result: wait for results",
+                                link.results.size()));
+    }
+    link.last_write = write.number;
+    unsent_result& added = link.results.emplace_back(unsent_result{admit_write(link, write)});
+    if (added.result.outcome == codec::client_outcome::applied) {
+        if (uses_space(link.subscribed)) {
+            added.is_forwarded = true;
+            added.deadline = net::later(
+                now, std::chrono::milliseconds(std::min(timeout_ms_of(write), forwarded_timeout_ms_max)));
+            const auto end = std::make_shared<net::event>();
+            host_.spawn(forward(std::make_unique<forwarded_write>(
+                forwarded_write{id, &added, write, std::exchange(link.last_ends[write.key], end), end})));
+            forwarded_bytes_ += forwarding_cost(write);
+            return;
+        }
+        added.result = apply(write);
+    }
+    if (added.result.outcome != codec::client_outcome::applied) {
+        ++rejected_;
+        return;
+    }
+    ++applied_;
+    added.changes = objects_.changes();
+    added.check = host_.watch_level(*objects_.types().find(write.type), requested_level(write));
+    added.deadline = net::later(now, std::chrono::milliseconds(timeout_ms_of(write)));
+    if (link.stream) {
+        link.stream->request(added.changes);
+    }
+}
+
+codec::client_result client_server::admit_write(client_link& link, const codec::client_write& write) {
+    using enum codec::client_outcome;
+    if (!host_.can_serve_clients()) {
+        return {write.number, unavailable,
+                "this member is loading, or is no longer a member: try again, or use another one"};
+    }
+    const object_type* const type = objects_.types().find(write.type);
+    if (type == nullptr) {
+        return {write.number, invalid,
+                "expected a type and version that this member knows, found " + type_to_string(write.type) +
+                    ": use the members' name for the type, and upgrade members before their clients"};
+    }
+    const auto written = std::ranges::equal_range(link.formats, format_catalog::name_of_type(type->name()),
+                                                  {}, &codec::data_format::name);
+    for (const codec::data_format& each : written) {
+        if (std::string why = host_.admit_format(each); !why.empty()) {
+            return {write.number, invalid, std::move(why)};
+        }
+    }
+    link.formats.erase(written.begin(), written.end());
+    if (uses_space(link.subscribed)) {
+        if (!link.stream || objects_.is_frozen()) {
+            return {write.number, unavailable, "this member is loading the client's objects, or is stopping"};
+        }
+        if (forwarded_bytes_ >= bytes_max_ / 2) {
+            return {
+                write.number, unavailable,
+                "too many writes wait for replicas: try again, or raise session_options::client_bytes_max"};
+        }
+    }
+    return {write.number};
+}
+
+codec::client_result client_server::apply(const codec::client_write& write) {
+    using enum codec::client_outcome;
+    const object_type* const type = objects_.types().find(write.type);
+    const auto handler = handlers_.find(type->id());
+    if (handler == handlers_.end() || !handler->second) {
+        return {write.number, invalid,
+                "clients can only read the type " + quote_key(type->name()) +
+                    ": call accept_client_writes() on the member"};
+    }
+    try {
+        objects_.check_change(*type, write.key);
+        handler->second(write);
+    } catch (const std::system_error& e) {
+        return {write.number, is_temporary_refusal(e.code()) ? unavailable : invalid, e.what()};
+    }
+    return {write.number};
+}
+
+net::task<> client_server::forward(std::unique_ptr<forwarded_write> write) {
+    const scope_exit at_end([&] {
+        forwarded_bytes_ -= forwarding_cost(write->message);
+        write->end->set();
+    });
+    net::loop& loop = co_await net::this_loop();
+    if (write->previous_end != nullptr) {
+        co_await write->previous_end->wait();
+    }
+    const auto link = links_.find(write->link);
+    if (link == links_.end()) {
+        co_return;
+    }
+    const codec::client_write& message = write->message;
+    const space_selection& selection = *link->second.selection;
+    client_space& space = selection.copy().space();
+    const bool is_followed =
+        selection.topics().covers(objects_.types().find(message.type)->id(), message.key);
+    const consistency_level wanted = requested_level(message);
+    const net::nanoseconds timeout = write->answer->deadline - loop.now();
+    result<> status =
+        result<>::rejected(errc::unavailable, "earlier writes of the key have used up the time");
+    try {
+        if (timeout.count() > 0) {
+            status = co_await space.write(message, wanted, timeout, is_followed);
+        }
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+        status = result<>::rejected(e.code(), e.what());
+    } catch (const std::exception& e) {
+        status = result<>::unknown(errc::interrupted, e.what());
+    }
+    finish(*write, status);
+}
+
+void client_server::finish(const forwarded_write& write, const result<>& status) {
+    if (status.outcome != outcome::unknown) {
+        ++(status.outcome == outcome::rejected ? rejected_ : applied_);
+    }
+    const auto found = links_.find(write.link);
+    if (found == links_.end()) {
+        return;
+    }
+    client_link& link = found->second;
+    if (link.last_ends.at(write.message.key) == write.end) {
+        link.last_ends.erase(write.message.key);
+    }
+    write.answer->is_forwarded = false;
+    write.answer->result = {write.message.number, outcome_for_client(status), status.reason};
+    write.answer->changes = objects_of(link).changes();
+    link.stream.value().request(write.answer->changes);
+    schedule(write.link, link);
+    request_tick();
+}
+
+void client_server::send_results(net::monotonic_time now, link_id id, client_link& link,
+                                 protocol_output& out) {
+    for (auto each = link.results.begin(); each != link.results.end();) {
+        if (each->check) {
+            if (const std::optional<acknowledgements> too_few = each->check(); !too_few) {
+                each->check = nullptr;
+            } else if (each->deadline <= now) {
+                each->check = nullptr;
+                each->result = {each->result.number, codec::client_outcome::unconfirmed,
+                                "level not met: " + to_string(*too_few)};
+            } else {
+                timeout_due_ = std::min(timeout_due_, each->deadline);
+            }
+        }
+        const bool is_visible =
+            each->changes == 0 || !link.subscribed || (link.stream && link.stream->covers(each->changes));
+        const bool is_throttled = host_.is_throttled() && now < each->deadline;
+        if (is_throttled) {
+            timeout_due_ = std::min(timeout_due_, each->deadline);
+        }
+        if (each->is_forwarded || each->check || !is_visible || is_throttled) {
+            ++each;
+            continue;
+        }
+        std::string& reason = each->result.reason;
+        reason.resize(std::min(reason.size(), codec::client_result::reason_bytes_max));
+        out.send(id, codec::encode(each->result));
+        each = link.results.erase(each);
+    }
+    if (link.results.empty()) {
+        writers_.erase(id);
+    }
+}
+
+// --- Output.
+
+void client_server::begin_stream(net::monotonic_time now, client_link& link) {
+    const codec::client_subscribe& wanted = link.subscribed.value();
+    link.acknowledged = now;
+    if (wanted.space.empty()) {
+        std::shared_ptr<copy_source> source = source_.lock();
+        if (source == nullptr) {
+            source_ = source = std::make_shared<copy_source>(objects_, bytes_max_ / 2);
+        }
+        link.stream.emplace(std::move(source), link.capabilities, wanted.whole_states);
+        return;
+    }
+    if (link.selection == nullptr) {
+        const auto offered = spaces_.find(wanted.space);
+        if (offered == spaces_.end()) {
+            throw_error(errc::invalid_request,
+                        "this member has no space " + quote_key(wanted.space) +
+                            ": open the keyspace there, or call accept_client_reads() for a field");
+        }
+        std::shared_ptr<space_copy> copy = offered->second.copy.lock();
+        if (copy == nullptr) {
+            offered->second.copy = copy =
+                std::make_shared<space_copy>(*offered->second.space, bytes_max_, [this] {
+                    ++space_changes_;
+                    request_tick();
+                });
+        }
+        link.selection = std::make_unique<space_selection>(std::move(copy), wanted, link.capabilities);
+    }
+    if (link.selection->has_loaded()) {
+        link.stream.emplace(link.selection->copy().source(), link.capabilities, wanted.whole_states,
+                            link.selection->topics());
+    }
+}
+
+void client_server::limit_spaces(net::monotonic_time now, protocol_output& out) {
+    for (const auto& offered : spaces_) {
+        const std::shared_ptr<space_copy> copy = offered.second.copy.lock();
+        const stored_object* const grown = copy != nullptr ? copy->take_excess() : nullptr;
+        if (grown == nullptr) {
+            continue;
+        }
+        std::vector<link_id> followers;
+        for (const auto& [id, link] : links_) {
+            if (link.selection != nullptr && &link.selection->copy() == copy.get() &&
+                link.selection->topics().covers(grown->type().id(), grown->key())) {
+                followers.push_back(id);
+            }
+        }
+        for (const link_id id : followers) {
+            out.fail(id, "the objects that this member's clients follow exceed "
+                         "session_options::client_bytes_max: follow fewer, or raise the limit");
+            link_down(now, id);
+        }
+    }
+}
+
+bool client_server::send_objects(net::monotonic_time now, link_id id, client_link& link,
+                                 protocol_output& out) {
+    if (link.stream && !could_serve_) {
+        throw_error(errc::reloading, "this member's objects may be outdated: connect to another member");
+    }
+    if (!link.subscribed || !could_serve_) {
+        return false;
+    }
+    if (!link.stream) {
+        begin_stream(now, link);
+    }
+    if (!link.stream) {
+        return false;
+    }
+    if (link.stream->is_within_object() || states_.is_queued(id)) {
+        states_.check_progress(now - link.acknowledged);
+    }
+    const std::size_t window =
+        std::clamp(bytes_max_ / 2 / links_.size(), client_window_min, client_window_max);
+    if (link.stream->can_send(window)) {
+        const auto admit = [&](const copy_source::encoding& state) {
+            return states_.admit(id, state, state->size());
+        };
+        if (std::optional<codec::frame> frame = link.stream->next(window, admit)) {
+            out.send(id, std::move(*frame));
+        }
+        if (!link.stream->is_paused()) {
+            states_.dequeue(id); // its object may have shrunk or vanished
+        }
+    }
+    return link.stream->can_send(window);
+}
+
+void client_server::schedule(link_id id, client_link& link) {
+    if (!link.is_ready) {
+        ready_.push_back(id);
+        link.is_ready = true;
+    }
+}
+
+void client_server::schedule_due(net::monotonic_time now) {
+    const bool is_heartbeat = heartbeat_due_ <= now;
+    if (is_heartbeat || could_serve_ != host_.can_serve_clients() ||
+        (changes_seen_ != changes() && changes_due_ <= now)) {
+        could_serve_ = host_.can_serve_clients();
+        changes_seen_ = changes();
+        changes_due_ = net::later(now, pause_for_clients(links_.size()));
+        heartbeat_due_ = is_heartbeat ? net::later(now, client_heartbeat) : heartbeat_due_;
+        for (auto& [id, link] : links_) {
+            if (link.stream) {
+                link.stream->request(objects_of(link).changes());
+            }
+            if (link.stream && is_heartbeat) {
+                link.stream->request_frame();
+            }
+            schedule(id, link);
+        }
+    }
+    if (timeout_due_ <= now || progress_seen_ != host_.level_progress()) {
+        timeout_due_ = net::no_deadline;
+        progress_seen_ = host_.level_progress();
+        for (const link_id id : writers_) {
+            schedule(id, links_.at(id));
+        }
+    }
+}
+
+void client_server::tick(net::monotonic_time now, protocol_output& out) {
+    if (links_.empty()) {
+        return;
+    }
+    limit_spaces(now, out);
+    schedule_due(now);
+    // A link that has more to send has used up the work for a whole frame. Most others need very little.
+    constexpr std::size_t full_frame = 8;
+    for (std::size_t work = 0; work < client_frames_a_turn * full_frame && !ready_.empty(); ++work) {
+        const link_id id = ready_.front();
+        ready_.pop_front();
+        const auto found = links_.find(id);
+        if (found == links_.end()) {
+            continue;
+        }
+        client_link& link = found->second;
+        link.is_ready = false;
+        try {
+            if (send_objects(now, id, link, out)) {
+                schedule(id, link);
+                work += full_frame;
+            }
+            send_results(now, id, link, out);
+        } catch (const std::exception& e) {
+            out.fail(id, e.what());
+            link_down(now, id);
+        }
+    }
+    resume_next();
+}
+
+void client_server::resume_next() {
+    if (const std::optional<link_id> id = states_.next()) {
+        if (client_link& link = links_.at(*id); link.stream && link.stream->is_paused()) {
+            link.stream->resume();
+            schedule(*id, link);
+        }
+    }
+}
+
+net::monotonic_time client_server::next_tick() const noexcept {
+    if (links_.empty()) {
+        return net::no_deadline;
+    }
+    if (!ready_.empty()) {
+        return {};
+    }
+    return std::min(
+        {heartbeat_due_, timeout_due_, changes_seen_ != changes() ? changes_due_ : net::no_deadline});
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,284 @@
+#include "services/client/copy_stream.hpp"
+
+#include <phoenix/replication/detail/identity.hpp>
+
+#include <fmt/format.h>
+
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Limits on the work for one frame.
+constexpr std::size_t copy_steps_max = 512;
+constexpr std::size_t copy_frame_bytes = 64UL * 1024;
+
+[[nodiscard]] codec::limits limits_of_client(const codec::member& capabilities) noexcept {
+    codec::limits bounds;
+    const auto adopt = [](auto& limit, auto announced) {
+        limit = announced != 0 ? announced : limit;
+    };
+    adopt(bounds.frame_bytes_max, capabilities.frame_bytes_max);
+    adopt(bounds.entries_max, capabilities.entries_max);
+    adopt(bounds.key_bytes_max, capabilities.key_bytes_max);
+    adopt(bounds.object_bytes_max, capabilities.object_bytes_max);
+    return bounds;
+}
+
+} // namespace
+
+copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::member& capabilities,
+                         bool whole_states, std::optional<topic_set> selected)
+    : source_(std::move(source)), types_(capabilities.types), bounds_(limits_of_client(capabilities)),
+      whole_states_(whole_states), next_erasure_(source_->erasures_end()), selected_(std::move(selected)) {}
+
+copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds)
+    : source_(std::move(source)), bounds_(bounds), whole_states_(false), is_complete_(true),
+      covered_(source_->objects().changes()), next_erasure_(source_->erasures_end()),
+      selected_(std::in_place) {}
+
+void copy_stream::select(copy_topic topic) {
+    is_frame_due_ = true;
+    if (const object_type* const type = source_->objects().types().find(topic.type)) {
+        if (!std::ranges::binary_search(types_, topic.type)) {
+            types_.insert(std::ranges::lower_bound(types_, topic.type), topic.type);
+        }
+        topic.type = type->id();
+        selected_.value().insert(topic);
+        unsent_topics_.push_back(std::move(topic));
+    }
+}
+
+void copy_stream::deselect(copy_topic topic) {
+    if (const object_type* const type = source_->objects().types().find(topic.type)) {
+        topic.type = type->id();
+        selected_.value().erase(topic);
+    }
+}
+
+void copy_stream::step_in_topic() {
+    const object_store& objects = source_->objects();
+    const copy_topic& topic = unsent_topics_.front();
+    // A topic stays in the queue until the step after its last object, when that object has been sent.
+    if (topic_position_ >= (topic.is_prefix ? objects.indices() : 1)) {
+        unsent_topics_.pop_front();
+        topic_position_ = 0;
+        is_frame_due_ = true;
+        return;
+    }
+    const stored_object* const object =
+        topic.is_prefix ? objects.table().find_at(topic_position_)
+                        : objects.find_object(*objects.types().find(topic.type), topic.key);
+    ++topic_position_;
+    if (object == nullptr || !topic.covers(object->type().id(), object->key())) {
+        return;
+    }
+    if (const std::uint64_t version = version_of(object->type(), object->key()); version != 0) {
+        entry_ = unsent_entry{codec::copy_action::erase, version, std::string(object->key())};
+        if (crdt::byte_writer content; !object->is_removed() || object->write_content(content)) {
+            entry_->state = source_->state_of(*object, version);
+            entry_->action = codec::copy_action::replace;
+        }
+    }
+}
+
+std::uint64_t copy_stream::version_of(const object_type& type, std::string_view key) const {
+    // A series of slices is completed even if its object is no longer selected.
+    if (selected_ && !sliced_ && !selected_->covers(type.id(), key)) {
+        return 0;
+    }
+    for (const std::uint64_t id : {type.id(), type.previous_id()}) {
+        if (std::ranges::binary_search(types_, id)) {
+            return id;
+        }
+    }
+    return 0;
+}
+
+void copy_stream::step(const admission& admit) {
+    // Erasures go first, since an object with the same key may have been created since.
+    if (const copy_source::erasure* const erased = source_->next_erasure(next_erasure_, covered_)) {
+        if (sliced_ && sliced_->type == erased->type && sliced_->key == erased->key) {
+            sliced_.reset();
+        }
+        if (const std::uint64_t version = version_of(*erased->type, erased->key);
+            version != 0 && erased->changed > covered_) {
+            entry_ = unsent_entry{codec::copy_action::erase, version, erased->key};
+        }
+        return;
+    }
+    if (!unsent_topics_.empty() && !sliced_) {
+        return step_in_topic();
+    }
+    if (!pass_) {
+        pass_ = pass{source_->objects().changes(), source_->objects().indices(),
+                     source_->changed_since(covered_)};
+    }
+    const std::size_t index = next_index(*pass_);
+    if (index == no_index) {
+        covered_ = pass_->changes;
+        pass_.reset();
+        is_frame_due_ = is_frame_due_ || !is_complete_;
+        is_complete_ = true;
+    } else if (const stored_object* const object = source_->objects().table().find_at(index)) {
+        visit(*object);
+        if (entry_ && entry_->state != nullptr && admit && !admit(entry_->state)) {
+            entry_.reset();
+            --pass_->position;
+            is_paused_ = true;
+            sliced_.reset();
+            sliced_after_.erase(index);
+            unsliced_ = index;
+        } else if (sliced_) {
+            --pass_->position;
+        } else {
+            unsliced_ = no_index;
+        }
+    }
+}
+
+std::size_t copy_stream::next_index(pass& current) const noexcept {
+    if (current.indices) {
+        return current.position < current.indices->size() ? (*current.indices)[current.position++] : no_index;
+    }
+    const std::size_t index = source_->objects().table().find_changed(current.position, covered_);
+    current.position = index + 1;
+    // Later objects are left to the next pass, so that this one ends even if the store keeps growing.
+    return index < current.end ? index : no_index;
+}
+
+void copy_stream::visit(const stored_object& object) {
+    using enum codec::copy_action;
+    const std::uint64_t version = version_of(object.type(), object.key());
+    if (version == 0) {
+        return;
+    }
+    const auto needs_slices = [&] {
+        return !whole_states_ && object.index() != unsliced_ &&
+               object.is_large(crdt::slice_purpose::transfer);
+    };
+    if (sliced_ && sliced_->cursor.is_done) {
+        return commit_slices(object, version);
+    }
+    if (sliced_ || (!is_complete_ && needs_slices())) {
+        return visit_slice(object, version);
+    }
+    const auto sliced = sliced_after_.extract(object.index());
+    const std::uint64_t known = sliced && is_complete_ ? std::max(covered_, sliced.mapped()) : covered_;
+    std::string key(object.key());
+    if (crdt::byte_writer content; object.is_removed() && !object.write_content(content)) {
+        if (is_complete_) {
+            entry_ = unsent_entry{erase, version, std::move(key)};
+        }
+    } else if (auto delta = whole_states_ ? nullptr : source_->delta_since(object, known, version)) {
+        entry_ = unsent_entry{join, version, std::move(key), std::move(delta)};
+    } else if (needs_slices()) {
+        visit_slice(object, version);
+    } else {
+        entry_ = unsent_entry{replace, version, std::move(key), source_->state_of(object, version)};
+    }
+}
+
+void copy_stream::visit_slice(const stored_object& object, std::uint64_t version) {
+    using enum codec::copy_action;
+    const codec::copy_action action = is_complete_ ? stage : sliced_ ? join : replace;
+    if (!sliced_) {
+        sliced_ = sliced_object{&object.type(), std::string(object.key())};
+        sliced_after_[object.index()] = object.changed();
+    }
+    entry_ = unsent_entry{action, version, sliced_->key,
+                          source_->slice_of(object, version, sliced_->cursor, sliced_->bytes)};
+    if (sliced_->cursor.is_done && !is_complete_) {
+        sliced_.reset();
+    }
+}
+
+void copy_stream::commit_slices(const stored_object& object, std::uint64_t version) {
+    using enum codec::copy_action;
+    std::string key = std::exchange(sliced_, std::nullopt)->key;
+    // With the changes since the first slice, the client gets a state that the object has really had.
+    const std::uint64_t known = std::exchange(sliced_after_[object.index()], object.changed());
+    if (auto delta = source_->delta_since(object, known, version)) {
+        entry_ = unsent_entry{commit, version, std::move(key), std::move(delta)};
+    } else {
+        entry_ = unsent_entry{replace, version, std::move(key), source_->state_of(object, version)};
+    }
+}
+
+void copy_stream::check_limits(const unsent_entry& entry) const {
+    constexpr std::size_t overhead = codec::client_objects::fixed_bytes + codec::copy_entry::fixed_bytes + 1;
+    const auto expect = [&](const std::string& part, std::uint64_t limit, std::uint64_t size) {
+        if (size > limit) {
+            throw_error(errc::limit_exceeded, fmt::format("sending {} to a client: expected a {} of at most "
+                                                          "{} bytes, found {}: raise the client's limits",
+                                                          quote_key(entry.key), part, limit, size));
+        }
+    };
+    expect("key", std::min<std::size_t>(bounds_.key_bytes_max, bounds_.frame_bytes_max - overhead),
+           entry.key.size());
+    expect("state", bounds_.object_bytes_max, entry.state != nullptr ? entry.state->size() : 0);
+}
+
+void copy_stream::append(unsent_entry& entry, std::size_t state_bytes_max, codec::client_objects& message) {
+    message.entries.push_back({entry.action, entry.type, entry.key});
+    std::vector<std::byte>& state = message.entries.back().state;
+    const std::size_t total = entry.state != nullptr ? entry.state->size() : 0;
+    while (entry.offset < total && state.size() < state_bytes_max) {
+        const std::span<const std::byte> piece =
+            entry.state->piece(entry.offset, state_bytes_max - state.size());
+        state.insert(state.end(), piece.begin(), piece.end());
+        entry.offset += piece.size();
+    }
+    message.remaining = total - entry.offset;
+}
+
+std::optional<codec::frame> copy_stream::next(std::size_t window, const admission& admit) {
+    const std::size_t target =
+        std::min({window / 2, copy_frame_bytes, std::size_t{bounds_.frame_bytes_max} / 2});
+    const std::size_t steps_max = std::min<std::size_t>(copy_steps_max, bounds_.entries_max);
+    codec::client_objects message;
+    std::size_t bytes = codec::client_objects::fixed_bytes;
+    for (std::size_t steps = 0; steps < steps_max && bytes < target && has_work(); ++steps) {
+        if (!entry_) {
+            step(admit);
+        }
+        if (!entry_) {
+            continue;
+        }
+        check_limits(*entry_);
+        bytes += codec::copy_entry::fixed_bytes + entry_->key.size();
+        if (bytes >= bounds_.frame_bytes_max) {
+            break;
+        }
+        append(*entry_, std::min(target, bounds_.frame_bytes_max - bytes), message);
+        if (message.remaining != 0) {
+            break;
+        }
+        bytes += message.entries.back().state.size();
+        entry_.reset();
+    }
+    if (!std::exchange(is_frame_due_, false) && message.entries.empty()) {
+        return std::nullopt;
+    }
+    message.time_us = source_->objects().wall_time();
+    message.is_complete = is_complete_ && unsent_topics_.empty();
+    codec::frame frame = codec::encode(message, bounds_);
+    unacknowledged_bytes_ += unacknowledged_.emplace_back(frame.bytes().size());
+    return frame;
+}
+
+void copy_stream::acknowledge(std::uint64_t frames) {
+    const std::uint64_t sent = acknowledged_ + unacknowledged_.size();
+    if (frames < acknowledged_ || frames > sent) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected an acknowledgement of {} to {} frames, found {}", acknowledged_,
+                                sent, frames));
+    }
+    for (; acknowledged_ < frames; ++acknowledged_) {
+        unacknowledged_bytes_ -= unacknowledged_.front();
+        unacknowledged_.pop_front();
+    }
+}
+
+} // namespace phoenix::replication

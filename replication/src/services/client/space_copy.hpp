@@ -1,0 +1,105 @@
+// The part of a client_space that the clients of one member follow, and the memory that it takes.
+//
+//   const auto copy = std::make_shared<space_copy>(space, bytes_max, wake);      // shared by the clients
+//   space_selection selection(copy, subscribed, capabilities);                   // one for each client
+//   if (selection.has_loaded()) { stream.emplace(copy->source(), capabilities, false, selection.topics()); }
+//
+// Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/detail/member_messages.hpp>
+
+#include "services/client/client_space.hpp"
+#include "services/client/copy_source.hpp"
+
+#include <cstddef>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <vector>
+
+namespace phoenix::replication {
+
+class space_copy final : private change_observer, private erasure_observer {
+public:
+    /// `space` must outlive the copy. `wake` is called when an object has changed, or a topic has loaded.
+    space_copy(client_space& space, std::size_t bytes_max, std::function<void()> wake);
+    space_copy(const space_copy&) = delete;
+    space_copy& operator=(const space_copy&) = delete;
+    ~space_copy() override;
+
+    [[nodiscard]] client_space& space() const noexcept { return space_; }
+
+    [[nodiscard]] const std::shared_ptr<copy_source>& source() const noexcept { return source_; }
+
+    /// Adds a follower of a topic. Throws errc::limit_exceeded, or like client_space::follow().
+    void add(const copy_topic& topic);
+    void remove(const copy_topic& topic) noexcept;
+
+    [[nodiscard]] bool has_loaded(const copy_topic& topic) const { return topics_.at(topic).has_loaded; }
+
+    /// Returns the object that has grown most since the last call, if the copy exceeds its limit; otherwise null.
+    [[nodiscard]] const stored_object* take_excess() noexcept;
+
+private:
+    struct followed_topic {
+        std::size_t followers = 0;
+        bool has_loaded = false;
+        subscription source = {};
+    };
+
+    [[nodiscard]] std::size_t cost_of(const copy_topic& topic, bool is_first) const;
+
+    void changed_locally(const stored_object& object) noexcept override { changed_remotely(object); }
+
+    void changed_remotely(const stored_object& object) noexcept override;
+    void erasing(const stored_object& object) noexcept override;
+    void set_size(std::size_t index, std::size_t bytes) noexcept;
+
+    client_space& space_;
+    object_store& objects_;
+    const std::size_t bytes_max_;
+    const std::function<void()> wake_;
+    const std::shared_ptr<copy_source> source_;
+    /// These two have the same topics.
+    std::map<copy_topic, followed_topic> topics_;
+    topic_set selected_;
+    /// The estimated memory of each followed object, by index.
+    std::vector<std::size_t> sizes_;
+    /// The sum of `sizes_` and of the costs of the topics.
+    std::size_t bytes_ = 0;
+    /// The candidate for take_excess(), and its growth in bytes; 0 if there is none.
+    std::size_t grown_ = 0;
+    std::size_t growth_ = 0;
+};
+
+/// The topics of one client: each of its keys and prefixes, for each of its types.
+class space_selection {
+public:
+    /// Throws like space_copy::add().
+    space_selection(std::shared_ptr<space_copy> copy, const codec::client_subscribe& wanted,
+                    const codec::member& capabilities);
+    space_selection(const space_selection&) = delete;
+    space_selection& operator=(const space_selection&) = delete;
+
+    ~space_selection() { release(); }
+
+    [[nodiscard]] space_copy& copy() const noexcept { return *copy_; }
+
+    [[nodiscard]] const topic_set& topics() const noexcept { return topics_; }
+
+    [[nodiscard]] bool has_loaded();
+
+private:
+    void add(copy_topic topic);
+    void release() noexcept;
+
+    const std::shared_ptr<space_copy> copy_;
+    topic_set topics_;
+    /// The first `loaded_` of them have loaded.
+    std::vector<copy_topic> added_;
+    std::size_t loaded_ = 0;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,333 @@
+#include "services/pubsub/pubsub_service.hpp"
+
+#include <phoenix/codec/detail/message.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/metric_writer.hpp>
+
+#include "base/options_check.hpp"
+#include "cluster/member_list.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <limits>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Publications wait in their outboxes while a link has queued this many bytes of them. So batches can pass them.
+constexpr std::size_t publication_window = 256UL * 1024;
+/// A link signals no event when it has room again. These are the pauses after some progress, and after none.
+constexpr net::nanoseconds sending_pause = std::chrono::microseconds(100);
+constexpr net::nanoseconds blocked_pause = std::chrono::milliseconds(2);
+/// An inbox is forgotten once it has accepted nothing for this long. So a made-up number cannot mute an origin for good.
+constexpr net::nanoseconds inbox_lifetime = std::chrono::minutes(1);
+
+static_assert(pubsub::payload_bytes_max + 2 * pubsub::name_bytes_max <= codec::publication::packet_bytes_max);
+
+void expect_message_part(std::string_view what, std::size_t bytes_max, std::size_t bytes) {
+    if (bytes > bytes_max) [[unlikely]] {
+        throw_error(errc::limit_exceeded,
+                    fmt::format("expected {} of at most {} bytes, found {}", what, bytes_max, bytes));
+    }
+}
+
+[[nodiscard]] std::size_t queued_publications(const link_peer& peer) {
+    return peer.bulk_backlog ? peer.bulk_backlog(codec::frame_kind::publication) : 0;
+}
+
+} // namespace
+
+void pubsub_options::validate() const {
+    constexpr options_check expect("pubsub_options");
+    expect(backlog_bytes_max >= 64UL * 1024, "backlog_bytes_max", "at least 64 KiB");
+    expect(wait_max >= net::nanoseconds(0) && wait_max <= std::chrono::seconds(10), "wait_max",
+           "from 0 to 10 s");
+}
+
+pubsub_service::pubsub_service(const pubsub_options& options, const codec::limits& frames,
+                               std::shared_ptr<presence_service> presence, batch_source batches)
+    : options_(options), frames_(frames), presence_(std::move(presence)), batches_(std::move(batches)),
+      topics_(std::make_shared<topic_table>(presence_)) {}
+
+// --- The interface.
+
+std::size_t pubsub_service::publish(std::string_view channel, std::string_view payload) {
+    expect_message_part("a channel", name_bytes_max, channel.size());
+    expect_message_part("a message", payload_bytes_max, payload.size());
+    ++published_;
+    room_.assign(room_prefix(topic_kind::channel)).append(channel);
+    std::size_t receivers = 0;
+    shared_packet large;
+    presence_->for_each_reachable([&](const crdt::replica_id& id, const entry_table& owner, bool is_own) {
+        const std::size_t count = count_receivers(owner, room_);
+        if (count == 0) {
+            return;
+        }
+        if (packet_outbox& outbox = is_own ? own_ : targets_[id].outbox; has_room(outbox)) {
+            outbox.add({channel, payload}, large);
+            receivers += count;
+        }
+    });
+    if (receivers > 0) {
+        has_work_ = true;
+        request_tick();
+    }
+    return receivers;
+}
+
+bool pubsub_service::has_room(const packet_outbox& outbox) noexcept {
+    const bool is_full = outbox.bytes() >= options_.backlog_bytes_max;
+    dropped_ += is_full ? 1 : 0;
+    return !is_full;
+}
+
+subscription pubsub_service::subscribe(topic_kind kind, std::string_view name, callback handler) {
+    expect_message_part("a channel or pattern", name_bytes_max, name.size());
+    return topics_->subscribe(kind, name, std::move(handler));
+}
+
+net::task<> pubsub_service::until_subscribed() {
+    net::loop& loop = co_await net::this_loop();
+    const std::uint64_t version = presence_->own_entries().version();
+    const net::monotonic_time deadline = net::later(loop.now(), 2 * options_.wait_max);
+    net::event_timer timeout(loop, confirmed_);
+    timeout.set(deadline);
+    while (has_topics(presence_->own_entries())) {
+        bool must_wait = false;
+        for (auto& [id, link] : links_) {
+            if (link.known_version < version && !link.is_late) {
+                link.is_late = loop.now() >= deadline;
+                must_wait = !link.is_late;
+            }
+        }
+        if (!must_wait) {
+            break;
+        }
+        confirmed_.reset();
+        co_await confirmed_.wait();
+    }
+}
+
+std::size_t pubsub_service::subscribers(topic_kind kind, std::string_view name) const {
+    const std::string room = std::string(room_prefix(kind)).append(name);
+    std::size_t count = 0;
+    presence_->for_each_reachable(
+        [&](const auto&, const entry_table& owner, bool) { count += count_subscribers(owner, room); });
+    return count;
+}
+
+std::size_t pubsub_service::receivers(std::string_view channel) const {
+    const std::string room = std::string(room_prefix(topic_kind::channel)).append(channel);
+    std::size_t count = 0;
+    presence_->for_each_reachable(
+        [&](const auto&, const entry_table& owner, bool) { count += count_receivers(owner, room); });
+    return count;
+}
+
+std::vector<std::string> pubsub_service::topics(topic_kind kind) const {
+    std::vector<std::string_view> names;
+    presence_->for_each_reachable([&](const auto&, const entry_table& owner, bool) {
+        for_each_topic(owner, kind, [&](std::string_view each, const auto&) { names.push_back(each); });
+    });
+    std::ranges::sort(names);
+    return {names.begin(), std::unique(names.begin(), names.end())};
+}
+
+// --- Links.
+
+std::span<const codec::frame_kind> pubsub_service::kinds() const noexcept {
+    static constexpr std::array all{codec::frame_kind::publication};
+    return all;
+}
+
+std::uint64_t pubsub_service::bulk_window() const noexcept {
+    return 2 * publication_window;
+}
+
+void pubsub_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    if (lowered(frames_, peer.capabilities).frame_bytes_max >= codec::presence_frame_bytes_min) {
+        links_.emplace(link, link_state{peer});
+    }
+    if (const auto found = targets_.find(peer.replica); found != targets_.end()) {
+        found->second.known_version = 0;
+        has_work_ = true;
+    }
+}
+
+void pubsub_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
+    links_.erase(link);
+    confirmed_.set();
+}
+
+void pubsub_service::receive(net::monotonic_time now, link_id /*link*/, const codec::received_frame& frame) {
+    const auto piece = codec::decode<codec::publication>(frame.payload(), frames_);
+    const crdt::replica_id origin = from_wire(piece.head.origin);
+    const crdt::replica_id target = from_wire(piece.head.target);
+    has_work_ = true;
+    if (target == *self_) {
+        if (inboxes_.size() < presence_service::owners_max || inboxes_.contains(origin)) {
+            inboxes_.try_emplace(origin, options_, now).first->second.add(now, piece);
+        }
+    } else if (presence_->route_to(target) && piece.head.hops < std::numeric_limits<std::uint8_t>::max()) {
+        if (packet_outbox& outbox = targets_[target].outbox; has_room(outbox)) {
+            outbox.relay(piece);
+        }
+    }
+}
+
+bool pubsub_service::delays_stop() const noexcept {
+    return std::ranges::any_of(targets_, [](const auto& each) { return each.second.outbox.bytes() > 0; }) ||
+           std::ranges::any_of(links_,
+                               [](const auto& each) { return queued_publications(each.second.peer) > 0; });
+}
+
+// --- Ticks.
+
+void pubsub_service::tick(net::monotonic_time now, protocol_output& out) {
+    if (!confirmed_.is_set() && !has_topics(presence_->own_entries())) {
+        // Nobody confirms to a node without subscriptions.
+        confirmed_.set();
+    }
+    if (!has_work_ && now < next_tick_ && presence_revision_ == presence_->revision()) [[likely]] {
+        return;
+    }
+    has_work_ = false;
+    next_tick_ = net::no_deadline;
+    presence_revision_ = presence_->revision();
+    seal_packets();
+    send_packets(now, out);
+    deliver_packets(now, out);
+    if (std::exchange(logged_drops_, dropped_) != dropped_) {
+        out.log(net::log_level::warning, "messages_dropped",
+                "published messages were dropped, since too many wait for one node "
+                "(pubsub_options::backlog_bytes_max)",
+                {{"total", dropped_}});
+    }
+}
+
+void pubsub_service::seal_packets() {
+    std::optional<std::uint64_t> last_batch;
+    presence_->for_each_reachable([&](const crdt::replica_id& id, const entry_table& owner, bool is_own) {
+        if (is_own || (!targets_.contains(id) && !has_topics(owner))) {
+            return;
+        }
+        target_state& target = targets_[id];
+        const bool must_confirm = target.known_version != owner.version() && owner.is_complete() &&
+                                  has_topics(owner) && target.outbox.bytes() < options_.backlog_bytes_max;
+        if (!must_confirm && !target.outbox.has_unsealed()) {
+            return;
+        }
+        if (!last_batch) {
+            last_batch = batches_.close();
+        }
+        target.known_version = must_confirm ? owner.version() : target.known_version;
+        codec::publication_head head{.origin = to_wire(*self_),
+                                     .target = to_wire(id),
+                                     .number = last_number_,
+                                     .after_batch = *last_batch,
+                                     .known_version = target.known_version};
+        target.outbox.seal(head);
+        last_number_ = head.number;
+    });
+}
+
+void pubsub_service::send_packets(net::monotonic_time now, protocol_output& out) {
+    std::erase_if(targets_, [this](const auto& each) { return !presence_->route_to(each.first); });
+    std::map<link_id, std::vector<packet_outbox*>> waiting;
+    for (auto& [id, target] : targets_) {
+        if (target.outbox.has_sealed()) {
+            waiting[*presence_->route_to(id)].push_back(&target.outbox);
+        }
+    }
+    for (auto& [link, outboxes] : waiting) {
+        const link_peer& peer = links_.at(link).peer;
+        const codec::limits frames = lowered(frames_, peer.capabilities);
+        std::size_t queued = queued_publications(peer);
+        const net::nanoseconds pause = queued < publication_window ? sending_pause : blocked_pause;
+        while (!outboxes.empty() && queued < publication_window) {
+            // The targets behind one link take turns.
+            packet_outbox* const next = outboxes[links_.at(link).turns++ % outboxes.size()];
+            codec::frame piece = next->take_frame(frames);
+            queued += piece.bytes().size();
+            out.send(link, std::move(piece));
+            if (!next->has_sealed()) {
+                std::erase(outboxes, next);
+            }
+        }
+        if (!outboxes.empty()) {
+            next_tick_ = std::min(next_tick_, net::later(now, pause));
+        }
+    }
+}
+
+void pubsub_service::deliver_packets(net::monotonic_time now, protocol_output& out) {
+    for (const shared_packet& each : own_.take_unsealed()) {
+        deliver(*each, out);
+    }
+    std::erase_if(inboxes_, [now](const auto& each) {
+        return each.second.empty() && net::later(each.second.active(), inbox_lifetime) <= now;
+    });
+    for (auto& [origin, inbox] : inboxes_) {
+        const std::uint64_t joined = inbox.empty() ? 0 : batches_.joined(origin);
+        while (const std::optional<packet_piece> packet = inbox.take(now, joined)) {
+            confirm(origin, packet->head.known_version);
+            deliver(packet->bytes, out);
+        }
+        gaps_ += inbox.take_gaps();
+        // Any tick may follow the batch for which a packet waits.
+        has_work_ = has_work_ || !inbox.empty();
+        next_tick_ = std::min({next_tick_, inbox.due(), net::later(inbox.active(), inbox_lifetime)});
+    }
+}
+
+void pubsub_service::deliver(std::span<const std::byte> packet, protocol_output& out) {
+    const topic_table::subscriber_list::error_handler log_failure = [&out](const std::exception_ptr& thrown) {
+        out.log(net::log_level::error, "callback_failed",
+                "a subscriber's callback failed: " + net::message_of(thrown));
+    };
+    try {
+        for (crdt::byte_reader in(packet); in.remaining() > 0; ++delivered_) {
+            const channel_message message{in.read_string(), in.read_string()};
+            expect_message_part("a channel", name_bytes_max, message.channel.size());
+            topics_->deliver(message, log_failure);
+        }
+    } catch (const std::system_error& e) {
+        out.log(net::log_level::warning, "messages_dropped",
+                fmt::format("a packet of published messages is malformed: {}", e.what()));
+    }
+}
+
+void pubsub_service::confirm(const crdt::replica_id& peer, std::uint64_t version) noexcept {
+    for (auto& [id, link] : links_) {
+        if (link.peer.replica == peer && link.known_version != version) {
+            link.known_version = version;
+            link.is_late = false;
+            confirmed_.set();
+        }
+    }
+}
+
+void pubsub_service::write_metrics(telemetry::metric_writer& out) const {
+    std::size_t backlog = own_.bytes();
+    for (const auto& [id, target] : targets_) {
+        backlog += target.outbox.bytes();
+    }
+    out.counter("phoenix_pubsub_published_total", "Messages that were published on this node.")
+        .add(published_);
+    out.counter("phoenix_pubsub_received_total", "Messages that arrived for subscribers on this node.")
+        .add(delivered_);
+    out.counter("phoenix_pubsub_dropped_total", "Messages and relayed frames that found a backlog full.")
+        .add(dropped_);
+    out.counter("phoenix_pubsub_gaps_total", "Times that frames for this node were found to be lost.")
+        .add(gaps_);
+    out.gauge("phoenix_pubsub_backlog_bytes", "Size of the messages that wait to be sent.").add(backlog);
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,115 @@
+// The protocol of publish and subscribe. Every node adds it after presence.
+//
+// A publisher looks up the subscribing processes in presence (topic_table.hpp), and sends each its messages of one turn
+// in a packet. Packets follow the path of the subscriber's heartbeats backwards. They are neither acknowledged nor
+// repeated, and each also confirms the subscriptions that its origin knows. The service is idle while no node has a
+// subscription. Use it only on the loop's thread.
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/replication/protocol.hpp>
+
+#include "services/pubsub/packet_inbox.hpp"
+#include "services/pubsub/packet_outbox.hpp"
+#include "services/pubsub/topic_table.hpp"
+
+#include <functional>
+#include <map>
+#include <memory>
+
+namespace phoenix::replication {
+
+class pubsub_service final : public pubsub, public protocol {
+public:
+    /// The batches of the node's ordinary objects.
+    struct batch_source {
+        /// Puts all local writes into batches, and returns the number of the last one.
+        std::function<std::uint64_t()> close;
+        /// Returns the number of the last joined batch of an origin.
+        std::function<std::uint64_t(const crdt::replica_id&)> joined;
+    };
+
+    pubsub_service(const pubsub_options& options, const codec::limits& frames,
+                   std::shared_ptr<presence_service> presence, batch_source batches);
+
+    // --- pubsub
+    std::size_t publish(std::string_view channel, std::string_view payload) override;
+    subscription subscribe(topic_kind kind, std::string_view name, callback handler) override;
+    [[nodiscard]] net::task<> until_subscribed() override;
+    [[nodiscard]] std::size_t subscribers(topic_kind kind, std::string_view name) const override;
+    [[nodiscard]] std::size_t receivers(std::string_view channel) const override;
+    [[nodiscard]] std::vector<std::string> topics(topic_kind kind) const override;
+
+private:
+    struct link_state {
+        link_peer peer;
+        /// The version of this node's subscriptions that the peer has confirmed.
+        std::uint64_t known_version = 0;
+        /// True from a missed confirmation until the next one.
+        bool is_late = false;
+        /// The number of frames that were sent.
+        std::size_t turns = 0;
+    };
+
+    /// A reachable process with subscriptions.
+    struct target_state {
+        packet_outbox outbox;
+        /// The version of its subscriptions that this node has confirmed.
+        std::uint64_t known_version = 0;
+    };
+
+    // --- protocol
+    [[nodiscard]] std::string_view name() const noexcept override { return "pubsub"; }
+
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+
+    void attach(const node_context& node) override { self_ = &node.self; }
+
+    void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
+    void link_down(net::monotonic_time now, link_id link) noexcept override;
+    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
+    void tick(net::monotonic_time now, protocol_output& out) override;
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return next_tick_; }
+
+    [[nodiscard]] std::uint64_t bulk_window() const noexcept override;
+    [[nodiscard]] bool delays_stop() const noexcept override;
+    void write_metrics(telemetry::metric_writer& out) const override;
+
+    /// Counts a drop, and returns false, if the outbox is full.
+    [[nodiscard]] bool has_room(const packet_outbox& outbox) noexcept;
+    void seal_packets();
+    void send_packets(net::monotonic_time now, protocol_output& out);
+    void deliver_packets(net::monotonic_time now, protocol_output& out);
+    void deliver(std::span<const std::byte> packet, protocol_output& out);
+    void confirm(const crdt::replica_id& peer, std::uint64_t version) noexcept;
+
+    const pubsub_options options_;
+    const codec::limits frames_;
+    const std::shared_ptr<presence_service> presence_;
+    const batch_source batches_;
+    const std::shared_ptr<topic_table> topics_;
+    const crdt::replica_id* self_ = nullptr;
+    /// The links to peers that support presence.
+    std::map<link_id, link_state> links_;
+    std::map<crdt::replica_id, target_state> targets_;
+    /// The messages for the subscribers on this node.
+    packet_outbox own_;
+    std::map<crdt::replica_id, packet_inbox> inboxes_;
+    /// Set when a peer confirms subscriptions, or loses its link.
+    net::event confirmed_;
+    /// The room of the channel in the last publish(). It is kept for its capacity.
+    std::string room_;
+    net::monotonic_time next_tick_ = net::no_deadline;
+    std::uint64_t presence_revision_ = 0;
+    std::uint64_t last_number_ = 0;
+    std::uint64_t published_ = 0;
+    std::uint64_t delivered_ = 0;
+    std::uint64_t dropped_ = 0;
+    std::uint64_t logged_drops_ = 0;
+    std::uint64_t gaps_ = 0;
+    /// True if the next tick may have something to send or to deliver.
+    bool has_work_ = false;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,53 @@
+// Counts acknowledgements over the member list, and waits for them. Writes and reads share this code.
+//
+//   const acknowledgements now = members.count(true, [&](const known_peer& peer) { return ...; });
+//
+// Use it only on the loop's thread.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/consistency.hpp>
+
+#include "base/change_signal.hpp"
+#include "shard/progress/ack_exchange.hpp"
+
+#include <cstdint>
+#include <functional>
+
+namespace phoenix::replication::detail {
+
+class quorum {
+public:
+    /// `reports` must outlive this object.
+    explicit quorum(const ack_exchange& acks) noexcept : acks_(acks) {}
+
+    /// A process does not count while a later one has taken over its node id.
+    void set_fenced(bool is_fenced) noexcept { counts_self_ = !is_fenced; }
+
+    /// Counts this node if `has_self` is true. Counts another member if `has_acknowledged` returns true for the
+    /// member's latest incarnation.
+    [[nodiscard]] acknowledgements
+    count(bool has_self, const std::function<bool(const known_peer&)>& has_acknowledged) const;
+
+private:
+    /// Returns null unless this node has a report of the latest incarnation of `node`.
+    [[nodiscard]] const known_peer* find_latest(node_id node) const;
+
+    const ack_exchange& acks_;
+    bool counts_self_ = true;
+};
+
+/// Totals of the waits for a level or a token. A wait that is cancelled or refused is not counted.
+struct wait_totals {
+    std::uint64_t met = 0;
+    std::uint64_t timed_out = 0;
+    net::nanoseconds time{0};
+
+    void add(bool is_met, net::nanoseconds took) noexcept {
+        ++(is_met ? met : timed_out);
+        time += took;
+    }
+};
+
+} // namespace phoenix::replication::detail

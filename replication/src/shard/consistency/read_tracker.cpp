@@ -1,0 +1,99 @@
+#include "shard/consistency/read_tracker.hpp"
+
+#include <phoenix/replication/error.hpp>
+
+#include <algorithm>
+#include <vector>
+
+namespace phoenix::replication::detail {
+
+net::task<result<acknowledgements>> read_tracker::read_barrier(consistency_level wanted,
+                                                               net::nanoseconds timeout) {
+    if (wanted.is_durable()) {
+        throw_error(errc::invalid_options,
+                    "reading: expected a level without durable(), which is for writes");
+    }
+    const net::monotonic_time began = loop_.now();
+    const net::monotonic_time deadline = net::later(began, timeout);
+    poll read;
+    for (bool has_time = true;;) {
+        acknowledgements found = count(read);
+        if (wanted.is_met_by(found) || !has_time || deadline <= loop_.now()) {
+            waits_.add(wanted.is_met_by(found), loop_.now() - began);
+            co_return wanted.check(std::move(found), outcome::rejected);
+        }
+        ask(read, wanted);
+        has_time = co_await ticked_.wait_until(deadline);
+    }
+}
+
+acknowledgements read_tracker::count(poll& read) const {
+    if (read.self != delta_.self()) {
+        read = poll();
+        read.self = delta_.self();
+    }
+    collect_answers(read);
+    const bool is_complete = !delta_.has_skipped_changes();
+    return members_.count(is_complete && delta_.acks().has_opened(), [&](const known_peer& peer) {
+        return is_complete && has_acknowledged(read, peer);
+    });
+}
+
+void read_tracker::collect_answers(poll& read) const {
+    const auto& links = delta_.acks().links();
+    for (auto& [id, probe] : read.probes) {
+        const auto found = links.find(id);
+        if (probe != 0 && found != links.end() && found->second.probes.is_answered(probe)) {
+            read.answers.try_emplace(found->second.peer, found->second.has);
+            probe = 0;
+        }
+    }
+}
+
+bool read_tracker::has_acknowledged(const poll& read, const known_peer& peer) const {
+    const auto answer = read.answers.find(peer.replica);
+    if (answer != read.answers.end() && answer->second.leq(delta_.joined())) {
+        return true;
+    }
+    // A loading node answers barriers, too. But `joined_us` is set only once this node has everything that the peer had
+    // at some moment after loading.
+    return read.barrier != 0 && peer.joined_us != 0 && barriers_.answer_of(peer.replica.node) >= read.barrier;
+}
+
+void read_tracker::ask_linked(poll& read) {
+    ack_exchange& acks = delta_.acks();
+    for (const auto& [id, link] : acks.links()) {
+        if (link.phase == codec::node_phase::open && !read.probes.contains(id)) {
+            read.probes.emplace(id, acks.ask(id));
+            work_.set();
+        }
+    }
+}
+
+void read_tracker::ask(poll& read, consistency_level wanted) {
+    const ack_exchange& acks = delta_.acks();
+    ask_linked(read);
+    if (read.barrier != 0) {
+        return;
+    }
+    // A barrier involves all nodes and their disks, so it is used only if the linked members are too few.
+    std::vector<crdt::replica_id> asked;
+    for (const auto& [id, link] : acks.links()) {
+        if (read.probes.contains(id)) {
+            asked.push_back(link.peer);
+        }
+    }
+    std::ranges::sort(asked);
+    const auto is_asked = [&](const known_peer& peer) {
+        return std::ranges::binary_search(asked, peer.replica);
+    };
+    const auto is_present = [](const known_peer& peer) {
+        return !peer.is_retired;
+    };
+    if (acks.has_opened() && !wanted.is_met_by(members_.count(true, is_asked)) &&
+        wanted.is_met_by(members_.count(true, is_present))) {
+        read.barrier = barriers_.ask();
+    }
+}
+
+} // namespace phoenix::replication::detail

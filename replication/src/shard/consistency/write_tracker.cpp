@@ -1,0 +1,83 @@
+#include "shard/consistency/write_tracker.hpp"
+
+#include <limits>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+/// The number in a mark whose changes cannot all be sent. No node ever reports this batch.
+constexpr std::uint64_t unsendable_batch = std::numeric_limits<std::uint64_t>::max();
+
+} // namespace
+
+write_mark write_tracker::mark() {
+    const std::uint64_t number = delta_.close_batch(loop_.now());
+    delta_.request_acks();
+    written_.advance(delta_.self(), number);
+    return {delta_.self(), delta_.has_withheld_changes() ? unsendable_batch : number};
+}
+
+acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency_level wanted,
+                                             const batch_vector& received) const {
+    batch_vector batches;
+    for (const auto& [origin, number] : written_) {
+        if (origin < mark.origin) {
+            batches.advance(origin, number);
+        }
+    }
+    batches.advance(mark.origin, mark.number);
+    batches.merge(delta_.retired().repetitions());
+    const bool is_joined_here = mark.number == unsendable_batch || batches.leq(delta_.joined());
+    batches.merge(received);
+    const bool has_self = wanted.is_durable() ? on_disk_.is_durable_here(batches) : is_joined_here;
+    return members_.count(has_self, [&](const known_peer& peer) {
+        return (wanted.is_durable() ? on_disk_.is_durable_at(peer.replica, batches)
+                                    : batches.leq(peer.has.entries())) &&
+               delta_.acks().has_applied_all(peer.replica.node, mark.type);
+    });
+}
+
+net::task<result<acknowledgements>> write_tracker::until_acknowledged(write_mark mark,
+                                                                      consistency_level wanted,
+                                                                      net::nanoseconds timeout,
+                                                                      batch_vector received) {
+    const net::monotonic_time began = loop_.now();
+    const net::monotonic_time deadline = net::later(began, timeout);
+    request_sync(mark, wanted);
+    if (!wanted.is_local()) {
+        delta_.acks().await(began, received);
+    }
+    for (bool has_time = true;;) {
+        acknowledgements found = acknowledged(mark, wanted, received);
+        if (wanted.is_met_by(found) || !has_time || deadline <= loop_.now()) {
+            waits_.add(wanted.is_met_by(found), loop_.now() - began);
+            co_return wanted.check(std::move(found));
+        }
+        has_time = co_await reported_.wait_until(deadline);
+    }
+}
+
+void write_tracker::request_sync(const write_mark& mark, consistency_level wanted) {
+    if (wanted.is_durable() && mark.origin == delta_.self() && mark.number != unsendable_batch) {
+        const bool needs_peers = wanted.depends_on_members() || !wanted.is_met_by(on_disk_.has_disk(), 0, 1);
+        on_disk_.request_sync(mark.number, needs_peers);
+    }
+}
+
+std::uint64_t write_tracker::progress() const noexcept {
+    const ack_exchange& acks = delta_.acks();
+    return acks.peers().changes().count() + acks.members().changes().count() + on_disk_.changes();
+}
+
+void write_tracker::update() {
+    const ack_exchange& acks = delta_.acks();
+    const std::uint64_t changes = progress();
+    if (changes != changes_seen_ || acks.phase() != phase_seen_) {
+        changes_seen_ = changes;
+        phase_seen_ = acks.phase();
+        reported_.notify();
+    }
+}
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,72 @@
+// Marks this node's writes, and finds out which members have acknowledged them.
+//
+//   const write_mark mark = writes.mark();
+//   const auto written = co_await writes.until_acknowledged(mark, consistency_level::majority, seconds(1));
+//
+// Use it only on the loop's thread.
+#pragma once
+
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/consistency.hpp>
+
+#include "shard/consistency/quorum.hpp"
+#include "shard/delta/replicator.hpp"
+#include "shard/persistence/durable_vectors.hpp"
+
+#include <cstdint>
+
+namespace phoenix::replication::detail {
+
+class write_tracker {
+public:
+    /// The arguments must outlive the tracker.
+    write_tracker(net::loop& owner, replicator& sync, durable_vectors& on_disk,
+                  const quorum& members) noexcept
+        : loop_(owner), delta_(sync), on_disk_(on_disk), members_(members) {}
+
+    /// Puts all local writes into batches, requests immediate reports, and returns a mark for these writes. Must also
+    /// be called right before the process changes its incarnation, so that later marks cover earlier writes.
+    [[nodiscard]] write_mark mark();
+
+    /// Counts the members that have this process's writes up to `mark`, and also the batches in `received`.
+    [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, consistency_level wanted,
+                                                const batch_vector& received = {}) const;
+
+    [[nodiscard]] net::task<result<acknowledgements>> until_acknowledged(write_mark mark,
+                                                                         consistency_level wanted,
+                                                                         net::nanoseconds timeout,
+                                                                         batch_vector received = {});
+
+    /// Like until_acknowledged(), but for everything that the node's objects contain. `mark` must be the latest one.
+    [[nodiscard]] net::task<result<acknowledgements>> write_barrier(write_mark mark, consistency_level wanted,
+                                                                    net::nanoseconds timeout) {
+        return until_acknowledged(mark, wanted, timeout, delta_.covered());
+    }
+
+    /// If the level is durable, asks the disks that it needs to sync at once.
+    void request_sync(const write_mark& mark, consistency_level wanted);
+
+    /// Returns a number that changes whenever the acknowledgements or the members may have changed.
+    [[nodiscard]] std::uint64_t progress() const noexcept;
+
+    [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }
+
+    /// Resumes the waiting coroutines if the acknowledgements or the members may have changed.
+    void update();
+
+private:
+    net::loop& loop_;
+    replicator& delta_;
+    durable_vectors& on_disk_;
+    const quorum& members_;
+    /// The last batch of each incarnation of this process.
+    batch_vector written_;
+    std::uint64_t changes_seen_ = 0;
+    codec::node_phase phase_seen_ = codec::node_phase::loading;
+    change_signal reported_;
+    wait_totals waits_;
+};
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,304 @@
+#include "shard/delta/batch_builder.hpp"
+
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+
+#include "shard/delta/part_assembly.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Maximum capacity that the buffer batch_builder::delta_ keeps between batches, in bytes.
+constexpr std::size_t writer_kept_bytes = 1024UL * 1024;
+
+/// Upper bound for the part of a frame's size that does not depend on its entries.
+constexpr std::size_t frame_overhead = 256;
+
+/// A change waits for further changes only if at least this many can be expected before the batch is due.
+constexpr int collected_changes_min = 4;
+
+} // namespace
+
+batch_builder::batch_builder(delta_context& context)
+    : context_(context), writer_(context.options.filled(context.lowest)) {}
+
+void batch_builder::update_limits() {
+    writer_ = codec::entries_writer(context_.options.filled(context_.lowest));
+    for (const std::size_t index : std::exchange(set_aside_, {})) {
+        context_.objects.resume(index);
+    }
+}
+
+net::monotonic_time batch_builder::close_if_due(net::monotonic_time now, in_flight earlier) {
+    if (!is_open()) {
+        open_since_ = net::no_deadline;
+        return net::no_deadline;
+    }
+    if (open_since_ == net::no_deadline) {
+        open_since_ = now;
+    }
+    net::monotonic_time due = net::later(open_since_, context_.options.batch_interval_max);
+    if (earlier == in_flight::little) {
+        const net::nanoseconds interval = context_.options.batch_interval_min;
+        const auto changes = static_cast<std::int64_t>(context_.objects.pending_changes());
+        const bool is_sparse = (open_since_ - last_made_) / changes >= interval / collected_changes_min;
+        due = std::min(due, is_sparse ? now : net::later(last_made_, interval));
+    }
+    if (due <= now || earlier == in_flight::nothing ||
+        context_.objects.pending_changes() >= context_.options.batch_changes_max) {
+        close(now);
+        return net::no_deadline;
+    }
+    check();
+    return due;
+}
+
+std::uint64_t batch_builder::close(net::monotonic_time now) {
+    closing run;
+    run.all = context_.objects.sorted_pending();
+    run.must_be_atomic = context_.objects.is_kept_together();
+    writer_.clear();
+    try {
+        for (std::size_t index = 0; index < run.all.size(); ++index) {
+            prefetch_ahead(run.all, index);
+            add(now, run, index);
+        }
+        if (!writer_.empty()) {
+            end_batch(now, run, run.all.size());
+        }
+        end_atomic(now, run);
+        settle(run, run.all.size());
+    } catch (...) {
+        context_.objects.sweep_pending();
+        throw;
+    }
+    context_.objects.sweep_pending();
+    if (delta_.capacity() > writer_kept_bytes) {
+        delta_ = crdt::byte_writer(crdt::large_strings::shared);
+    }
+    open_since_ = net::no_deadline;
+    check();
+    const std::uint64_t last = context_.joined.vector.at(context_.objects.self());
+    if (run.must_be_atomic) {
+        context_.kept_together.advance(context_.objects.self(), last);
+    }
+    if (context_.listener != nullptr) [[unlikely]] {
+        context_.listener->batch_closed(context_.objects.self(), last, set_aside_);
+    }
+    return last;
+}
+
+void batch_builder::add(net::monotonic_time now, closing& run, std::size_t index) {
+    const stored_object& object = *run.all[index];
+    const std::string_view key = object.key();
+    delta_.clear();
+    const std::uint64_t type = context_.objects.write_pending(object, delta_);
+    if (!is_accepted(key.size(), delta_.size(), writer_.bounds())) {
+        // Another node would refuse the change. The change is held back, so that it does not block other changes.
+        context_.out.log(net::log_level::error, "too_large",
+                         "a change is not sent: " +
+                             describe_too_large(object, delta_.size(), context_.lowest),
+                         {{"key", std::string(key)}, {"bytes", delta_.size()}});
+        run.too_large.push_back(index);
+        delta_.clear();
+        return;
+    }
+    if (type != object.type().id()) [[unlikely]] {
+        check_truncation(object);
+    }
+    bool fits = writer_.fits(key.size(), delta_.size());
+    if (!fits && !writer_.empty()) {
+        end_batch(now, run, index);
+        fits = writer_.fits(key.size(), delta_.size());
+    }
+    if (fits) {
+        delta_.flatten();
+        writer_.add(type, key_bytes_of(key), delta_.bytes());
+    } else {
+        add_large(now, run, type, index);
+    }
+}
+
+void batch_builder::check_truncation(const stored_object& object) {
+    const object_type& type = object.type();
+    if (std::ranges::count(truncated_, &type) > 0) {
+        return;
+    }
+    crdt::byte_writer encoded;
+    object.write_pending(encoded);
+    const std::unique_ptr<stored_object> delta = type.create(object.key());
+    delta->join(encoded.bytes(), nullptr);
+    if (!type.conversion()->fits_previous(*delta)) {
+        truncated_.push_back(&type);
+        context_.out.log(net::log_level::warning, "change_truncated",
+                         fmt::format("a change needs version {} of the type \"{}\", which is not in use yet: "
+                                     "this node confirms no writes until the upgrade is finalized",
+                                     type.version(), type.name()),
+                         {{"key", std::string(object.key())}, {"type", type.name()}});
+    }
+}
+
+void batch_builder::unsent_published() {
+    std::erase_if(truncated_, [this](const object_type* each) {
+        return context_.objects.version_of(*each) == each->id();
+    });
+}
+
+void batch_builder::end_batch(net::monotonic_time now, closing& run, std::size_t end) {
+    if (run.must_be_atomic) {
+        const std::size_t bytes = writer_.bytes() + frame_overhead;
+        atomic_member added;
+        added.entries =
+            std::exchange(writer_, codec::entries_writer(context_.options.filled(context_.lowest)));
+        return add_to_atomic(now, run, std::move(added), bytes);
+    }
+    const codec::batch_head head = next_head();
+    const std::size_t changes = writer_.size();
+    log(now, head.first, head.last, changes, {writer_.finish(head)});
+    settle(run, end);
+}
+
+void batch_builder::add_large(net::monotonic_time now, closing& run, std::uint64_t type, std::size_t index) {
+    const std::string_view key = run.all[index]->key();
+    if (run.must_be_atomic) {
+        const std::size_t parts =
+            delta_.size() / codec::part_bytes_max(key.size(), context_.options.filled(context_.lowest)) + 1;
+        const std::size_t bytes = delta_.size() + parts * (key.size() + frame_overhead);
+        return add_to_atomic(now, run, {{}, type, key, delta_.split_off()}, bytes);
+    }
+    log_parts(now, type, key, delta_.split_off());
+    settle(run, index + 1);
+}
+
+void batch_builder::log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key,
+                              crdt::byte_rope delta) {
+    const codec::batch_head head = next_head();
+    std::vector<batch_piece> pieces;
+    add_parts(pieces, head, type, key, std::move(delta));
+    log_pieces(now, head.first, head.last, 1, std::move(pieces));
+}
+
+void batch_builder::log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
+                               std::size_t changes, std::vector<batch_piece> pieces) {
+    std::vector<codec::frame> frames;
+    std::shared_ptr<large_batch> large = to_large_batch(std::move(pieces), frames);
+    if (large != nullptr) {
+        unchecked_.push_back(large);
+    }
+    log(now, first, last, changes, std::move(frames), std::move(large));
+}
+
+bool batch_builder::checksum_first() {
+    const std::shared_ptr<large_batch> first = unchecked_.front().lock();
+    if (first == nullptr || first->extend_checksums(context_.options.step_bytes)) {
+        unchecked_.erase(unchecked_.begin());
+    }
+    return !unchecked_.empty();
+}
+
+void batch_builder::add_to_atomic(net::monotonic_time now, closing& run, atomic_member added,
+                                  std::size_t bytes) {
+    run.atomic.push_back(std::move(added));
+    run.atomic_bytes += bytes;
+    // Receivers keep a whole atomic batch in memory until its last frame has arrived, so its size is limited.
+    if (run.atomic_bytes >
+        std::min<std::size_t>(context_.options.atomic_batch_bytes_max, context_.lowest.object_bytes_max)) {
+        run.must_be_atomic = false;
+        end_atomic(now, run);
+    }
+}
+
+void batch_builder::end_atomic(net::monotonic_time now, closing& run) {
+    const bool is_atomic = run.must_be_atomic && !run.atomic.empty();
+    const std::uint64_t first = next_head().first;
+    const std::uint64_t last = first + run.atomic.size() - 1;
+    std::vector<batch_piece> pieces;
+    std::size_t changes = 0;
+    for (std::size_t index = 0; index < run.atomic.size(); ++index) {
+        codec::batch_head head = next_head(is_atomic ? index : 0);
+        head.group_last = is_atomic ? last : 0;
+        if (atomic_member& member = run.atomic[index]; member.entries) {
+            changes += member.entries->size();
+            pieces.emplace_back(member.entries->finish(head));
+        } else {
+            ++changes;
+            add_parts(pieces, head, member.type, member.key, std::move(member.delta));
+        }
+        if (!is_atomic) {
+            log_pieces(now, head.first, head.last, std::exchange(changes, 0), std::exchange(pieces, {}));
+        }
+    }
+    if (is_atomic) {
+        log_pieces(now, first, last, changes, std::move(pieces));
+    }
+    run.atomic.clear();
+}
+
+void batch_builder::settle(closing& run, std::size_t end) {
+    for (; run.settled < end; ++run.settled) {
+        stored_object& object = *run.all[run.settled];
+        const bool is_too_large = run.too_large_settled < run.too_large.size() &&
+                                  run.too_large[run.too_large_settled] == run.settled;
+        if (is_too_large) {
+            ++run.too_large_settled;
+            set_aside_.insert(object.index());
+            context_.objects.set_aside(object);
+        } else {
+            set_aside_.erase(object.index());
+            context_.objects.settle(object);
+        }
+    }
+}
+
+codec::batch_head batch_builder::next_head(std::uint64_t batches) const {
+    const crdt::replica_id& self = context_.objects.self();
+    const std::uint64_t number = context_.joined.vector.at(self) + 1 + batches;
+    const crdt::timestamp& latest = context_.objects.timestamps().last();
+    return {to_wire(self), number, number, {latest.wall_us, latest.logical}, 0};
+}
+
+void batch_builder::add_parts(std::vector<batch_piece>& to, const codec::batch_head& head, std::uint64_t type,
+                              std::string_view key, crdt::byte_rope delta) const {
+    const std::size_t part_max = codec::part_bytes_max(key.size(), context_.options.filled(context_.lowest));
+    if (delta.size() > context_.options.step_bytes) {
+        to.emplace_back(large_delta(head, type, key, std::move(delta), part_max));
+        return;
+    }
+    std::vector<std::byte> scratch;
+    for (std::size_t offset = 0; offset < delta.size(); offset += part_max) {
+        const auto bytes = delta.read(offset, std::min(part_max, delta.size() - offset), scratch);
+        codec::batch_part part;
+        part.head = head;
+        part.part = {type, key_bytes_of(key), offset, delta.size(), bytes};
+        to.emplace_back(codec::encode(part, context_.lowest));
+    }
+}
+
+void batch_builder::log(net::monotonic_time now, std::uint64_t first, std::uint64_t last, std::size_t changes,
+                        std::vector<codec::frame> frames, std::shared_ptr<large_batch> large) {
+    const crdt::replica_id& self = context_.objects.self();
+    context_.joined.append(self,
+                           {first, last, std::move(frames), 0, now, self.node, std::move(large), changes});
+    last_made_ = now;
+    last_number_ = last;
+    ++context_.counters.batches_made;
+    // The next ack tells peers that this node has the batch. They also learn that from the batch itself,
+    // so the ack is not urgent.
+    context_.acks.schedule(net::later(now, context_.options.acks.interval));
+}
+
+void batch_builder::check() const noexcept {
+    PHOENIX_ASSERT(is_open() == (open_since_ != net::no_deadline),
+                   "changes are pending exactly while a batch is open", context_.objects.pending(),
+                   open_since_);
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,146 @@
+// Makes batches of a node's local changes.
+//
+//   batch_builder own(context);
+//   own.close_if_due(now, in_flight::nothing);      // at the end of each turn
+//   const std::uint64_t number = own.close(now);    // every change made until now is in this batch or an earlier one
+//
+// The changes of each object are joined into one delta until the batch is closed. The batch is closed at the end of the
+// event loop's turn if no earlier batch of this node is in flight. Otherwise, frequent changes are paced: their batches
+// are at least delta_options::batch_interval_min apart, and farther apart if a peer has a backlog.
+//
+// Changes that are kept together (object_store::keep_together) fill one or more batches, which form an atomic
+// batch. Each of them has a number of its own, but the batch log stores them as one entry. They are therefore sent,
+// forwarded and evicted together, and no version vector covers only some of them. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/detail/batch.hpp>
+#include <phoenix/codec/frame.hpp>
+#include <phoenix/net/time.hpp>
+
+#include "shard/delta/delta_context.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <set>
+#include <span>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// How far the slowest peer is behind in acknowledging this node's own batches.
+enum class in_flight : std::uint8_t {
+    nothing,
+    /// Some batches are unacknowledged, but possibly only because the peers delay their acks.
+    little,
+    /// An ack that was requested from a peer has not arrived yet, or there is no peer.
+    backlog,
+};
+
+class batch_builder {
+public:
+    explicit batch_builder(delta_context& context);
+
+    [[nodiscard]] bool is_open() const noexcept { return context_.objects.pending() > 0; }
+
+    /// Closes the open batch if it is due. Returns the time at which the batch must be closed at the latest, or
+    /// net::no_deadline if none is open.
+    net::monotonic_time close_if_due(net::monotonic_time now, in_flight earlier);
+
+    /// Closes the open batch, if there is one, and returns the number of the last batch. A node that has joined that
+    /// batch has all local changes made until now. Changes that a member would refuse as too large are an exception:
+    /// an error is logged, and they are held back until the object changes again or the members' limits change.
+    std::uint64_t close(net::monotonic_time now);
+
+    /// Continues to compute the checksums of large batches. Returns true if there is more to do.
+    [[nodiscard]] bool checksum_some() { return !unchecked_.empty() && checksum_first(); }
+
+    /// The number of the last batch that the present incarnation has made; 0 if none.
+    [[nodiscard]] std::uint64_t last_number() const noexcept { return last_number_; }
+
+    /// Must be called when the node continues as a later incarnation.
+    void begin_incarnation() noexcept { last_number_ = 0; }
+
+    /// Must be called when delta_context::lowest has changed.
+    void update_limits();
+
+    /// True if there are changes that were not sent because they are too large.
+    [[nodiscard]] bool has_set_aside() const noexcept { return !set_aside_.empty(); }
+
+    /// True if batches lack parts of changes, because the previous version of their type cannot express them.
+    [[nodiscard]] bool has_truncated() const noexcept { return !truncated_.empty(); }
+
+    /// Must be called once the objects that object_store::find_unsent() has found are published.
+    void unsent_published();
+
+private:
+    /// One batch in an atomic batch, not numbered yet: one frame's worth of changes, or one larger change.
+    struct atomic_member {
+        std::optional<codec::entries_writer> entries;
+        std::uint64_t type = 0;
+        std::string_view key;
+        crdt::byte_rope delta;
+    };
+
+    /// The progress of close(). If an exception is thrown, changes that are not in the batch log yet stay pending.
+    struct closing {
+        std::span<stored_object* const> all;
+        std::size_t settled = 0;
+        /// Indices in `all` of changes that a member would refuse, in ascending order.
+        std::vector<std::size_t> too_large;
+        /// Number of entries of `too_large` that settle() has set aside.
+        std::size_t too_large_settled = 0;
+        /// True if the batches must form an atomic batch. They are then collected in `atomic`.
+        bool must_be_atomic = false;
+        std::vector<atomic_member> atomic;
+        /// Upper bound for the size of the atomic batch's frames.
+        std::size_t atomic_bytes = 0;
+    };
+
+    void add(net::monotonic_time now, closing& run, std::size_t index);
+    /// Adds the object's type to `truncated_` if its previous version cannot express the pending delta.
+    void check_truncation(const stored_object& object);
+    /// Ends the batch that `writer_` holds. The next batch begins with the change at index `end` of closing::all.
+    void end_batch(net::monotonic_time now, closing& run, std::size_t end);
+    /// Makes a multi-part batch for a single change that does not fit into one frame.
+    void add_large(net::monotonic_time now, closing& run, std::uint64_t type, std::size_t index);
+    void add_to_atomic(net::monotonic_time now, closing& run, atomic_member added, std::size_t bytes);
+    /// Appends the collected batches to the batch log as one atomic batch. Appends them as ordinary batches instead if
+    /// there is only one, or if their total size exceeds the limit for an atomic batch.
+    void end_atomic(net::monotonic_time now, closing& run);
+    /// Clears the pending changes of the objects before index `end`, since these changes are now in batches. Changes
+    /// that are too large are set aside instead.
+    void settle(closing& run, std::size_t end);
+    /// Returns the head of the next batch, with its number increased by `batches`.
+    [[nodiscard]] codec::batch_head next_head(std::uint64_t batches = 0) const;
+    /// Appends the frames of a batch that consists of one delta, or the delta itself if it is large.
+    void add_parts(std::vector<batch_piece>& to, const codec::batch_head& head, std::uint64_t type,
+                   std::string_view key, crdt::byte_rope delta) const;
+    /// Appends a batch with a single change that needs several frames. The batch belongs to no atomic batch.
+    void log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key, crdt::byte_rope delta);
+    void log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last, std::size_t changes,
+                    std::vector<batch_piece> pieces);
+    [[nodiscard]] bool checksum_first();
+    void log(net::monotonic_time now, std::uint64_t first, std::uint64_t last, std::size_t changes,
+             std::vector<codec::frame> frames, std::shared_ptr<large_batch> large = nullptr);
+    void check() const noexcept;
+
+    delta_context& context_;
+    /// The writer and the buffer are used only by close(). They are members so that their memory is reused.
+    codec::entries_writer writer_;
+    crdt::byte_writer delta_{crdt::large_strings::shared};
+    /// The large batches whose checksums may be incomplete.
+    std::vector<std::weak_ptr<large_batch>> unchecked_;
+    /// Store indexes of the objects whose changes were set aside because they were too large.
+    std::set<std::size_t> set_aside_;
+    /// The types that make has_truncated() true.
+    std::vector<const object_type*> truncated_;
+    /// The time at which the first of the pending changes was seen.
+    net::monotonic_time open_since_ = net::no_deadline;
+    net::monotonic_time last_made_{};
+    std::uint64_t last_number_ = 0;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,313 @@
+#include "shard/delta/batch_sender.hpp"
+
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "shard/delta/batch_frames.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <variant>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// An ack is requested once the unacknowledged batches reach this total size.
+/// An ack costs little compared with joining this many bytes.
+constexpr std::uint64_t unrequested_bytes_max = 16UL * 1024;
+
+/// The window of a link that is new, idle or very slow. No transfer can overtake the batches in it.
+constexpr std::uint64_t send_window_bytes_min = 2 * unrequested_bytes_max;
+
+} // namespace
+
+batch_sender::batch_sender(delta_context& context, peer_link& to, std::uint64_t window_bytes,
+                           const codec::member& capabilities)
+    : context_(context), to_(to),
+      window_bytes_max_(std::min<std::uint64_t>(window_bytes, context.options.window_bytes)),
+      accepted_(lowered(context.options.frames, capabilities)),
+      readable_(context.objects, capabilities.types) {}
+
+std::uint64_t batch_sender::window_limit() const noexcept {
+    return std::min(window_bytes_max_, std::max(send_window_bytes_min, rate_.recent_bytes()));
+}
+
+bool batch_sender::is_skipping() const noexcept {
+    return std::ranges::any_of(
+        unsent_, [this](const crdt::replica_id& origin) { return sent_.at(origin) < skipped_.at(origin); });
+}
+
+batch_log::tail batch_sender::backlog() const {
+    batch_log::tail all{.oldest = net::no_deadline};
+    for (const crdt::replica_id& origin : unsent_) {
+        if (const auto waiting = context_.joined.log.after(origin, sent_.at(origin))) {
+            all = {all.bytes + waiting->bytes, std::min(all.oldest, waiting->oldest),
+                   all.changes + waiting->changes};
+        }
+    }
+    return all;
+}
+
+net::monotonic_time batch_sender::serve(net::monotonic_time now) {
+    if (large_) [[unlikely]] {
+        send_parts();
+        return !large_ || has_room_for_part() ? now : net::no_deadline;
+    }
+    const crdt::replica_id& self = context_.objects.self();
+    if (const std::uint64_t own = context_.joined.vector.at(self); wants_own_ && own != last_own_) {
+        offer(self);
+        last_own_ = own;
+    }
+    if (is_checked_ && !to_.lacks_watermark && !to_.has_further_watermark) {
+        return net::no_deadline;
+    }
+    // Reset first, so that the next call does not return early if this call throws.
+    is_checked_ = false;
+    net::monotonic_time due = net::no_deadline;
+    // A peer that lacks a watermark gets no batches, since they could hold data that was removed and then forgotten.
+    needs_transfer_ = to_.lacks_watermark;
+    has_skipped_ = false;
+    // The first pass serves the origins that sort after `served_last`, and the second pass serves the other origins.
+    // This way, a busy origin does not monopolize the window.
+    const crdt::replica_id served_last = served_last_;
+    bool has_room = true;
+    for (const bool is_later : {true, false}) {
+        for (const crdt::replica_id& origin : unsent_) {
+            if (has_room && !to_.lacks_watermark && (served_last < origin) == is_later) {
+                has_room = send_batches_of(now, origin);
+            }
+        }
+    }
+    is_window_full_ = !has_room;
+    if (large_) [[unlikely]] {
+        // The next calls send the remaining frames. An ack is requested after the last one.
+        send_parts();
+        due = now;
+    } else {
+        request_ack_if_due(has_room);
+    }
+    std::erase_if(unsent_, [&](const crdt::replica_id& origin) {
+        return context_.joined.vector.at(origin) <= sent_.at(origin);
+    });
+    is_checked_ = due == net::no_deadline && !to_.lacks_watermark;
+    check();
+    return due;
+}
+
+bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_id& origin) {
+    const std::uint64_t last = context_.joined.vector.at(origin);
+    std::uint64_t next = sent_.at(origin) + 1;
+    while (next <= last) {
+        const logged_batch* batch = context_.joined.log.find(origin, next);
+        if (batch == nullptr && to_.has_further_watermark) [[unlikely]] {
+            batch = context_.unsent.find_batch(origin, next);
+        }
+        if (batch == nullptr || last >= batch_vector::summary_min) {
+            needs_transfer_ = true;
+            return true;
+        }
+        if (next <= skipped_.at(origin)) {
+            has_skipped_ = true;
+            return true;
+        }
+        if (!window_.empty() && window_.bytes() + batch->bytes > window_limit()) {
+            return false;
+        }
+        if (is_damaged(now, *batch) || !is_accepted(*batch)) {
+            needs_transfer_ = true;
+            return true;
+        }
+        PHOENIX_ASSERT(batch->last <= last, "a batch is sent after it was joined", batch->last, last);
+        if (context_.listener != nullptr) [[unlikely]] {
+            context_.listener->sending_batch(to_.id, origin, batch->first, batch->last, context_.out);
+        }
+        send(now, origin, *batch);
+        if (large_) [[unlikely]] {
+            return false;
+        }
+        next = batch->last + 1;
+    }
+    return true;
+}
+
+void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin, const logged_batch& batch) {
+    if (window_.empty()) {
+        progress_ = now;
+    }
+    for (const codec::frame& each : batch.frames) {
+        const bool is_part = batch.frames.size() > 1 || each.kind() == codec::frame_kind::batch_part;
+        parts_sent_ += is_part ? 1 : 0;
+        context_.out.send(to_.id, each);
+    }
+    if (batch.large != nullptr) [[unlikely]] {
+        large_.emplace(batch.large);
+    }
+    window_.sent(origin, batch.last, batch.bytes);
+    unrequested_bytes_ += batch.bytes;
+    sent_.advance(origin, batch.last);
+    served_last_ = origin;
+    if (!to_.delivered.empty()) {
+        // Send an acknowledgement together with this batch, so that the peer need not delay its own next batch.
+        to_.receipt_due = now;
+    }
+    ++context_.counters.batches_sent;
+}
+
+void batch_sender::send_parts() {
+    for (std::size_t bytes = 0; bytes < context_.options.step_bytes && has_room_for_part();) {
+        codec::frame next = large_->next();
+        if (next.empty()) {
+            // The batch cannot be completed. On the next link, is_damaged() causes a state transfer.
+            return context_.out.fail(to_.id, "the memory of a batch has changed by itself");
+        }
+        bytes += next.bytes().size();
+        ++parts_sent_;
+        context_.out.send(to_.id, std::move(next));
+        if (large_->is_done()) {
+            large_.reset();
+            return recheck();
+        }
+    }
+}
+
+bool batch_sender::has_room_for_part() const noexcept {
+    const std::uint64_t in_flight = parts_sent_ - parts_acknowledged_;
+    return in_flight == 0 || (in_flight + 1) * large_->part_bytes() <= window_bytes_max_;
+}
+
+void batch_sender::request_ack_if_due(bool has_room) {
+    const bool is_due = is_ack_wanted_ || !has_room ||
+                        unrequested_bytes_ >= std::min(unrequested_bytes_max, window_bytes_max_ / 2);
+    if (is_due && unrequested_bytes_ > 0) {
+        context_.out.send(to_.id, codec::encode(codec::ack_request{}, context_.lowest));
+        unrequested_bytes_ = 0;
+    }
+    is_ack_wanted_ = is_ack_wanted_ && (!has_room || is_peer_behind());
+}
+
+bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch) const {
+    // To save time, new batches are not checked. If one is damaged, the peer refuses it, and a later retry checks it.
+    constexpr net::nanoseconds unchecked_max = std::chrono::seconds(1);
+    const bool is_new = now - batch.arrived <= unchecked_max;
+    if (batch.large != nullptr ? !batch.large->is_damaged() && (is_new || batch.large->are_frames_intact())
+                               : is_new || are_intact(batch.frames, batch.bytes)) {
+        return false;
+    }
+    context_.out.log(net::log_level::error, "batch_damaged",
+                     fmt::format("the memory of a batch has changed by itself, so node {} gets a state "
+                                 "transfer instead. Check the memory of this machine",
+                                 to_.peer.node),
+                     {{"peer", to_.peer.node}});
+    return true;
+}
+
+bool batch_sender::is_accepted(const logged_batch& batch) const {
+    // An atomic batch spans several numbers. Its receiver buffers all frames until the last one arrives, and accepts
+    // at most `object_bytes_max` bytes in total. Even an atomic batch that this node has accepted can exceed that
+    // limit: large deltas are split into frames anew when they are forwarded, and may then take more bytes than on
+    // arrival.
+    if (batch.first != batch.last && batch.bytes > accepted_.object_bytes_max) [[unlikely]] {
+        return false;
+    }
+    if (accepted_ == context_.options.frames && readable_.empty()) [[likely]] {
+        return true;
+    }
+    const auto accepts = [this](const auto& piece) {
+        return is_accepted(piece);
+    };
+    if (batch.large != nullptr) {
+        return std::ranges::all_of(batch.large->pieces(),
+                                   [&](const batch_piece& each) { return std::visit(accepts, each); });
+    }
+    return std::ranges::all_of(batch.frames, accepts);
+}
+
+bool batch_sender::is_accepted(const codec::frame& frame) const {
+    if (frame.header().length > accepted_.frame_bytes_max) {
+        return false;
+    }
+    if (frame.kind() == codec::frame_kind::batch_part) {
+        const auto message = codec::decode<codec::batch_part>(frame.payload(), context_.options.frames);
+        return message.part.total <= accepted_.object_bytes_max &&
+               message.part.key.size() <= accepted_.key_bytes_max &&
+               !readable_.needs_other_version(message.part.type);
+    }
+    const auto batch = codec::batch_view::read(frame.payload(), context_.options.frames);
+    return batch.entries().size() <= accepted_.entries_max &&
+           std::ranges::all_of(batch.entries(), [&](const codec::entry& each) {
+               return each.key.size() <= accepted_.key_bytes_max && !readable_.needs_other_version(each.type);
+           });
+}
+
+bool batch_sender::is_accepted(const large_delta& delta) const {
+    return delta.payload_bytes_max() <= accepted_.frame_bytes_max &&
+           delta.delta().size() <= accepted_.object_bytes_max &&
+           delta.key().size() <= accepted_.key_bytes_max && !readable_.needs_other_version(delta.type());
+}
+
+void batch_sender::apply_peer_vector(net::monotonic_time now, const batch_vector& reported) {
+    for (const auto& [origin, number] : reported) {
+        sent_.advance(origin, number);
+    }
+    if (const std::size_t before = window_.bytes(); window_.confirm(reported)) {
+        rate_.advance(now, to_.round_trip);
+        rate_.add(before - window_.bytes());
+        progress_ = now;
+        unrequested_bytes_ = std::min(unrequested_bytes_, window_.bytes());
+    }
+    recheck();
+    check();
+}
+
+void batch_sender::subscribe(const codec::batch_subscription& message) {
+    for (const codec::identity& each : message.origins) {
+        const crdt::replica_id origin = from_wire(each);
+        if (origin == context_.objects.self()) {
+            wants_own_ = !message.cancels;
+        } else if (origin == to_.peer || context_.joined.vector.at(origin) == 0) {
+            continue;
+        } else if (message.cancels) {
+            context_.subscribers[origin].erase(to_.id);
+        } else {
+            context_.subscribers[origin].insert(to_.id);
+        }
+        if (message.cancels) {
+            std::erase(unsent_, origin);
+        } else {
+            offer(origin);
+        }
+    }
+    // The peer may be loading, or a writer may wait for these batches.
+    request_ack();
+}
+
+void batch_sender::acknowledge_parts(net::monotonic_time now, std::uint64_t parts) {
+    if (parts > parts_sent_) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected an acknowledgement of at most {} parts of batches, found {}",
+                                parts_sent_, parts));
+    }
+    if (parts > parts_acknowledged_) {
+        parts_acknowledged_ = parts;
+        progress_ = now;
+    }
+    check();
+}
+
+void batch_sender::check() const noexcept {
+    PHOENIX_ASSERT(window_.bytes() <= window_bytes_max_ || window_.batches() == 1,
+                   "the batches in flight exceed the window only if there is just one", window_.bytes(),
+                   window_bytes_max_, window_.batches());
+    PHOENIX_ASSERT(unrequested_bytes_ <= window_.bytes(),
+                   "the bytes sent since the last report request are at most the bytes in flight",
+                   unrequested_bytes_, window_.bytes());
+    PHOENIX_ASSERT(parts_acknowledged_ <= parts_sent_, "only parts that were sent are acknowledged",
+                   parts_acknowledged_, parts_sent_);
+}
+
+} // namespace phoenix::replication

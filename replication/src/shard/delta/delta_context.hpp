@@ -1,0 +1,48 @@
+// The state shared by the parts of the replicator.
+#pragma once
+
+#include <phoenix/crdt/detail/buffer_builder.hpp>
+#include <phoenix/replication/delta_status.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
+#include <phoenix/replication/options.hpp>
+#include <phoenix/replication/protocol.hpp>
+
+#include "shard/delta/joined_batches.hpp"
+#include "shard/progress/ack_exchange.hpp"
+#include "shard/progress/watermarks.hpp"
+#include "shard/rejoin/unsent_changes.hpp"
+#include "shard/transfer/transfer_source.hpp"
+#include "telemetry/batch_progress.hpp"
+
+#include <functional>
+#include <map>
+#include <set>
+
+namespace phoenix::replication {
+
+/// Each part keeps a reference to the context. The replicator owns all referenced objects except the store.
+struct delta_context {
+    object_store& objects;
+    /// `options.frames` holds this node's own limits, which apply to decoding.
+    const delta_options& options;
+    /// The lowest limits among all members. These limits apply to encoding.
+    const codec::limits& lowest;
+    joined_batches& joined;
+    ack_exchange& acks;
+    watermarks& marks;
+    protocol_output& out;
+    delta_counters& counters;
+    corruption_check corruption = {};
+    /// Null unless writes are being traced.
+    batch_listener* listener = nullptr;
+    /// The memory of large deltas and objects that arrive in parts. The log evicts batches in bursts, so the
+    /// memory that is kept for reuse is in proportion to the log.
+    crdt::buffer_allocator buffers{options.buffer_bytes_max / 2};
+    /// For each origin other than this process, the links whose peers have subscribed to its batches.
+    std::map<crdt::replica_id, std::set<link_id>> subscribers = {};
+    /// For each origin, the last batch that may hold a block: changes that must become visible together.
+    batch_vector kept_together = {};
+    unsent_changes unsent{*this};
+};
+
+} // namespace phoenix::replication

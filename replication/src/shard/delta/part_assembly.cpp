@@ -1,0 +1,74 @@
+#include "shard/delta/part_assembly.hpp"
+
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/type_registry.hpp>
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+namespace phoenix::replication {
+
+bool part_assembly::take(const codec::object_part& part, std::size_t bytes_max,
+                         crdt::buffer_allocator* buffers) {
+    if (part.total > bytes_max) {
+        throw_error(errc::limit_exceeded,
+                    fmt::format("joining the parts of an object: expected at most {} bytes, found {}",
+                                bytes_max, part.total));
+    }
+    if (empty()) {
+        type_ = part.type;
+        key_ = key_text(part.key);
+        total_ = part.total;
+    }
+    const std::size_t arrived = bytes().size();
+    const bool follows = part.type == type_ && key_text(part.key) == key_ && part.total == total_ &&
+                         part.offset == arrived && !part.bytes.empty() &&
+                         part.bytes.size() <= total_ - arrived &&
+                         (part.bytes.size() >= part_bytes_min || part.bytes.size() == total_ - arrived);
+    if (!follows) {
+        throw_error(
+            errc::protocol_violation,
+            fmt::format(
+                "joining the parts of an object: expected the part of the same object from byte {} of {}, "
+                "with at least {} bytes unless it is the last, found {} bytes from byte {} of {}",
+                arrived, total_, part_bytes_min, part.bytes.size(), part.offset, part.total));
+    }
+    if (total_ < crdt::large_value_bytes) {
+        small_.insert(small_.end(), part.bytes.begin(), part.bytes.end());
+    } else {
+        if (!large_.is_active()) {
+            large_ = crdt::buffer_builder(total_, buffers);
+        }
+        large_.append(part.bytes);
+    }
+    if (arrived + part.bytes.size() < total_) {
+        return false;
+    }
+    whole_ = crdt::byte_rope(large_.is_active() ? large_.finish() : crdt::shared_bytes(std::move(small_)));
+    return true;
+}
+
+std::span<const std::byte> part_assembly::bytes() const noexcept {
+    if (whole_.size() > 0) {
+        return whole_.base().bytes();
+    }
+    return large_.is_active() ? large_.bytes() : small_;
+}
+
+bool is_accepted(std::size_t key_bytes, std::size_t object_bytes, const codec::limits& filled) noexcept {
+    return key_bytes <= filled.key_bytes_max && object_bytes <= filled.object_bytes_max &&
+           codec::part_bytes_max(key_bytes, filled) >= std::min(object_bytes, part_bytes_min);
+}
+
+std::string describe_too_large(const stored_object& object, std::size_t bytes, const codec::limits& filled) {
+    return fmt::format("{} \"{}\", {} bytes: expected at most {} (delta.frames.object_bytes_max), and a key "
+                       "of at most {} (delta.frames.key_bytes_max)",
+                       object.type().name(), object.key(), bytes, filled.object_bytes_max,
+                       filled.key_bytes_max);
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,631 @@
+#include "shard/delta/replicator.hpp"
+
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "shard/delta/batch_frames.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <exception>
+#include <string>
+#include <tuple>
+#include <utility>
+
+namespace phoenix::replication {
+
+using codec::frame_kind;
+
+namespace {
+
+constexpr net::nanoseconds between_notes = std::chrono::seconds(1);
+constexpr net::nanoseconds between_releases = std::chrono::seconds(1);
+
+/// The samples of evicted batches get a tenth of the memory of the kept ones. So the many shards of a node keep few.
+[[nodiscard]] std::size_t evicted_samples_for(const delta_options& options) noexcept {
+    return std::clamp<std::size_t>(options.buffer_bytes_kept / 512, 64, batch_log::samples_max);
+}
+
+} // namespace
+
+replicator::replicator(object_store& objects, member_list& members, const delta_options& options)
+    : objects_(objects), options_(options), lowest_(options.frames),
+      joined_(options.buffer_bytes_max, options.buffer_batches_max, evicted_samples_for(options)),
+      acks_(objects, joined_.vector, options_.acks, lowest_, out_, members),
+      marks_(acks_, joined_.sources, lowest_),
+      context_{objects_, options_, lowest_, joined_, acks_, marks_, out_, counters_}, own_(context_),
+      uncovered_(context_), removals_(context_), incoming_(context_, uncovered_) {
+    options_.validate();
+    joined_.log.on_overflow([this](const crdt::replica_id& origin, logged_batch batch) {
+        context_.unsent.add(origin, std::move(batch));
+    });
+    if (objects_.options().key_bytes_max > options_.frames.key_bytes_max) {
+        throw_error(errc::invalid_options,
+                    fmt::format("delta_options: expected frames.key_bytes_max to be at least the store's "
+                                "limit of {}, found {}",
+                                objects_.options().key_bytes_max, options_.frames.key_bytes_max));
+    }
+}
+
+replicator::~replicator() = default;
+
+std::span<const frame_kind> replicator::kinds() const noexcept {
+    static constexpr std::array all{
+        frame_kind::ack,
+        frame_kind::batch,
+        frame_kind::batch_part,
+        frame_kind::batch_ack,
+        frame_kind::behind,
+        frame_kind::transfer_request,
+        frame_kind::transfer_begin,
+        frame_kind::transfer_part,
+        frame_kind::transfer_objects,
+        frame_kind::transfer_ack,
+        frame_kind::transfer_end,
+        frame_kind::transfer_cancel,
+        frame_kind::ack_request,
+        frame_kind::batch_subscription,
+    };
+    return all;
+}
+
+// --- Links.
+
+void replicator::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
+    PHOENIX_ASSERT(peer.replica.node != objects_.self().node, "a node has no link to itself",
+                   peer.replica.node);
+    PHOENIX_ASSERT(!links_.contains(link), "each link has an id of its own", link);
+    PHOENIX_ASSERT(acks_.find_link(peer.replica) == nullptr,
+                   "there is one link to each process: take the old one down first", peer.replica.node,
+                   peer.replica.incarnation);
+    peer_link& reported = acks_.link_up(now, link, peer.replica);
+    if (peer.round_trip) {
+        reported.round_trip = peer.round_trip;
+    }
+    links_.emplace(std::piecewise_construct, std::tuple(link),
+                   std::forward_as_tuple(now, context_, reported, peer, uncovered_, interrupted_));
+    sources_.link_up(now, reported);
+    check();
+}
+
+void replicator::link_down(net::monotonic_time now, link_id link) noexcept {
+    if (const auto found = links_.find(link); found != links_.end()) {
+        incoming_.link_down(now, found->second.peer);
+        found->second.transfer.interrupt();
+        // The peer may reach the majority before this node does.
+        context_.unsent.split_after(found->second.peer.has);
+        sources_.link_down(now, found->second.peer);
+        std::erase_if(context_.subscribers,
+                      [link](const auto& each) { return each.second.size() == each.second.count(link); });
+        for (auto& [origin, subscribers] : context_.subscribers) {
+            subscribers.erase(link);
+        }
+        std::erase(watched_, &found->second.peer);
+        lagging_ -= found->second.lag.is_above_limit() ? 1 : 0;
+        links_.erase(found);
+        std::erase_if(out_.frames, [&](const protocol_output::outgoing& each) { return each.link == link; });
+    }
+    // The vector of an absent peer is about to be dropped (peer_table::retire).
+    context_.unsent.update_held();
+    // If link_up() failed midway, `acks_` can have a link that is not in `links_`.
+    acks_.link_down(now, link);
+    check();
+}
+
+// --- Incoming frames.
+
+void replicator::receive(net::monotonic_time now, link_id id, const codec::received_frame& frame) {
+    const auto found = links_.find(id);
+    PHOENIX_ASSERT(found != links_.end(), "frames are received on links that are up", id);
+    acks_.agenda().wake(found->second.peer);
+    receive_on(now, found->second, frame);
+    check();
+}
+
+void replicator::receive_on(net::monotonic_time now, link_state& link, const codec::received_frame& frame) {
+    const codec::limits& frames = options_.frames;
+    switch (frame.kind()) {
+    case frame_kind::batch:
+        sources_.data_received(now, link.peer);
+        return link.receiver.receive_batch(now, frame);
+    case frame_kind::batch_part:
+        sources_.data_received(now, link.peer);
+        return link.receiver.receive_part(now, frame);
+    case frame_kind::batch_ack:
+        return link.sender.acknowledge_parts(now,
+                                             codec::decode<codec::batch_ack>(frame.payload(), frames).parts);
+    case frame_kind::ack:
+        return receive_ack(now, link, codec::decode<codec::ack>(frame.payload(), frames));
+    case frame_kind::batch_subscription:
+        return link.sender.subscribe(codec::decode<codec::batch_subscription>(frame.payload(), frames));
+    case frame_kind::ack_request:
+        static_cast<void>(codec::decode<codec::ack_request>(frame.payload(), frames));
+        return receive_ack_request(now, link);
+    case frame_kind::transfer_request:
+        return link.transfer.receive(now, codec::decode<codec::transfer_request>(frame.payload(), frames));
+    case frame_kind::transfer_ack:
+        return link.transfer.receive(now, codec::decode<codec::transfer_ack>(frame.payload(), frames));
+    case frame_kind::transfer_cancel:
+        return link.transfer.receive(now, codec::decode<codec::transfer_cancel>(frame.payload(), frames));
+    case frame_kind::behind:
+        sources_.behind_received(link.peer);
+        return incoming_.receive(now, link.peer, frame);
+    case frame_kind::transfer_end:
+        if (const batch_vector* const brought = incoming_.find_vector(link.peer)) {
+            retired_.admit(now, link.peer, *brought);
+        }
+        [[fallthrough]];
+    case frame_kind::transfer_begin:
+    case frame_kind::transfer_objects:
+    case frame_kind::transfer_part:
+        sources_.data_received(now, link.peer);
+        return incoming_.receive(now, link.peer, frame);
+    default:
+        throw_error(errc::protocol_violation, "expected a frame of delta synchronization, found " +
+                                                  std::string(codec::to_string(frame.kind())));
+    }
+}
+
+void replicator::receive_ack(net::monotonic_time now, link_state& link, codec::ack message) {
+    retired_.admit(now, link.peer, message);
+    if (acks_.receive(now, link.peer, message)) {
+        link.sender.set_progress(now);
+    }
+    link.sender.apply_peer_vector(now, link.peer.reported);
+    sources_.ack_received(now, link.peer);
+    if (acks_.pace().takes_turns()) {
+        // An origin that reaches the peer through this node must not wait for its turn.
+        for (const auto& [origin, number] : link.peer.reported) {
+            const auto found = context_.subscribers.find(origin);
+            if (found != context_.subscribers.end() && found->second.contains(link.peer.id)) {
+                acks_.schedule(net::later(now, options_.acks.interval), origin);
+            }
+        }
+    }
+}
+
+template <class Visit>
+void replicator::for_each_subscriber(const crdt::replica_id& origin, Visit visit) {
+    if (const auto found = context_.subscribers.find(origin); found != context_.subscribers.end()) {
+        for (const link_id id : found->second) {
+            link_state& link = links_.at(id);
+            acks_.agenda().wake(link.peer);
+            visit(link.sender);
+        }
+    }
+}
+
+void replicator::receive_ack_request(net::monotonic_time now, link_state& from) {
+    from.peer.receipt_due = now;
+    // The peer may also be waiting for acks from nodes that it reaches only through this node.
+    const auto pass_on = [this](const crdt::replica_id& origin) {
+        for_each_subscriber(origin, [](batch_sender& sender) { sender.request_ack(); });
+    };
+    pass_on(from.peer.peer);
+    std::ranges::for_each(from.peer.delivered, pass_on);
+}
+
+// --- Ticks.
+
+void replicator::tick(net::monotonic_time now, protocol_output& out) {
+    next_tick_ = net::no_deadline;
+    apply_members();
+    retired_.serve(now);
+    if (removals_.is_due() && removals_.serve(own_in_flight() == in_flight::backlog)) {
+        wake_at(now);
+    }
+    publish_uncovered(now);
+    wake_at(own_.close_if_due(now,
+                              own_.is_open() && !has_uncounted_lag() ? own_in_flight() : in_flight::nothing));
+    wake_at(incoming_.serve(now));
+    wake_at(sources_.serve(now, incoming_.is_active()));
+    for (; !watched_.empty(); watched_.pop_back()) {
+        acks_.agenda().wake(*watched_.back());
+    }
+    acks_.wake_due(now);
+    if (own_.is_open() && acks_.needs_closed_batch(now)) {
+        own_.close(now);
+    }
+    offer_batches();
+    serve_links(now);
+    wake_at(note_changes(now));
+    trim_log(now);
+    serve_large_values(now);
+    for (const protocol_output::outgoing& each : out_.frames) {
+        counters_.bytes_sent += each.frame.bytes().size();
+    }
+    out.clear();
+    swap(out, out_);
+    check();
+}
+
+void replicator::publish_uncovered(net::monotonic_time now) {
+    const bool has_work = !uncovered_.is_empty() || uncovered_.has_unnumbered() || uncovered_.has_refused();
+    const auto is_publishing = [&] {
+        return has_work && (links_.empty() || !uncovered_.last_batch().empty()) &&
+               is_under_way(uncovered_.last_batch());
+    };
+    wake_at(uncovered_.serve(now, incoming_.is_active(), is_publishing()));
+    if (own_.has_truncated() && !uncovered_.has_unnumbered() && !uncovered_.has_refused()) [[unlikely]] {
+        own_.unsent_published();
+    }
+    if (is_publishing()) {
+        // The next objects are published only after the peers have acknowledged the previous ones.
+        request_acks();
+    }
+}
+
+void replicator::offer_batches() {
+    joined_.vector.visit_changes(offered_, [this](const crdt::replica_id& origin, std::uint64_t) {
+        if (origin != self()) {
+            return for_each_subscriber(origin, [&](batch_sender& sender) { sender.offer(origin); });
+        }
+        for (auto& [id, link] : links_) {
+            acks_.agenda().wake(link.peer);
+        }
+    });
+    offered_ = joined_.vector.revision();
+}
+
+void replicator::serve_links(net::monotonic_time now) {
+    bool must_stop = false;
+    for (peer_link* const each : acks_.agenda().take()) {
+        if (must_stop) {
+            acks_.agenda().wake(*each);
+            continue;
+        }
+        try {
+            serve(now, links_.at(each->id));
+        } catch (const std::exception& e) {
+            // Part of the output may be missing, so the link must be closed.
+            out_.fail(each->id, e.what());
+            // The time in an ack promises that all earlier local changes are in batches. serve_transfer() may have added
+            // pending changes before it threw. In that case, the next tick serves the remaining links.
+            must_stop = own_.is_open();
+        }
+    }
+}
+
+net::monotonic_time replicator::next_tick() const noexcept {
+    return std::min(next_tick_, acks_.next_due());
+}
+
+net::monotonic_time replicator::note_changes(net::monotonic_time now) {
+    // True if the batches in this node's version vector contain every change in the store.
+    const bool is_in_batches = !own_.is_open() && !incoming_.is_active() && uncovered_.is_empty();
+    if (!is_in_batches || objects_.changes() == acks_.history().last()) {
+        return net::no_deadline;
+    }
+    if (next_note_ <= now) {
+        acks_.history().add(objects_.changes(), joined());
+        next_note_ = net::later(now, between_notes);
+        return net::no_deadline;
+    }
+    return next_note_;
+}
+
+void replicator::trim_log(net::monotonic_time now) {
+    if (now < next_trim_) {
+        return;
+    }
+    next_trim_ = net::later(now, acks_.pace().round());
+    if (!context_.unsent.empty() && !links_.empty()) [[unlikely]] {
+        context_.unsent.trim();
+    }
+    // Skipped changes, such as those of unknown types, are not in the store, so the log may hold their only copy.
+    if (!objects_.skipped_types().empty()) {
+        return;
+    }
+    batch_vector held;
+    joined_.log.trim(options_.buffer_bytes_kept, [&](const crdt::replica_id& origin, std::uint64_t number) {
+        if (held.at(origin) == 0) {
+            // A placed shard also waits for the disks of its other copies. But it keeps nothing for excluded members,
+            // since the logs of all shards together could fill the memory.
+            held.advance(origin, acks_.members().is_cluster() ? acks_.held_by_all(origin)
+                                                              : context_.unsent.update_held().at(origin));
+        }
+        return held.at(origin) >= number;
+    });
+    if (!marks_.all().empty()) {
+        // Batches that a watermark covers are never sent: a peer that lacks one gets a state transfer.
+        joined_.log.trim(0, [this](const crdt::replica_id& origin, std::uint64_t number) {
+            return marks_.covers(origin, number);
+        });
+    }
+}
+
+void replicator::serve_large_values(net::monotonic_time now) {
+    if (objects_.reclaimer().free_some()) {
+        wake_at(now);
+    }
+    if (own_.checksum_some()) {
+        wake_at(now);
+    }
+    crdt::buffer_allocator& buffers = context_.buffers;
+    if (buffers.bytes() + buffers.spare_bytes() > 0) [[unlikely]] {
+        if (spares_kept_until_ <= now) {
+            buffers.give_up_spares();
+            spares_kept_until_ = net::later(now, between_releases);
+        }
+        // Poll, because dropping a buffer causes no tick. Its last owner may even be on another thread.
+        wake_at(buffers.release_some() ? now : spares_kept_until_);
+    }
+}
+
+void replicator::apply_members() {
+    const member_list& members = acks_.members();
+    if (members_revision_ == members.changes().count()) {
+        return;
+    }
+    members_revision_ = members.changes().count();
+    removals_.members_changed();
+    if (const codec::limits lowest = members.lowest_limits(options_.frames); lowest != lowest_) {
+        lowest_ = lowest;
+        own_.update_limits();
+        uncovered_.update_limits();
+    }
+}
+
+void replicator::serve(net::monotonic_time now, link_state& link) {
+    net::monotonic_time due = net::no_deadline;
+    if (link.peer.has_acked) {
+        due = link.sender.serve(now);
+        due = std::min(due, link.backlog.serve(now));
+        if (link.sender.is_peer_behind()) {
+            due = std::min(due, link.transfer.announce(now));
+        }
+        due = serve_transfer(now, link) ? now : due;
+        if (link.sender.is_peer_behind() || link.transfer.is_active()) {
+            watched_.push_back(&link.peer);
+        }
+        lagging_ -= link.lag.is_above_limit() ? 1 : 0;
+        due = std::min(due, link.lag.serve(now));
+        lagging_ += link.lag.is_above_limit() ? 1 : 0;
+    }
+    link.receiver.acknowledge();
+    if (!link.sender.window().empty() || link.transfer.is_active()) {
+        const net::monotonic_time stalled = net::later(link.sender.last_progress(), options_.stall_max);
+        if (stalled <= now) {
+            out_.fail(link.peer.id, fmt::format("node {} acknowledged nothing in time", link.peer.peer.node));
+        } else {
+            due = std::min(due, stalled);
+        }
+    }
+    acks_.serve(now, link.peer, due);
+}
+
+bool replicator::serve_transfer(net::monotonic_time now, link_state& link) {
+    if (link.transfer.has_room()) {
+        // The peer must know which batches cover the transferred objects. So this node first puts every change into a
+        // batch, including changes that arrived without one. It then reports these batches to the peer.
+        const bool is_held = !objects_.may_have_unsent() &&
+                             uncovered_.is_held_by(link.peer, incoming_.is_active_beside(link.peer));
+        // Published objects could show a part of a block.
+        if (!is_held && link.transfer.withdraw_for_blocks()) {
+            return true;
+        }
+        if (!is_held && !marks_.probe_staleness()) {
+            link.sender.set_progress(now);
+            return false;
+        }
+        const bool is_ready =
+            is_held || (uncovered_.publish_some(incoming_.is_active()) && !objects_.may_have_unsent());
+        if (own_.is_open()) {
+            own_.close(now);
+            // The next tick sends the new batch.
+            wake_at(now);
+        }
+        if (!is_ready) {
+            link.sender.set_progress(now);
+            return true;
+        }
+        if (!acks_.has_acked_all(link.peer)) {
+            acks_.send(now, link.peer);
+        }
+    }
+    return link.transfer.serve();
+}
+
+bool replicator::is_under_way(const batch_vector& batches) const {
+    if (!own_.is_open() && !batches.leq(joined_.vector.entries())) {
+        // The batch was never made, because all of its changes were too large for a member.
+        return false;
+    }
+    return (links_.empty() && !marks_.is_only_copy()) || std::ranges::any_of(links_, [&](const auto& each) {
+               return !each.second.sender.is_peer_behind() && !batches.leq(each.second.peer.has);
+           });
+}
+
+in_flight replicator::own_in_flight() const {
+    // Without links, no peer waits for the changes, so they can be collected for longer.
+    in_flight most = links_.empty() ? in_flight::backlog : in_flight::nothing;
+    for (const auto& [id, link] : links_) {
+        if (link.sender.window().has_any_of(objects_.self())) {
+            if (link.sender.awaits_ack()) {
+                return in_flight::backlog;
+            }
+            most = in_flight::little;
+        }
+    }
+    return most;
+}
+
+// --- Local changes.
+
+void replicator::request_acks() noexcept {
+    for (auto& [id, link] : links_) {
+        link.sender.request_ack();
+        acks_.agenda().wake(link.peer);
+    }
+}
+
+bool replicator::has_uncounted_lag() const {
+    constexpr std::size_t uncounted_bytes_max = 4UL * 1024;
+    if (options_.lag_max.count() == 0 || !own_.is_open()) {
+        return false;
+    }
+    // The open batch is not encoded yet, so its size is estimated from the previous one.
+    const logged_batch* const last = joined_.log.find(self(), last_own_batch());
+    return last == nullptr || objects_.pending_changes() * last->bytes >= last->changes * uncounted_bytes_max;
+}
+
+void replicator::publish_leftovers(net::monotonic_time now) {
+    while (!uncovered_.is_elsewhere()) {
+        uncovered_.publish_some(incoming_.is_active());
+        own_.close(now);
+    }
+}
+
+bool replicator::try_publish_leftovers(net::monotonic_time now) {
+    if (!uncovered_.is_elsewhere() && !marks_.probe_staleness()) {
+        return false;
+    }
+    publish_leftovers(now);
+    return true;
+}
+
+void replicator::begin_incarnation(net::monotonic_time now, std::uint64_t incarnation) {
+    own_.close(now);
+    retired_.end_incarnation();
+    own_.begin_incarnation();
+    objects_.set_self({objects_.self().node, incarnation});
+    acks_.guard().reset_fenced();
+    check();
+}
+
+// --- Status.
+
+delta_counters replicator::counters() const noexcept {
+    delta_counters all = counters_;
+    all.stamps_refused = acks_.refused_timestamps();
+    return all;
+}
+
+bool replicator::is_transferring() const noexcept {
+    return incoming_.is_active() ||
+           std::ranges::any_of(links_, [](const auto& each) { return each.second.transfer.is_active(); });
+}
+
+bool replicator::has_skipped_changes() const {
+    return std::ranges::any_of(objects_.skipped_types(),
+                               [this](std::uint64_t id) { return objects_.types().find(id) != nullptr; });
+}
+
+void replicator::check() const noexcept {
+    PHOENIX_ASSERT(links_.size() == acks_.links().size(), "the machine and the reports have the same links",
+                   links_.size(), acks_.links().size());
+}
+
+void replicator::restore_vector(const batch_vector& has) {
+    // A snapshot does not say which of its batches were atomic.
+    context_.kept_together.merge(has);
+    joined_.sources.add_origins(has);
+    for (const auto& [origin, number] : has) {
+        joined_.vector.advance(origin, number);
+    }
+}
+
+void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame> frames,
+                               bool is_stamp_refused, std::function<bool(std::uint64_t)> was_unchecked) {
+    const codec::batch_head head = head_of(frames.front(), options_.frames);
+    const crdt::replica_id origin = from_wire(head.origin);
+    const std::uint64_t joined = joined_.vector.at(origin);
+    if (head.last <= joined) {
+        return;
+    }
+    if (head.group_last != 0) {
+        context_.kept_together.advance(origin, head.last);
+    }
+    // The verdict from the batch's arrival stands, since this machine's clock may be wrong now.
+    if (!is_stamp_refused) {
+        objects_.timestamps().restore({head.latest.wall_us, head.latest.logical});
+    }
+    batch_joiner joiner(objects_, options_.frames, context_.buffers, std::move(was_unchecked));
+    for (const codec::frame& each : frames) {
+        joiner.join(each);
+    }
+    const std::vector<std::size_t>& changed = joiner.changed();
+    if (!joiner.dropped().empty()) {
+        out_.log(net::log_level::warning, "entry_dropped",
+                 fmt::format("the journal has a batch of node {} with an invalid entry: {}",
+                             to_string(origin), joiner.dropped()),
+                 {{"peer", origin.node}});
+    }
+    if (head.first <= joined + 1 && !joiner.dropped().empty()) {
+        joined_.skip_log(origin, head.last);
+    } else if (head.first <= joined + 1) {
+        joined_.append(origin, {head.first, head.last, std::move(frames), 0, now, objects_.self().node,
+                                nullptr, changed.size()});
+    } else {
+        batch_vector whole;
+        whole.advance(origin, head.last);
+        restore_leftovers(now, changed, whole);
+    }
+}
+
+void replicator::restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& indices,
+                                   const batch_vector& has) {
+    joined_.sources.add_origins(has);
+    uncovered_.add(indices);
+    uncovered_.cover_by(has, now);
+}
+
+void replicator::end_restore(std::uint64_t changes, const batch_vector& has) {
+    // A history entry is a promise: the batches in its version vector contain all changes up to its change number. The
+    // promise would be false while a batch is open, or while some changes have arrived without their batches
+    // (`uncovered_`).
+    if (uncovered_.is_empty() && !own_.is_open() && changes > 0) {
+        acks_.history().add(changes, has);
+        if (objects_.changes() > changes) {
+            acks_.history().add(objects_.changes(), joined());
+        }
+    }
+}
+
+batch_vector replicator::covered() const {
+    batch_vector all = joined();
+    all.merge(uncovered_.covered_by());
+    for (const auto& [id, link] : links_) {
+        if (incoming_.is_active()) {
+            all.merge(link.peer.has);
+        }
+    }
+    return all;
+}
+
+bool replicator::hand_over(net::monotonic_time now) {
+    if (incoming_.is_active() || removals_.is_due()) {
+        return false;
+    }
+    publish_leftovers(now);
+    const auto has_all = [all = covered()](const auto& each) {
+        const peer_link& peer = each.second;
+        return !peer.has_further_watermark || peer.phase != codec::node_phase::open || all.leq(peer.has);
+    };
+    return !own_.is_open() && !own_.has_set_aside() && !uncovered_.has_refused() &&
+           std::ranges::all_of(acks_.links(), has_all);
+}
+
+void replicator::drop_state() {
+    PHOENIX_ASSERT(links_.empty() && joined_.vector.at(self()) == 0,
+                   "a node drops its state before its new incarnation has links or batches", links_.size(),
+                   joined_.vector.at(self()));
+    objects_.drop_all();
+    joined_.vector.assign({});
+    joined_.log.clear();
+    context_.unsent.clear();
+    context_.kept_together = {};
+    joined_.sources = {};
+    marks_.clear();
+    acks_.history() = {};
+    uncovered_.reset();
+    incoming_.reset();
+    interrupted_ = {};
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,46 @@
+// Removes crdt::expiring objects after their deadlines.
+//
+// Readers stop seeing such an object at its deadline. The object is removed only once all changes made before the
+// deadline have reached every member, since one of these changes may have extended the deadline. Not thread-safe.
+#pragma once
+
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/detail/store/deadline_index.hpp>
+#include <phoenix/replication/detail/store/store_observers.hpp>
+
+#include "shard/gc/gc_context.hpp"
+
+namespace phoenix::replication {
+
+class expiry_sweeper final : private change_observer {
+public:
+    /// Precondition: the store is empty.
+    explicit expiry_sweeper(gc_context& context);
+
+    expiry_sweeper(const expiry_sweeper&) = delete;
+    expiry_sweeper& operator=(const expiry_sweeper&) = delete;
+    ~expiry_sweeper() override;
+
+    /// Removes some objects. Returns the latest time for the next call.
+    net::monotonic_time serve(net::monotonic_time now);
+
+    [[nodiscard]] std::uint64_t expired() const noexcept { return expired_; }
+
+private:
+    void changed_locally(const stored_object& object) noexcept override { note(object); }
+
+    void changed_remotely(const stored_object& object) noexcept override { note(object); }
+
+    void note(const stored_object& object) noexcept;
+    /// Returns the time of the next sweep of a shard that sleeps when it is idle. Wakes the other replicas if a
+    /// deadline has passed.
+    [[nodiscard]] net::monotonic_time await_deadline(net::monotonic_time now);
+
+    gc_context& context_;
+    /// The objects that have a deadline and are not removed.
+    deadline_index waiting_;
+    net::monotonic_time due_{};
+    std::uint64_t expired_ = 0;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,197 @@
+// Estimates the memory of the objects: by type, against the memory limit, and for data that waits to be forgotten.
+//
+//   memory_census census(context);
+//   const net::monotonic_time due = census.serve(now);  // in each turn
+//   for (const type_memory& each : census.types()) { ... }
+//
+// The census visits all objects in passes of short turns, and measures each with a crdt::heap_meter. A full pass also
+// looks for garbage inside the objects; it is made once in gc_options::search_interval while pinned data is counted.
+// Passes are too slow to stop a burst of writes. So a census that enforces a limit also remembers the size of each
+// object, and measures it again when it changes. Not thread-safe.
+#pragma once
+
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/detail/store/store_observers.hpp>
+#include <phoenix/replication/gc_status.hpp>
+
+#include "shard/gc/gc_context.hpp"
+#include "shard/store/sparse_array.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// Returns the bytes with which an object counts towards the memory limit.
+[[nodiscard]] std::size_t memory_of(const stored_object& object);
+
+class memory_census {
+public:
+    /// Includes a store in the figures and in the limit. The store must outlive the account; the census need not.
+    class account final : private change_observer, private erasure_observer {
+    public:
+        account(memory_census& census, object_store& objects);
+        account(const account&) = delete;
+        account& operator=(const account&) = delete;
+
+        ~account() override { close(); }
+
+    private:
+        friend class memory_census;
+
+        void changed_locally(const stored_object& object) noexcept override { track(object); }
+
+        void changed_remotely(const stored_object& object) noexcept override { track(object); }
+
+        void erasing(const stored_object& object) noexcept override;
+        void packed(const stored_object& object) noexcept override;
+
+        /// Forgets all sizes, and stops observing the store.
+        void clear() noexcept;
+        void observe();
+        void close() noexcept;
+        void track(const stored_object& object) noexcept;
+        /// A size of 0 drops the entry.
+        void record(std::size_t index, std::size_t bytes);
+
+        /// Null after close().
+        memory_census* census_;
+        object_store& objects_;
+        /// While the limit is enforced: the size of each object by its index, in units of 16 bytes, and their sum in bytes.
+        sparse_array<std::uint32_t> sizes_;
+        std::size_t bytes_ = 0;
+    };
+
+    explicit memory_census(gc_context& context);
+    memory_census(const memory_census&) = delete;
+    memory_census& operator=(const memory_census&) = delete;
+    ~memory_census();
+
+    /// Lets the census of the node measure these objects, and apply its limit to them. This one then counts only pinned
+    /// data. `node` must outlive it.
+    void report_to(memory_census& node);
+
+    /// Does a small part of the work. Returns the latest time for the next call.
+    net::monotonic_time serve(net::monotonic_time now);
+
+    /// Returns the results of the last pass, for each registered type.
+    [[nodiscard]] std::vector<type_memory> types() const;
+
+    /// Sets the size of the data outside the stores that counts towards the objects' share.
+    void set_other_bytes(std::size_t bytes) noexcept;
+
+    /// See node::set_memory_gauge().
+    void set_gauge(std::function<std::size_t()> gauge);
+
+    [[nodiscard]] bool has_gauge() const noexcept { return root_->gauge_ != nullptr; }
+
+    /// Returns the result of the gauge; without one, the size of the objects plus the shares of the buffers.
+    /// Precondition: the node has a memory limit.
+    [[nodiscard]] std::size_t used_bytes() const;
+
+    /// Makes the passes count pinned data, until forget_pinned(). Returns the latest time for the next serve().
+    net::monotonic_time count_pinned(net::monotonic_time now);
+
+    void forget_pinned() noexcept { pinned_ = {}; }
+
+    /// Makes the next pass a full one.
+    void request_full_pass() noexcept { pinned_.full_pass_due = {}; }
+
+    /// The size of removed objects, of expired objects, and of the records of removals inside other objects.
+    [[nodiscard]] std::size_t pinned_bytes() const noexcept;
+
+    /// The same, for all shards of the node that count pinned data. They share one bound.
+    [[nodiscard]] std::size_t pinned_bytes_of_node() const noexcept;
+
+    /// The size of the changes that the placed shards of the node keep for other copies: logged batches and unsent ones.
+    [[nodiscard]] std::size_t unsent_bytes_of_node() const noexcept;
+
+    /// True if this is the census of a node that has copies of placed shards.
+    [[nodiscard]] bool has_placed_shards() const noexcept { return shards_.size() > 1; }
+
+    /// The size of all other data of the node; nothing before the first full pass.
+    [[nodiscard]] std::optional<std::size_t> live_bytes() const noexcept;
+
+private:
+    struct type_total {
+        std::size_t objects = 0;
+        std::size_t bytes = 0;
+    };
+
+    /// By the id of the type.
+    using type_totals = std::map<std::uint64_t, type_total>;
+
+    struct pass {
+        bool is_running = false;
+        bool is_full = false;
+        /// The position in `accounts_`, and the index in that store.
+        std::size_t store = 0;
+        std::size_t index = 0;
+        std::size_t expired_bytes = 0;
+        std::size_t garbage_bytes = 0;
+        std::size_t live_bytes = 0;
+        net::nanoseconds duration{0};
+        type_totals types;
+    };
+
+    struct pinned_data {
+        bool is_counted = false;
+        std::size_t expired_bytes = 0;
+        std::size_t garbage_bytes = 0;
+        std::optional<std::size_t> live_bytes;
+        net::monotonic_time full_pass_due = net::no_deadline;
+    };
+
+    [[nodiscard]] bool enforces_limit() const noexcept { return context_.objects_share != 0 && !has_gauge(); }
+
+    /// Tells all stores whether the memory is full.
+    void update_limit() noexcept;
+    /// Returns a value that differs after nearly all changes of the objects' sizes.
+    [[nodiscard]] std::pair<std::uint64_t, std::size_t> revision() const noexcept;
+    /// Returns the time at which the next pass begins; a past time during a pass.
+    [[nodiscard]] net::monotonic_time due() const noexcept;
+    /// Returns the object's size.
+    std::size_t count(account& owner, const stored_object& object, std::uint64_t cluster_time);
+    [[nodiscard]] std::size_t garbage_in(const stored_object& object) const;
+    void end_pass(net::monotonic_time now);
+
+    gc_context& context_;
+    std::function<std::size_t()> gauge_;
+    pass pass_;
+    /// The revision at the beginning of the last pass.
+    std::pair<std::uint64_t, std::size_t> counted_;
+    /// The earliest time for the next pass: usually, while the revision is unchanged, and above `recount_bytes_`.
+    net::monotonic_time pass_due_{};
+    net::monotonic_time idle_pass_due_ = net::no_deadline;
+    net::monotonic_time recount_due_{};
+    /// An object is often larger just after a change than later. So it is measured again before writes are refused.
+    std::size_t recount_bytes_ = 0;
+    /// The results of the last pass.
+    type_totals types_;
+    pinned_data pinned_;
+    /// The sum of the sizes in all accounts and of `other_bytes_`, in bytes.
+    std::size_t tracked_bytes_ = 0;
+    std::size_t other_bytes_ = 0;
+    /// track() skips large objects before this time.
+    net::monotonic_time tracking_due_{};
+    /// The last argument of object_store::set_exceeded_share().
+    std::size_t exceeded_share_ = 0;
+    /// The number of changes that the accounts have observed.
+    std::uint64_t observed_ = 0;
+    /// Begins with `own_`. The others belong to the shards of keyspaces.
+    std::vector<account*> accounts_;
+    /// The census of the node, which may be this one, and the account there.
+    memory_census* root_ = this;
+    std::optional<account> at_root_;
+    /// This census, and those that report to it.
+    std::vector<const memory_census*> shards_{this};
+    /// Declared last, since its constructor uses the other members.
+    account own_{*this, context_.objects};
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,378 @@
+#include <phoenix/replication/inspection.hpp>
+
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/net/file.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "shard/delta/batch_frames.hpp"
+#include "shard/delta/part_assembly.hpp"
+#include "shard/persistence/recovery.hpp"
+#include "shard/persistence/snapshot.hpp"
+#include "storage/file_io.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <span>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// The readable part of a snapshot.
+class snapshot_frames {
+public:
+    /// `id` identifies the new snapshot that a repair will write from the kept frames.
+    explicit snapshot_frames(std::uint64_t id) noexcept : id_(id) { begin.transfer = id; }
+
+    /// Keeps the content of the frame if `keeps` is set; otherwise only counts its objects.
+    void add(const codec::received_frame& frame, bool keeps) {
+        // The unsent changes that follow the first transfer are contained in its objects.
+        has_ended_ = has_ended_ || frame.kind() == codec::frame_kind::transfer_end ||
+                     (frame.kind() == codec::frame_kind::transfer_begin && count > 0);
+        if (has_ended_) {
+            return;
+        }
+        const codec::limits limits = any_limits();
+        switch (frame.kind()) {
+        case codec::frame_kind::members:
+        case codec::frame_kind::watermark:
+            if (keeps) {
+                members.push_back(frame.share());
+            }
+            return;
+        case codec::frame_kind::transfer_begin:
+            begin = codec::decode<codec::transfer_begin>(frame, limits);
+            begin.transfer = id_;
+            return;
+        case codec::frame_kind::transfer_objects: {
+            const auto view = codec::transfer_objects_view::read(frame.payload(), limits);
+            count += view.entries().size();
+            if (keeps) {
+                codec::entries_writer same(limits);
+                for (const codec::entry& each : view.entries()) {
+                    same.add(each.type, each.key, each.delta);
+                }
+                objects.push_back(same.finish(id_, messages++));
+            }
+            return;
+        }
+        case codec::frame_kind::transfer_part:
+            return add_part(codec::decode<codec::transfer_part>(frame, limits), keeps);
+        default:
+            return;
+        }
+    }
+
+    std::vector<codec::frame> objects; ///< the frames with objects
+    std::vector<codec::frame> members;
+    codec::transfer_begin begin;
+    std::uint64_t messages = 0;
+    std::uint64_t count = 0; ///< includes `leading_slices`
+    /// The slices that do not complete an object.
+    std::uint64_t leading_slices = 0;
+    bool is_intact = false;
+
+private:
+    /// Adds an object once all of its parts have been read.
+    void add_part(codec::transfer_part message, bool keeps) {
+        const bool follows = std::exchange(last_part_, message.sequence) + 1 == message.sequence;
+        if (message.part.offset == 0 || !follows) {
+            object_ = {};
+        }
+        if (message.part.offset != 0 && object_.empty()) {
+            return; // an earlier part is damaged
+        }
+        if (!object_.take(message.part, any_limits().object_bytes_max)) {
+            return;
+        }
+        const part_assembly whole = std::exchange(object_, {});
+        if (message.slice != 0 &&
+            next_slice_ != std::tuple(whole.type(), std::string(whole.key()), message.slice)) {
+            return; // an earlier slice is damaged, so the node will drop the whole collection
+        }
+        next_slice_ = {whole.type(), std::string(whole.key()), message.slice + 1};
+        ++count;
+        leading_slices += message.has_more_slices ? 1U : 0U;
+        const std::size_t most = codec::part_bytes_max(whole.key().size(), any_limits());
+        const std::span<const std::byte> all = whole.bytes();
+        for (std::size_t at = 0; keeps && at < all.size(); at += most) {
+            codec::transfer_part made = message;
+            made.transfer = id_;
+            made.sequence = messages++;
+            made.part = {whole.type(), std::as_bytes(std::span(whole.key())), at, all.size(),
+                         all.subspan(at, std::min(most, all.size() - at))};
+            objects.push_back(codec::encode(made, any_limits()));
+        }
+    }
+
+    std::uint64_t id_;
+    part_assembly object_;
+    std::uint64_t last_part_ = 0;
+    /// The type, key and number of the slice that would continue the last one.
+    std::tuple<std::uint64_t, std::string, std::uint64_t> next_slice_;
+    bool has_ended_ = false;
+};
+
+[[nodiscard]] net::task<snapshot_frames> read_frames(std::string path, snapshot_head head, bool keeps) {
+    snapshot_frames found(head.id + 1);
+    const frame_visitor visit = [&](const codec::received_frame& each) {
+        found.add(each, keeps);
+    };
+    found.is_intact = co_await visit_frames(std::move(path), head, visit, on_damage::skip);
+    co_return found;
+}
+
+[[nodiscard]] net::task<> set_aside(std::string path) {
+    const std::size_t name = path.rfind('/') + 1;
+    const std::string renamed = path.substr(0, name) + "damaged-" + path.substr(name);
+    co_await net::rename_file(path, renamed);
+}
+
+/// Writes a snapshot with the objects that can be read. Some objects may be missing, so the snapshot must not claim to
+/// contain any batch: the version vector in its `transfer_begin` frame is empty.
+[[nodiscard]] net::task<> write_readable_part(std::string path, snapshot_head head, snapshot_frames found) {
+    const codec::limits limits = any_limits();
+    std::vector<codec::frame> content = std::move(found.members);
+    codec::behind covered;
+    covered.has = std::exchange(found.begin.has, {});
+    content.push_back(codec::encode(found.begin, limits));
+    content.insert(content.end(), found.objects.begin(), found.objects.end());
+    codec::transfer_end end;
+    end.transfer = found.begin.transfer;
+    end.messages = found.messages;
+    end.objects = found.count;
+    content.push_back(codec::encode(end, limits));
+    content.push_back(codec::encode(covered, limits));
+    ++head.id;
+    net::file file = co_await net::file::open(path, write_truncated);
+    block_writer blocks(file, snapshot_head_bytes, head.id, codec::compression::zlib);
+    for (const codec::frame& each : content) {
+        co_await blocks.add(each.bytes());
+    }
+    co_await blocks.flush();
+    head.bytes = blocks.end() - snapshot_head_bytes;
+    head.raw_bytes = blocks.raw_bytes();
+    co_await file.sync_data();
+    file.close();
+    co_await renew_snapshot_head(path, head);
+}
+
+/// Writes the records that can be read to a new segment, with consecutive numbers from `first` on.
+[[nodiscard]] net::task<> write_records(std::string directory, std::uint64_t first, journal_content found,
+                                        std::vector<kept_record> records) {
+    std::vector<std::byte> segment;
+    const segment_begin begin{.first = first,
+                              .replaces_from = first,
+                              .durable = first - 1,
+                              .generation = found.generation + 1,
+                              .owner = found.owner};
+    append_segment_begin(segment, begin);
+    for (const kept_record& each : records) {
+        append_record(segment, {each.kind, first, first - 1, begin.generation}, each.payload);
+        ++first;
+    }
+    net::file file = co_await net::file::open(directory + "/repaired", write_truncated);
+    co_await file.write_at(0, segment);
+    co_await file.sync_data();
+    // The new segment supersedes the old ones, even if a crash occurs before they are renamed below.
+    co_await net::rename_file(directory + "/repaired",
+                              fmt::format("{}/segment-{}", directory, last_segment_number(found) + 1));
+    co_await net::sync_directory(directory);
+    for (const journal_file& each : found.used) {
+        co_await set_aside(each.path);
+    }
+    for (const journal_file& each : found.free) {
+        if (each.has_failed) {
+            co_await set_aside(each.path);
+        }
+    }
+    co_await net::sync_directory(directory);
+}
+
+/// Replaces a damaged snapshot by its readable part.
+[[nodiscard]] net::task<> repair_snapshot(std::string directory, stored_copy copy) {
+    const std::string damaged =
+        snapshot_path(directory, copy.tag, copy.head ? copy.head->id : copy.snapshot_id);
+    if (!copy.head) {
+        const bool has_file = co_await exists(damaged);
+        if (has_file) {
+            co_await set_aside(damaged);
+        }
+        co_return;
+    }
+    snapshot_frames frames = co_await read_frames(damaged, *copy.head, true);
+    const bool is_placed = copy.tag.shard.is_placed();
+    const std::string repaired = is_placed ? damaged + ".new" : snapshot_path(directory, copy.head->id + 1);
+    co_await write_readable_part(repaired, *copy.head, std::move(frames));
+    co_await set_aside(damaged);
+    if (is_placed) {
+        co_await net::rename_file(repaired, damaged);
+    }
+}
+
+[[nodiscard]] net::task<> inspect_snapshot(std::string directory, stored_copy copy, snapshot_report& found) {
+    found.snapshot = copy.head;
+    found.is_snapshot_intact = !copy.has_lost_snapshot();
+    if (!copy.head) {
+        co_return;
+    }
+    try {
+        const snapshot_frames frames =
+            co_await read_frames(snapshot_path(directory, copy.tag, copy.head->id), *copy.head, false);
+        found.objects = frames.count - frames.leading_slices;
+        found.is_snapshot_intact = found.is_snapshot_intact && frames.is_intact;
+    } catch (const std::system_error& e) {
+        if (e.code() != std::errc::no_such_file_or_directory) {
+            throw;
+        }
+        found.is_snapshot_intact = false; // a running node may have dropped the copy
+    }
+}
+
+/// Returns numbers that change whenever a node replaces a snapshot, drops a copy or releases records.
+[[nodiscard]] std::vector<std::uint64_t> revision_of(const manifest& stored) {
+    std::vector<std::uint64_t> numbers{stored.first_record, stored.next_copy};
+    for (const auto& [number, copy] : stored.copies) {
+        numbers.push_back(copy.head ? copy.head->id : 0);
+    }
+    return numbers;
+}
+
+/// Adds the copies that only the journal names to `stored`. The report lists the placed ones in the same order.
+[[nodiscard]] net::task<directory_report> inspect_once(std::string directory, manifest& stored,
+                                                       std::function<void(const record&)> visit) {
+    directory_report found;
+    found.is_marked = co_await exists(damage_mark(directory));
+    const std::uint64_t from = stored.first_record;
+    const auto route = [&](record each) {
+        visit(each);
+        static_cast<void>(stored.route(each));
+    };
+    found.journal = co_await read_journal(directory, from, route);
+    if (!found.journal.damaged.empty()) {
+        // Records that a running node appends during the scan can look like damage. Real damage survives a rescan.
+        const std::function<void(const record&)> ignore = [](const record&) {
+        };
+        journal_content again = co_await read_journal(directory, from, ignore);
+        if (again.damaged.empty()) {
+            found.journal = std::move(again);
+        }
+    }
+    if (const std::uint64_t end = stored.end_of_snapshots(); found.journal.next < end) {
+        found.journal.damaged.push_back({found.journal.next, end - 1});
+    }
+    found.is_manifest_intact = !stored.remove_superseded() && !stored.is_lost;
+    for (const auto& each : stored.copies) {
+        snapshot_report* report = &found;
+        if (const shard_id& id = each.second.tag.shard; id.is_placed()) {
+            report = &found.shards.emplace_back();
+            found.shards.back().name =
+                fmt::format("shard {} of {}", id.number, stored.describe_space(id.space));
+        }
+        co_await inspect_snapshot(directory, each.second, *report);
+    }
+    co_return found;
+}
+
+[[nodiscard]] std::string describe_content(const record& each) {
+    if (each.kind == record_kind::all_durable) {
+        return "all earlier records are on disk";
+    }
+    if (each.kind == held_record) {
+        return "the batches that other members hold";
+    }
+    if (each.kind == dropped_record) {
+        return "the copy is dropped";
+    }
+    if (each.kind == clock_record) {
+        return "the cluster time";
+    }
+    codec::frame_reader reader(any_limits());
+    std::string text;
+    std::size_t objects = 0;
+    reader.feed(each.payload, [&](const codec::received_frame& frame) {
+        if (frame.kind() == codec::frame_kind::batch) {
+            objects += codec::batch_view::read(frame.payload(), any_limits()).entries().size();
+        } else if (frame.kind() == codec::frame_kind::batch_part) {
+            objects = std::max<std::size_t>(objects, 1);
+        } else {
+            text = codec::to_string(frame.kind());
+            return;
+        }
+        const codec::batch_head head = head_of(frame.share(), any_limits());
+        text = fmt::format("batch {}:{}..{}", to_string(from_wire(head.origin)), head.first, head.last);
+    });
+    return objects == 0 ? text
+                        : fmt::format("{}, {}{}", text, objects, objects == 1 ? " object" : " objects");
+}
+
+} // namespace
+
+std::string describe(const record& each) {
+    record content = each;
+    const copy_tag tag = take_tag(content);
+    return tag.shard.is_placed() ? fmt::format("shard {} of {:016x}, copy {}: {}", tag.shard.number,
+                                               tag.shard.space, tag.copy, describe_content(content))
+                                 : describe_content(content);
+}
+
+net::task<bool> is_intact(std::string path, snapshot_head head) {
+    const snapshot_frames found = co_await read_frames(std::move(path), head, false);
+    co_return found.is_intact;
+}
+
+net::task<directory_report> inspect_directory(std::string directory,
+                                              std::function<void(const record&)> visit) {
+    for (;;) {
+        manifest stored = co_await read_manifest(directory);
+        const std::vector<std::uint64_t> before = revision_of(stored);
+        directory_report found = co_await inspect_once(directory, stored, visit);
+        const manifest latest = co_await read_manifest(directory);
+        if (found.is_intact() || revision_of(latest) == before) {
+            co_return found;
+        }
+        // The node has written a new snapshot meanwhile, so the inspection starts again.
+    }
+}
+
+net::task<directory_report> repair_directory(std::string directory) {
+    const net::file lock = co_await lock_directory(directory);
+    std::vector<kept_record> records;
+    manifest stored = co_await read_manifest(directory);
+    const auto keep = [&](const record& each) {
+        if (record content = each; stored.route(content) != nullptr) {
+            records.push_back({each.kind, {each.payload.begin(), each.payload.end()}});
+        }
+    };
+    directory_report found = co_await inspect_once(directory, stored, keep);
+    auto placed = found.shards.begin();
+    for (auto& each : stored.copies) {
+        stored_copy& copy = each.second;
+        if (!(copy.tag.shard.is_placed() ? placed++->is_snapshot_intact : found.is_snapshot_intact)) {
+            co_await repair_snapshot(directory, copy);
+            copy.snapshot_id = copy.head ? copy.head->id + 1 : 0;
+        }
+    }
+    if (!found.journal.damaged.empty()) {
+        // The records get new numbers, which no snapshot may seem to cover.
+        stored.first_record = stored.end_of_snapshots();
+        journal_content before = found.journal;
+        co_await write_records(directory, stored.first_record, std::move(before), std::move(records));
+    }
+    if (!found.is_intact() && (stored.has_file || !found.is_manifest_intact)) {
+        stored.next_copy = stored.unused_copy();
+        co_await write_manifest(directory, stored.encode());
+    }
+    if (found.is_marked) {
+        co_await net::remove_file(damage_mark(directory));
+    }
+    co_return found;
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,293 @@
+#include "shard/persistence/recovery.hpp"
+
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/net/file.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/detail/storage/data_directory.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "storage/file_io.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <numeric>
+#include <optional>
+#include <utility>
+
+namespace phoenix::replication {
+
+recovery::recovery(net::loop& owner, clock_exchange& clocks, std::string directory, const journal_owner& self,
+                   std::map<std::uint64_t, logged_space>& spaces, shard_opener open_shard, bool has_peers)
+    : loop_(owner), clocks_(clocks), directory_(std::move(directory)), self_(self), spaces_(spaces),
+      open_shard_(std::move(open_shard)), has_peers_(has_peers) {}
+
+net::task<recovered_data> recovery::run() {
+    stored_ = co_await read_manifest(directory_);
+    // The ordinary objects come first, with the node's members and formats.
+    for (const auto& each : stored_.copies) {
+        co_await restore_snapshot(each.second);
+    }
+    if (stored_.is_lost) {
+        report_damage(nullptr, "its manifest is missing or cannot be read");
+    }
+    const auto visit = [this](const record& each) {
+        restore(each);
+    };
+    found_.journal = co_await read_journal(directory_, stored_.first_record, visit);
+    check_journal();
+    for (auto& [number, copy] : copies_) {
+        expect_known_types(copy);
+        finish(copy);
+    }
+    // A release that is refused changes no file.
+    if (const std::optional<snapshot_head> head = stored_.copies.at(0).head) {
+        co_await renew_snapshot_head(snapshot_path(directory_, head->id), *head);
+    }
+    const bool was_damaged = co_await exists(damage_mark(directory_));
+    if (was_damaged) {
+        if (!found_.is_damaged) {
+            report_damage(&copies_.at(0), "no peer has replaced the damaged part yet");
+        }
+        // The mark does not name the copies, but one without peers would not have started with damage.
+        for (auto& [number, copy] : copies_) {
+            copy.found.is_damaged = copy.has_peers;
+        }
+    }
+    if (found_.is_damaged) {
+        co_await mark_damage();
+    }
+    found_.first_record = stored_.first_record;
+    found_.next_copy = stored_.unused_copy();
+    found_.leftovers = std::move(stored_.leftovers);
+    found_.has_manifest = stored_.has_file || stored_.is_lost;
+    co_return std::move(found_);
+}
+
+recovery::restored_copy& recovery::open(const stored_copy& stored) {
+    if (const auto known = copies_.find(stored.tag.copy); known != copies_.end()) {
+        return known->second;
+    }
+    const shard_id& id = stored.tag.shard;
+    const std::string name = fmt::format("shard {} of {}", id.number, stored_.describe_space(id.space));
+    if (found_.shards.contains(id) || (id.is_placed() && id.number >= id.shards)) {
+        throw_error(
+            errc::unreadable_data,
+            fmt::format("reading {}: its manifest does not fit the copies of {}. Start with an empty "
+                        "directory if peers have the data, or else use phoenix-admin journal --repair",
+                        directory_, name));
+    }
+    bool has_peers = has_peers_;
+    if (id.is_placed()) {
+        const logged_space unopened{stored_.names[id.space], 0, !stored_.unreplicated.contains(id.space)};
+        const logged_space& space = spaces_.try_emplace(id.space, unopened).first->second;
+        has_peers = has_peers && space.is_replicated;
+    }
+    recovered_shard& found = found_.shards[id];
+    found.copy = stored.tag.copy;
+    found.snapshot = stored.head;
+    found.first_record = std::max(stored_.first_record, stored.next_record());
+    return copies_.try_emplace(found.copy, restored_copy{open_shard_(id, name), found, has_peers})
+        .first->second;
+}
+
+void recovery::check_journal() {
+    journal_content& records = found_.journal;
+    if (const std::uint64_t end = stored_.end_of_snapshots(); records.next < end) {
+        // A snapshot proves that these records were durable. A restart would skip new ones with the same numbers.
+        records.damaged.push_back({records.next, end - 1});
+        records.next = end;
+        records.is_tail_contiguous = false;
+    }
+    for (const record_range& each : records.damaged) {
+        report_damage(nullptr,
+                      fmt::format("records {} to {} of the journal cannot be read", each.first, each.last));
+    }
+    expect_own(records.owner);
+    const std::optional<snapshot_head>& head = stored_.copies.at(0).head;
+    // This is no error, since a directory may be moved to any node.
+    const node_id writer = records.owner.node == 0 && head ? head->owner.node : records.owner.node;
+    if (writer != 0 && writer != self_.node) {
+        loop_.log(net::log_level::warning, disk_component, "directory_of_other_node",
+                  fmt::format("expected the data of node {} in {}, found that of node {}: unless this is a "
+                              "restore or a new id, check the id and the directory",
+                              self_.node, directory_, writer),
+                  {{"directory", directory_}, {"peer", writer}});
+    }
+}
+
+void recovery::finish(restored_copy& copy) {
+    if (!copy.covered.leq(copy.delta.joined())) {
+        // The objects may contain changes from batches that were not restored.
+        std::vector<std::size_t> all(copy.objects.indices());
+        std::iota(all.begin(), all.end(), std::size_t{0});
+        copy.delta.restore_leftovers(loop_.now(), all, copy.covered);
+    }
+    copy.delta.end_restore(copy.changes, copy.has);
+    copy.found.has_gap = copy.found.is_damaged || found_.journal.has_gap;
+    copy.found.is_outdated = std::ranges::any_of(copy.members.list().formats().rows(), [&](const auto& row) {
+        const auto named = copy.versions.find(row.name);
+        return named != copy.versions.end() && named->second < row.version;
+    });
+}
+
+net::task<> recovery::restore_snapshot(const stored_copy& stored) {
+    if (stored.head) {
+        expect_own(stored.head->owner);
+    }
+    restored_copy& copy = open(stored);
+    if (stored.has_lost_snapshot()) {
+        report_damage(&copy, snapshot_path(directory_, stored.tag, stored.snapshot_id) +
+                                 " is missing or cannot be read");
+    }
+    if (!stored.head) {
+        co_return;
+    }
+    const snapshot_head head = *stored.head;
+    const std::string path = snapshot_path(directory_, stored.tag, head.id);
+    snapshot_content content = co_await read_snapshot(path, head, copy.objects, copy.members.list().formats(),
+                                                      &copy.delta.buffers());
+    if (content.is_complete) {
+        copy.delta.retired().prepare_restore(loop_.now(), content.has);
+        copy.delta.restore_vector(content.has);
+        for (batch_vector& each : content.watermarks) {
+            // Skips watermarks that `content.has` does not cover: `phoenix-admin journal --repair` may have cleared it.
+            if (each.leq(content.has)) {
+                copy.delta.marks().raise(std::move(each));
+            }
+        }
+    } else {
+        report_damage(&copy, "a part of " + path + " cannot be read");
+    }
+    copy.objects.timestamps().restore(content.latest);
+    codec::members page;
+    page.rows = std::move(content.members);
+    page.formats = std::move(content.formats);
+    restore_members(copy, page);
+    if (content.is_complete) {
+        copy.delta.unsent().restore(loop_.now(), std::move(content.unsent));
+    }
+    copy.covered = std::move(content.covered);
+    copy.changes = copy.objects.changes();
+    copy.has = copy.delta.joined();
+}
+
+void recovery::restore(record found) {
+    const stored_copy* const stored = stored_.route(found);
+    if (stored == nullptr) {
+        return;
+    }
+    restored_copy& copy = open(*stored);
+    restore(copy, found);
+    copy.found.logged_bytes += found.payload.size();
+    copy.objects.pack(loop_.now());
+}
+
+void recovery::restore(restored_copy& copy, const record& found) {
+    if (found.kind == clock_record) {
+        crdt::byte_reader in(found.payload);
+        const std::uint64_t time_us = in.read_fixed64();
+        return clocks_.restore(loop_.now(), {time_us, in.read_fixed64()});
+    }
+    codec::frame_reader reader(any_limits());
+    std::vector<codec::frame> frames;
+    reader.feed(found.payload, [&](const codec::received_frame& each) { frames.push_back(each.share()); });
+    if (frames.empty()) {
+        return;
+    }
+    if (found.kind == batch_record || found.kind == unstamped_batch_record) {
+        // The observer is detached, since it would append the batch to the journal a second time.
+        batch_observer* const observer = copy.delta.set_observer(nullptr);
+        copy.delta.restore_batch(loop_.now(), std::move(frames), found.kind == unstamped_batch_record,
+                                 [&copy](std::uint64_t type) {
+                                     return !copy.former_types.empty() &&
+                                            !std::ranges::binary_search(copy.former_types, type);
+                                 });
+        copy.delta.set_observer(observer);
+    } else if (found.kind == held_record) {
+        copy.delta.unsent().restore_held(
+            from_wire(codec::decode<codec::behind>(frames.front(), any_limits()).has));
+        copy.delta.unsent().trim();
+    } else if (found.kind == members_record) {
+        const auto page = codec::decode<codec::members>(frames.front(), any_limits());
+        if (!page.formats.empty()) {
+            copy.members.list().formats().restore(page.formats, directory_);
+        }
+        restore_members(copy, page);
+    }
+}
+
+void recovery::restore_members(restored_copy& copy, const codec::members& page) {
+    for (const codec::data_format& each : page.formats) {
+        copy.versions.try_emplace(each.name, each.version);
+    }
+    for (codec::member each : page.rows) {
+        if (each.node == self_.node) {
+            copy.former_types = each.types;
+            copy.found.is_filled = std::erase(each.marks, unfilled_mark) == 0;
+        }
+        try {
+            copy.members.restore(each);
+        } catch (const std::system_error& e) {
+            loop_.log(net::log_level::warning, disk_component, "member_row_dropped",
+                      fmt::format("the saved details of node {} are dropped: {}", each.node, e.what()),
+                      {{"directory", directory_}, {"peer", each.node}});
+            copy.members.merge(
+                {.node = each.node, .listing = each.listing % 2, .is_dismissed = each.is_dismissed});
+        }
+    }
+}
+
+void recovery::report_damage(restored_copy* copy, const std::string& what) {
+    const std::string text = fmt::format("the data in {} is damaged: {}", directory_, what);
+    for (auto& [number, each] : copies_) {
+        if (copy != nullptr && copy != &each) {
+            continue;
+        }
+        if (!each.has_peers) {
+            throw_error(
+                errc::unreadable_data,
+                fmt::format("{}. {} that could replace the data. Restore a backup, or use phoenix-admin "
+                            "journal --repair to continue without the damaged part",
+                            text,
+                            has_peers_ ? "A keyspace with factor 1 has no other replica"
+                                       : "No peer is configured"));
+        }
+        each.found.is_damaged = true;
+    }
+    found_.is_damaged = true;
+    loop_.log(net::log_level::error, disk_component, "data_damaged", text + "; peers will repair it",
+              {{"directory", directory_}, {"reason", text}});
+}
+
+net::task<> recovery::mark_damage() {
+    const net::file mark = co_await net::file::open(damage_mark(directory_), write_or_create);
+    co_await net::sync_directory(directory_);
+}
+
+void recovery::expect_own(const journal_owner& before) const {
+    if (self_.cluster != 0 && before.cluster != 0 && before.cluster != self_.cluster) {
+        throw_error(errc::invalid_options,
+                    "opening " + directory_ +
+                        ": it contains the data of another cluster; check the names of the "
+                        "cluster and the directory");
+    }
+}
+
+void recovery::expect_known_types(const restored_copy& copy) const {
+    for (const std::uint64_t type : copy.objects.skipped_types()) {
+        if (copy.objects.types().find(type) == nullptr &&
+            std::ranges::find(copy.former_types, type) != copy.former_types.end()) {
+            throw_error(
+                errc::unknown_type,
+                fmt::format("reading {}: it contains changes of {}, which this program has "
+                            "not registered. Register the type with type_registry::add or in a schema, even "
+                            "if the program "
+                            "no longer opens it, or start with an empty directory",
+                            directory_, copy.members.list().formats().describe_type(type)));
+        }
+    }
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,575 @@
+#include "shard/persistence/shard_log.hpp"
+
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/codec/detail/state_compression.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/type_id.hpp>
+
+#include "base/failure.hpp"
+#include "base/options_check.hpp"
+#include "shard/persistence/persistence.hpp"
+#include "shard/persistence/recovery.hpp"
+#include "storage/file_io.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <iterator>
+#include <memory>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Timeouts of finish().
+constexpr net::nanoseconds finish_usual = std::chrono::seconds(5);
+constexpr net::nanoseconds finish_if_full = std::chrono::milliseconds(200);
+/// Pause after a failed snapshot. Doubles with each further failure up to the maximum.
+constexpr net::nanoseconds snapshot_pause_min = std::chrono::seconds(1);
+constexpr net::nanoseconds snapshot_pause_max = std::chrono::seconds(15);
+/// The space that a manifest or a snapshot takes beyond its content.
+constexpr std::uint64_t file_overhead_bytes = 8192;
+
+[[nodiscard]] std::string reserve_path(const std::string& directory) {
+    return directory + "/reserve";
+}
+
+} // namespace
+
+shard_log::shard_log(net::loop& owner, const format_catalog& formats, clock_exchange& clocks,
+                     std::string_view cluster, std::string directory, const durability_options& options)
+    : loop_(owner), formats_(formats), clocks_(clocks), cluster_(type_id(std::string(cluster), 1)),
+      directory_(std::move(directory)), options_(options) {
+    options_.validate();
+}
+
+shard_log::~shard_log() {
+    for (const auto& [id, shard] : shards_) {
+        shard->detach();
+    }
+}
+
+journal_owner shard_log::owner() const noexcept {
+    return {cluster_, ordinary().self().node, ordinary().self().incarnation};
+}
+
+// --- Keyspaces.
+
+void shard_log::add_space(std::uint64_t id, logged_space space) {
+    if (journal_) {
+        expect_layout(id, space);
+        has_manifest_ = is_manifest_due_ = true;
+        work_.set();
+    }
+    spaces_[id] = std::move(space);
+}
+
+void shard_log::expect_layout(std::uint64_t id, const logged_space& space) const {
+    for (const auto& [stored, shard] : shards_) {
+        if (stored.is_placed() && stored.space == id && space.shards != 0 && stored.shards != space.shards &&
+            (shard->parts().objects.size() > 0 || shard->is_damaged())) {
+            throw_error(
+                errc::invalid_options,
+                fmt::format("reading {}: it contains objects of the keyspace '{}' with {} shards, which "
+                            "this program opens with {}. Open the keyspace as before, or start with an "
+                            "empty directory",
+                            directory_, space.name, stored.shards, space.shards));
+        }
+    }
+}
+
+// --- Shards.
+
+void shard_log::add(persistence& shard) {
+    const shard_id& id = shard.tag().shard;
+    PHOENIX_ASSERT(!shards_.contains(id), "a node has one copy of a shard", id.space, id.number);
+    if (journal_) {
+        shard.begin(*journal_, next_copy_++);
+    }
+    shards_[id] = &shard;
+}
+
+void shard_log::remove(const persistence& shard) noexcept {
+    shards_.erase(shard.tag().shard);
+    std::erase(waiting_, &shard);
+}
+
+void shard_log::drop(const persistence& shard, std::function<void()> dropped) {
+    drops_.push_back({snapshot_path(directory_, shard.tag(), 0), std::move(dropped)});
+    journal_->append(shard.tag().stored_kind(dropped_record), shard.tag().prefix());
+    journal_->commit();
+    carried_.give_up(shard.tag().copy);
+    remove(shard);
+    work_.set();
+}
+
+net::task<> shard_log::recover(bool has_peers, copy_factory create_copy) {
+    lock_ = co_await lock_directory(directory_);
+    const auto open_shard = [&](const shard_id& id, std::string name) {
+        if (id.is_placed()) {
+            create_copy(id, std::move(name));
+        }
+        return shards_.at(id)->parts();
+    };
+    journal_owner expected = owner();
+    expected.cluster = accepts_any_cluster_ ? 0 : cluster_;
+    recovery before(loop_, clocks_, directory_, expected, spaces_, open_shard, has_peers);
+    recovered_data found = co_await before.run();
+    first_record_ = latest_snapshot_ = found.first_record;
+    next_copy_ = found.next_copy;
+    has_manifest_ = is_manifest_due_ = found.has_manifest || has_keyspaces();
+    is_damaged_ = found.is_damaged;
+    for (std::string& each : found.leftovers) {
+        drops_.push_back({std::move(each), nullptr});
+    }
+    const bool has_gap = found.journal.has_gap || !found.journal.damaged.empty();
+    journal_.emplace(loop_, directory_, options_.journal, owner(), std::move(found.journal),
+                     [this] { journal_progressed(); });
+    // Each start appends the members of all copies, so restarts must not postpone the release.
+    journal_base_ = has_keyspaces() ? 0 : journal_->bytes();
+    for (const auto& [id, shard] : shards_) {
+        shard->resume(*journal_, found.shards.at(id));
+    }
+    for (const auto& [id, space] : spaces_) {
+        expect_layout(id, space);
+    }
+    if (has_gap) {
+        request_release();
+    }
+    work_.set();
+}
+
+// --- The journal.
+
+void shard_log::append_formats_if_changed() {
+    if (formats_seen_ == formats_.changes()) [[likely]] {
+        return;
+    }
+    if (!std::exchange(formats_seen_, formats_.changes())) {
+        append_clock();
+    }
+    ordinary().pin_next_record();
+    journal_->append(members_record,
+                     codec::encode(codec::members{.formats = formats_.rows()}, any_limits()).bytes());
+}
+
+void shard_log::append_clock() {
+    clock_seen_ = clocks_.record();
+    if (clock_seen_) {
+        crdt::byte_writer out;
+        out.write_fixed64(clock_seen_->time_us);
+        out.write_fixed64(clock_seen_->wall_us);
+        journal_->append(clock_record, out.bytes());
+    }
+}
+
+void shard_log::tick() {
+    if (!journal_) {
+        return;
+    }
+    if (!ordinary().is_interrupted()) {
+        append_formats_if_changed();
+    }
+    if (clocks_.record() != clock_seen_ && ordinary().accepts_changes()) {
+        append_clock();
+    }
+    publish_condition();
+    const std::uint64_t bytes = journal_->bytes();
+    if (is_writing_ || (bytes == journal_checked_ && !journal_->is_full())) {
+        return;
+    }
+    const std::uint64_t allowed = growth_max();
+    if (std::exchange(journal_checked_, bytes) != bytes && has_keyspaces()) {
+        // The free segments and the reserve, too, stay in proportion to the node's share of the data.
+        journal_->limit_segment_growth(allowed / 8);
+        work_.set();
+    }
+    if (bytes - std::min(journal_base_, bytes) > (journal_->is_full() ? 0 : allowed)) {
+        request_release();
+    }
+}
+
+bool shard_log::has_room() const noexcept {
+    constexpr std::size_t change_bytes = 64UL * 1024;
+    return journal_->has_room(change_bytes);
+}
+
+void shard_log::publish_condition() {
+    const bool is_slow = journal_->is_stalled() || journal_->is_behind();
+    if (had_room_ != has_room() || was_slow_ != is_slow) [[unlikely]] {
+        had_room_ = has_room();
+        was_slow_ = is_slow;
+        for (const auto& [id, shard] : shards_) {
+            shard->publish_state();
+        }
+    }
+}
+
+void shard_log::journal_progressed() {
+    if (journal_->interruptions() != interruptions_seen_) {
+        interruptions_seen_ = journal_->interruptions();
+        formats_seen_.reset();
+        const bool is_slow = std::exchange(overflows_seen_, journal_->overflows()) != journal_->overflows();
+        for (const auto& [id, shard] : shards_) {
+            shard->journal_interrupted(is_slow);
+        }
+        // A snapshot covers the gap in the journal.
+        request_release();
+    }
+    std::erase_if(waiting_, [](persistence* each) { return !each->journal_progressed(); });
+    ordinary().publish_state();
+    publish_condition();
+}
+
+net::task<result<>> shard_log::until_durable() {
+    const std::shared_ptr<commit_group> first = ordinary().join_commit();
+    std::vector<std::shared_ptr<commit_group>> others;
+    for (auto each = std::next(shards_.begin()); each != shards_.end(); ++each) {
+        if (spaces_.at(each->first.space).shards != each->first.shards) {
+            continue; // an unclaimed copy has no changes, and gets no ticks
+        }
+        if (auto group = each->second->join_commit()) {
+            others.push_back(std::move(group));
+        }
+    }
+    for (std::size_t index = first ? 0 : 1; index <= others.size(); ++index) {
+        commit_group& group = index == 0 ? *first : *others[index - 1];
+        co_await group.done.wait();
+        if (!group.failure.empty()) {
+            co_return result<>::unconfirmed(errc::not_durable, group.failure);
+        }
+    }
+    co_return result<>();
+}
+
+net::task<> shard_log::finish() {
+    if (!journal_) {
+        co_return;
+    }
+    std::string failure;
+    try {
+        bool awaits_snapshot = false;
+        for (const auto& [id, shard] : shards_) {
+            shard->parts().delta.close_batch(loop_.now());
+            awaits_snapshot = awaits_snapshot || (shard->is_interrupted() && !shard->has_failed());
+        }
+        if (ordinary().accepts_changes()) {
+            clocks_.renew_record(loop_.now());
+            append_clock();
+        }
+        const net::nanoseconds finish_max = journal_->is_full() ? finish_if_full : finish_usual;
+        if (awaits_snapshot) {
+            co_await net::with_deadline(or_throw(until_durable()), finish_max);
+        }
+        co_await net::with_deadline(journal_->finish(), finish_max);
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+        failure = e.what();
+    }
+    if (!failure.empty()) {
+        loop_.log(net::log_level::error, disk_component, "final_sync_failed",
+                  "stopping, although the latest changes may not be on disk: " + failure,
+                  {{"directory", directory_}, {"reason", failure}});
+    }
+}
+
+bool shard_log::has_outdated_files() const noexcept {
+    return !drops_.empty() ||
+           std::ranges::any_of(shards_, [](const auto& each) { return each.second->has_outdated_files(); });
+}
+
+durability_status shard_log::status() const {
+    durability_status all{.journal_bytes = journal_ ? journal_->bytes() : 0,
+                          .snapshots = snapshots_,
+                          .interruptions = journal_ ? journal_->interruptions() : 0,
+                          .accepts_changes = true,
+                          .is_damaged = is_damaged_};
+    for (const auto& [id, shard] : shards_) {
+        all.snapshot_bytes += shard->snapshot().bytes;
+        all.accepts_changes = all.accepts_changes && shard->accepts_changes();
+        all.is_behind = all.is_behind || shard->is_behind();
+        all.needs_restart = all.needs_restart || shard->needs_restart();
+    }
+    return all;
+}
+
+std::size_t shard_log::objects() const noexcept {
+    std::size_t sum = 0;
+    for (const auto& [id, shard] : shards_) {
+        sum += shard->parts().objects.size();
+    }
+    return sum;
+}
+
+// --- Snapshots, and the release of records.
+
+std::uint64_t shard_log::growth_max() const noexcept {
+    const std::uint64_t usual = options_.snapshot_after_bytes;
+    if (!has_keyspaces()) {
+        return std::max(usual, ordinary().snapshot().raw_bytes);
+    }
+    std::uint64_t shares = 0;
+    std::uint64_t snapshots = 0;
+    for (const auto& [id, shard] : shards_) {
+        // The share of the ordinary objects stays ahead of their records.
+        shares += std::min(usual - shares, id.is_placed() ? usual / id.shards : 2 * shard->logged_bytes());
+        snapshots += shard->snapshot().raw_bytes;
+    }
+    return std::max({usual / 8, shares, snapshots});
+}
+
+void shard_log::request_release() {
+    // Under load, the previous release may never complete, so it ends with the snapshots that it has.
+    is_manifest_due_ = is_manifest_due_ || (has_manifest_ && first_needed() > first_record_);
+    journal_base_ = journal_->bytes();
+    overdue_before_ = std::exchange(release_target_, journal_->last() + 1);
+    if (std::ranges::none_of(shards_, [](const auto& each) { return each.second->delays_release(); })) {
+        // The journal has only records of the clock and of dropped copies. Any snapshot releases them.
+        ordinary().request_snapshot();
+    }
+    work_.set();
+}
+
+persistence* shard_log::find_due() const noexcept {
+    persistence* found = nullptr;
+    for (const auto& [id, shard] : shards_) {
+        if (shard->needs_snapshot() && (found == nullptr || shard->is_more_urgent_than(*found))) {
+            found = shard;
+        }
+    }
+    return found;
+}
+
+std::uint64_t shard_log::first_needed() const noexcept {
+    std::uint64_t first = latest_snapshot_;
+    for (const auto& [id, shard] : shards_) {
+        first = std::min(first, shard->first_pinned().value_or(first));
+    }
+    return first;
+}
+
+net::task<> shard_log::run() {
+    co_await net::with_scope(&shard_log::run_both, this);
+}
+
+net::task<> shard_log::run_both(net::scope& children, shard_log* self) {
+    children.spawn(self->journal_->run());
+    co_await self->write_files();
+}
+
+net::task<> shard_log::write_files() {
+    net::nanoseconds pause = snapshot_pause_min;
+    for (;;) {
+        co_await reserve();
+        co_await work_.wait();
+        work_.reset();
+        const std::uint64_t overflows = journal_->overflows();
+        is_writing_ = true;
+        const std::string failure = co_await failure_of(write_next());
+        is_writing_ = false;
+        tick();
+        if (failure.empty()) {
+            pause = snapshot_pause_min;
+            continue;
+        }
+        has_failed_ = true;
+        loop_.log(net::log_level::error, disk_component, "snapshot_failed",
+                  "no snapshot was written: " + failure, {{"directory", directory_}, {"reason", failure}});
+        if (overflows == journal_->overflows()) {
+            for (const auto& [id, shard] : shards_) {
+                shard->fail_if_interrupted();
+            }
+        }
+        co_await net::sleep_for(pause);
+        pause = std::min(2 * pause, snapshot_pause_max);
+        work_.set();
+    }
+}
+
+net::task<> shard_log::write_next() {
+    if (overdue_before_ > first_needed()) {
+        co_await carry_forward();
+    }
+    if (is_manifest_due_ || !drops_.empty()) {
+        co_await checkpoint();
+    }
+    if (is_manifest_due_) {
+        // A keyspace may have been opened meanwhile.
+        co_await checkpoint();
+    }
+    if (const persistence* const likely = find_due(); likely != nullptr && likely->tag().shard.is_placed()) {
+        const std::uint64_t bytes = likely->snapshot().bytes + likely->logged_bytes();
+        co_await draw_on_reserve(bytes);
+    }
+    // A shard is not dropped while it writes a snapshot, but may be during any other suspension.
+    if (persistence* const due = find_due()) {
+        co_await due->write_snapshot();
+        latest_snapshot_ = due->snapshot().next_record;
+        ++snapshots_;
+        work_.set();
+    }
+    // One manifest serves all snapshots of a release.
+    const persistence* const next = find_due();
+    if (first_needed() > first_record_ && (!has_manifest_ || next == nullptr || !next->delays_release())) {
+        co_await checkpoint();
+        has_failed_ = false;
+    }
+    if (is_damaged_ &&
+        std::ranges::none_of(shards_, [](const auto& each) { return each.second->is_damaged(); })) {
+        co_await discard_file(damage_mark(directory_));
+        co_await net::sync_directory(directory_);
+        is_damaged_ = false;
+    }
+}
+
+net::task<> shard_log::carry_forward() {
+    // The records must fit into the backlog, and must be few enough not to cause the next release.
+    const std::size_t bytes_max =
+        std::min<std::uint64_t>(options_.journal.backlog_bytes_max / 2, journal_->bytes() / 4);
+    carried_ = carried_records(bytes_max);
+    const scope_exit at_end([this] { carried_ = carried_records(); });
+    const std::uint64_t overdue = std::exchange(overdue_before_, 0);
+    for (const auto& [id, shard] : shards_) {
+        if (const std::uint64_t first = shard->first_pinned().value_or(overdue);
+            id.is_placed() && first < overdue && !shard->needs_snapshot() &&
+            shard->logged_bytes() < bytes_max) {
+            carried_.add_shard(shard->tag(), first);
+        }
+    }
+    if (carried_.copies().empty() || ordinary().is_interrupted() || !has_room()) {
+        co_return;
+    }
+    const std::uint64_t interruptions = journal_->interruptions();
+    const std::uint64_t end = journal_->last();
+    // If the disk fills up, the journal waits for the snapshots of this task.
+    co_await net::with_deadline(journal_->until_durable(end), finish_usual);
+    const auto keep = [this](const record& each) {
+        record content = each;
+        carried_.add(take_tag(content).copy, each.number, each.kind, std::span(&each.payload, 1));
+    };
+    const journal_content found = co_await read_journal(directory_, first_record_, keep);
+    if (found.next <= end || journal_->interruptions() != interruptions || journal_->is_behind() ||
+        !has_room() ||
+        std::ranges::any_of(found.damaged, [end](const record_range& each) { return each.first <= end; })) {
+        co_return;
+    }
+    const std::uint64_t first = journal_->last() + 1;
+    for (const auto& [copy, records] : carried_.copies()) {
+        for (const auto& [number, each] : records.by_number) {
+            journal_->append(each.kind, each.payload);
+        }
+    }
+    co_await net::with_deadline(journal_->until_durable(journal_->last()), finish_usual);
+    if (journal_->interruptions() == interruptions) {
+        for (const auto& [copy, records] : carried_.copies()) {
+            shards_.at(records.shard)->move_pin(first);
+        }
+        is_manifest_due_ = true;
+    }
+}
+
+net::task<> shard_log::checkpoint() {
+    const std::uint64_t first = first_needed();
+    const std::size_t drops = drops_.size();
+    if (has_manifest_) {
+        manifest next;
+        next.first_record = first;
+        next.next_copy = next_copy_;
+        for (const auto& [id, space] : spaces_) {
+            next.names[id] = space.name;
+            if (!space.is_replicated) {
+                next.unreplicated.insert(id);
+            }
+        }
+        for (const auto& [id, shard] : shards_) {
+            next.copies[shard->tag().copy] = {shard->tag(), shard->snapshot().id};
+        }
+        std::vector<std::byte> encoded = next.encode();
+        const std::uint64_t bytes = 2 * encoded.size();
+        co_await draw_on_reserve(bytes);
+        co_await write_manifest(directory_, std::move(encoded));
+        is_manifest_due_ = next.names.size() != spaces_.size();
+    }
+    if (std::exchange(first_record_, first) != first) {
+        journal_->forget_before(first);
+        journal_base_ =
+            first == latest_snapshot_ ? journal_->bytes() : std::min(journal_base_, journal_->bytes());
+        journal_progressed();
+    }
+    const auto end = drops_.begin() + static_cast<std::ptrdiff_t>(drops);
+    const std::vector<dropped_copy> durable(drops_.begin(), end);
+    drops_.erase(drops_.begin(), end);
+    for (const dropped_copy& each : durable) {
+        // If this fails, the next start removes the file.
+        co_await discard_file(each.path);
+        if (each.done) {
+            each.done();
+        }
+    }
+}
+
+// --- Space in reserve.
+
+net::task<> shard_log::reserve() {
+    if (ordinary().needs_reserve()) {
+        const std::uint64_t growth = ordinary().plan_reserve();
+        const snapshot_head last = ordinary().snapshot();
+        co_await reserve_file(snapshot_path(directory_, last.id + 1), last.raw_bytes, growth);
+    }
+    if (!has_keyspaces() || find_due() != nullptr) {
+        co_return;
+    }
+    // The placed shards share one reserve: for the largest snapshot, and for the growth of all.
+    std::uint64_t largest = 0;
+    std::uint64_t growth = file_overhead_bytes;
+    for (const auto& [id, shard] : shards_) {
+        if (id.is_placed()) {
+            largest = std::max(largest, shard->snapshot().bytes);
+            growth += shard->logged_bytes() / 2 + (shard->snapshot().id == 0 ? file_overhead_bytes : 0);
+        }
+    }
+    if (largest + growth > reserved_bytes_) {
+        reserved_bytes_ = largest + growth;
+        co_await reserve_file(reserve_path(directory_), largest, growth);
+    }
+}
+
+net::task<> shard_log::reserve_file(std::string path, std::uint64_t usual, std::uint64_t growth) {
+    const std::string failure = co_await reserve_snapshot(std::move(path), usual, growth);
+    if (!failure.empty()) {
+        loop_.log(net::log_level::warning, disk_component, "snapshot_reserve_failed",
+                  "there is not enough space in reserve for the next snapshot: " + failure,
+                  {{"directory", directory_}, {"reason", failure}});
+    }
+}
+
+net::task<> shard_log::draw_on_reserve(std::uint64_t bytes) {
+    if (!has_failed_ && !journal_->is_full()) {
+        co_return;
+    }
+    // The journal would take the whole reserve, if it were freed at once.
+    reserved_bytes_ = 0;
+    net::file file = co_await net::file::open(reserve_path(directory_), write_or_create);
+    const std::uint64_t present = co_await file.size();
+    const std::uint64_t kept = present - std::min(present, bytes + file_overhead_bytes);
+    co_await file.resize(kept);
+}
+
+void durability_options::validate() const {
+    constexpr options_check expect("durability_options");
+    expect(snapshot_after_bytes > 0, "snapshot_after_bytes", "at least 1");
+    expect(codec::is_available(snapshot_compression), "snapshot_compression",
+           "an algorithm that this build has, such as zlib");
+    journal.validate();
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,431 @@
+#include "shard/persistence/snapshot.hpp"
+
+#include <phoenix/codec/detail/messages.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/file.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/type_id.hpp>
+
+#include "shard/delta/batch_frames.hpp"
+#include "shard/progress/watermarks.hpp"
+#include "shard/transfer/transfer_source.hpp"
+#include "shard/transfer/transfer_target.hpp"
+#include "storage/file_io.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstring>
+#include <span>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+constexpr std::uint32_t snapshot_format = 7;
+constexpr net::nanoseconds between_reports = std::chrono::seconds(1);
+constexpr auto head_kind = record_kind{0x534E4150};
+
+struct head_payload {
+    std::uint32_t format;
+    std::uint32_t reserved;
+    std::uint64_t next_record;
+    std::uint64_t bytes;
+    std::uint64_t cluster;
+    node_id node;
+    std::uint64_t incarnation;
+    std::uint64_t raw_bytes;
+};
+
+/// Returns limits that keep frames small: each takes well below a millisecond to encode.
+[[nodiscard]] codec::limits limits_of_objects(codec::limits limits) noexcept {
+    constexpr std::uint32_t frame_bytes = 64U * 1024;
+    limits.frame_bytes_max = std::max(frame_bytes, 2 * limits.key_bytes_max);
+    limits.object_bytes_max = std::uint64_t{1} << 40;
+    return limits;
+}
+
+[[nodiscard]] net::task<> write_snapshot_frame(block_writer& to, codec::frame frame) {
+    co_await to.add(frame.bytes());
+}
+
+[[nodiscard]] std::vector<std::byte> encode_head(const snapshot_head& head) {
+    const head_payload payload{snapshot_format,        0,
+                               head.next_record,       head.bytes,
+                               head.owner.cluster,     head.owner.node,
+                               head.owner.incarnation, head.raw_bytes};
+    std::vector<std::byte> encoded;
+    append_record(encoded, {head_kind, head.id, 0}, std::as_bytes(std::span(&payload, 1)));
+    encoded.resize(snapshot_head_bytes);
+    return encoded;
+}
+
+[[nodiscard]] net::task<> write_objects(block_writer& to, std::uint64_t id, const object_store& objects,
+                                        const readable_types& versions, codec::limits limits) {
+    transfer_source source(id, objects, 0, {}, versions);
+    protocol_output log;
+    for (std::uint64_t frames = 1; !source.is_over(); ++frames) {
+        const codec::frame next = source.next(objects, limits, log);
+        source.acked(frames);
+        co_await to.add(next.bytes());
+    }
+}
+
+[[nodiscard]] net::task<> write_batch(block_writer& to, const logged_batch& batch) {
+    // Damaged memory must not make the whole snapshot unreadable.
+    if (batch.large == nullptr && are_intact(batch.frames, batch.bytes)) {
+        for (const codec::frame& each : batch.frames) {
+            co_await to.add(each.bytes());
+        }
+    }
+    for (large_batch::reader frames(batch.large); batch.large != nullptr && !frames.is_done();) {
+        const codec::frame next = frames.next();
+        if (next.empty()) {
+            break;
+        }
+        co_await to.add(next.bytes());
+    }
+}
+
+[[nodiscard]] net::task<> write_interval(block_writer& to, const delta_interval& interval,
+                                         const readable_types& versions, codec::limits limits) {
+    codec::transfer_begin begin;
+    begin.transfer = interval.first;
+    begin.has.push_back({to_wire(interval.origin), interval.last});
+    begin.objects = interval.deltas->size();
+    co_await write_snapshot_frame(to, codec::encode(begin, limits));
+    co_await write_objects(to, interval.first, *interval.deltas, versions, limits);
+}
+
+} // namespace
+
+net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, snapshot_content content,
+                                        const object_store& objects, codec::limits limits,
+                                        codec::compression algorithm, snapshot_gate until_durable) {
+    const codec::limits vectors = any_limits();
+    net::file file = co_await net::file::open(path, write_or_create);
+    co_await net::sync_directory(directory_of(path));
+    // While the file is overwritten, it must not look like a complete snapshot.
+    const std::vector<std::byte> no_head(snapshot_head_bytes);
+    co_await file.write_at(0, no_head);
+    co_await file.sync_data();
+
+    block_writer frames(file, snapshot_head_bytes, head.id, algorithm);
+    codec::members members;
+    members.rows = std::move(content.members);
+    members.formats = std::move(content.formats);
+    co_await write_snapshot_frame(frames, codec::encode(members, vectors));
+    for (const batch_vector& mark : content.watermarks) {
+        const std::vector<codec::frame> pages = encode_watermark(mark, vectors);
+        for (const codec::frame& each : pages) {
+            co_await frames.add(each.bytes());
+        }
+    }
+    codec::transfer_begin begin;
+    begin.transfer = head.id;
+    begin.has = to_wire(content.has);
+    begin.latest = {content.latest.wall_us, content.latest.logical};
+    begin.objects = objects.size();
+    co_await write_snapshot_frame(frames, codec::encode(begin, vectors));
+    const readable_types versions(objects, {});
+    co_await write_objects(frames, head.id, objects, versions, limits_of_objects(limits));
+    for (const unsent_part& each : content.unsent) {
+        if (const auto* const batch = std::get_if<logged_batch>(&each)) {
+            co_await write_batch(frames, *batch);
+        } else if (const auto* const interval = std::get_if<delta_interval>(&each)) {
+            co_await write_interval(frames, *interval, versions, limits_of_objects(limits));
+        }
+    }
+    co_await frames.flush();
+    co_await file.sync_data();
+
+    codec::behind covered;
+    const batch_vector all = co_await until_durable();
+    covered.has = to_wire(all);
+    co_await write_snapshot_frame(frames, codec::encode(covered, vectors));
+    co_await frames.flush();
+    co_await file.sync_data();
+    head.bytes = frames.end() - snapshot_head_bytes;
+    head.raw_bytes = frames.raw_bytes();
+    const std::vector<std::byte> encoded = encode_head(head);
+    co_await file.write_at(0, encoded);
+    co_await file.sync_data();
+    co_return head;
+}
+
+codec::limits any_limits() noexcept {
+    codec::limits all;
+    all.frame_bytes_max = 256U * 1024 * 1024;
+    all.entries_max = 1U << 24;
+    all.key_bytes_max = 1U << 24;
+    all.object_bytes_max = std::uint64_t{1} << 40;
+    all.vector_entries_max = all.neighbours_max = 1U << 20;
+    all.peers_max = all.types_max = 1U << 16;
+    return all;
+}
+
+net::task<std::optional<snapshot_head>> find_snapshot(std::string directory) {
+    std::optional<snapshot_head> latest;
+    for (const std::uint64_t id : {0, 1}) {
+        const std::optional<snapshot_head> found = co_await read_snapshot_head(snapshot_path(directory, id));
+        if (found && (!latest || found->id > latest->id)) {
+            latest = found;
+        }
+    }
+    co_return latest;
+}
+
+net::task<> renew_snapshot_head(std::string path, snapshot_head head) {
+    net::file file = co_await net::file::open(std::move(path), write_existing);
+    const std::vector<std::byte> encoded = encode_head(head);
+    co_await file.write_at(0, encoded);
+    co_await file.sync_data();
+}
+
+net::task<std::optional<snapshot_head>> read_snapshot_head(std::string path) {
+    std::vector<std::byte> encoded(snapshot_head_bytes);
+    try {
+        const net::file file = co_await net::file::open(std::move(path));
+        const std::size_t taken = co_await file.read_at(0, encoded);
+        encoded.resize(taken);
+    } catch (const std::system_error& e) {
+        if (e.code() != std::errc::no_such_file_or_directory) {
+            throw;
+        }
+        co_return std::nullopt;
+    }
+    const std::optional<record> found = read_record(encoded, 0);
+    if (!found || found->kind != head_kind) {
+        co_return std::nullopt;
+    }
+    // The head of another format may have another size.
+    head_payload payload{};
+    std::memcpy(&payload, found->payload.data(), std::min(sizeof(payload), found->payload.size()));
+    if (payload.format != snapshot_format) {
+        throw_error(errc::unsupported_format,
+                    fmt::format("reading a snapshot: expected format {}, found {}. Use the release of "
+                                "Phoenix that wrote it, or start with an empty directory",
+                                snapshot_format, payload.format));
+    }
+    co_return snapshot_head{found->number,
+                            payload.next_record,
+                            payload.bytes,
+                            payload.raw_bytes,
+                            {payload.cluster, payload.node, payload.incarnation}};
+}
+
+namespace {
+
+/// Reads the frames of a snapshot, and joins their objects into the store.
+class snapshot_reader {
+public:
+    snapshot_reader(object_store& objects, format_catalog& formats, std::string directory,
+                    const codec::limits& limits, std::uint64_t id, crdt::buffer_allocator* buffers)
+        : objects_(objects), formats_(formats), directory_(std::move(directory)), limits_(limits),
+          buffers_(buffers), target_(id, link_id{}, {}) {}
+
+    void take(const codec::received_frame& frame) {
+        switch (frame.kind()) {
+        case codec::frame_kind::members: {
+            const auto page = codec::decode<codec::members>(frame, limits_);
+            content.members.insert(content.members.end(), page.rows.begin(), page.rows.end());
+            formats_.restore(page.formats, directory_);
+            content.formats = page.formats;
+            return;
+        }
+        case codec::frame_kind::watermark:
+            return take(codec::decode<codec::watermark>(frame, limits_));
+        case codec::frame_kind::transfer_begin: {
+            const auto begin = codec::decode<codec::transfer_begin>(frame, limits_);
+            if (has_ended_) {
+                return begin_interval(begin);
+            }
+            target_.begin(begin);
+            total_ = begin.objects;
+            // A fallback: the exact value is in the snapshot's last frame (`behind`), which may be unreadable.
+            content.covered = target_.has();
+            content.latest = target_.latest();
+            return;
+        }
+        case codec::frame_kind::transfer_objects: {
+            const auto view = codec::transfer_objects_view::read(frame.payload(), limits_);
+            for (const codec::entry& each : view.entries()) {
+                expect_known(each.type);
+            }
+            target_.take(view, *destination_, changed_);
+            break;
+        }
+        case codec::frame_kind::transfer_part: {
+            const auto part = codec::decode<codec::transfer_part>(frame, limits_);
+            expect_known(part.part.type);
+            target_.take(part, *destination_, limits_.object_bytes_max, changed_, buffers_);
+            break;
+        }
+        case codec::frame_kind::transfer_end:
+            // The vector of an interval adds nothing to that of the objects.
+            content.has.merge(target_.finish(codec::decode<codec::transfer_end>(frame, limits_)));
+            has_ended_ = true;
+            break;
+        case codec::frame_kind::batch: {
+            const auto view = codec::batch_view::read(frame.payload(), limits_);
+            for (const codec::entry& each : view.entries()) {
+                note_unsent_type(each.type);
+            }
+            return take_batch(frame, view.head(), true);
+        }
+        case codec::frame_kind::batch_part: {
+            const auto [head, part] = codec::decode<codec::batch_part>(frame, limits_);
+            note_unsent_type(part.type);
+            return take_batch(frame, head, part.offset + part.bytes.size() == part.total);
+        }
+        case codec::frame_kind::behind:
+            content.covered = from_wire(codec::decode<codec::behind>(frame, limits_).has);
+            content.is_complete = true;
+            if (has_retired_version_) {
+                // Peers would skip these changes. They get the objects instead.
+                content.unsent.clear();
+            }
+            break;
+        default:
+            throw_error(errc::protocol_violation,
+                        "reading a snapshot: expected a frame of a state transfer, found " +
+                            std::string(codec::to_string(frame.kind())));
+        }
+        changed_.clear();
+    }
+
+    /// Returns a text such as "3000 of 10000 objects".
+    [[nodiscard]] std::string progress() const {
+        return fmt::format("{} of {} objects", objects_.size(), total_);
+    }
+
+    snapshot_content content;
+
+private:
+    void take(const codec::watermark& page) {
+        if (!std::exchange(continues_watermark_, page.has_more)) {
+            content.watermarks.emplace_back();
+        }
+        content.watermarks.back().merge(from_wire(page.has));
+    }
+
+    void begin_interval(const codec::transfer_begin& begin) {
+        if (begin.has.size() != 1) {
+            throw_error(errc::protocol_violation,
+                        fmt::format("reading a snapshot: expected the deltas of one origin, found {}",
+                                    begin.has.size()));
+        }
+        const auto deltas = std::make_shared<object_store>(objects_.types(), objects_.self());
+        content.unsent.emplace_back(delta_interval{from_wire(begin.has.front().origin), begin.transfer,
+                                                   begin.has.front().number, deltas});
+        destination_ = deltas.get();
+        target_ = transfer_target(begin.transfer, link_id{}, {});
+        target_.begin(begin);
+    }
+
+    /// Collects the frames of a batch or a group. Drops the frames of an earlier one that has remained incomplete.
+    void take_batch(const codec::received_frame& frame, const codec::batch_head& head, bool ends_batch) {
+        const codec::vector_entry name{head.origin, std::max(head.last, head.group_last)};
+        if (std::exchange(batch_name_, name) != name) {
+            batch_ = {};
+        }
+        batch_.frames.push_back(frame.share());
+        batch_.bytes += frame.bytes().size();
+        if (ends_batch && head.last == name.number) {
+            content.unsent.emplace_back(std::exchange(batch_, {}));
+        }
+    }
+
+    void note_unsent_type(std::uint64_t id) {
+        if (objects_.types().find(id) != nullptr) {
+            return;
+        }
+        for (const auto& type : objects_.types().all()) {
+            const std::uint32_t retired = type->version() - (type->previous_id() != 0 ? 2 : 1);
+            has_retired_version_ = has_retired_version_ || type_id(type->name(), retired) == id;
+        }
+    }
+
+    /// Throws errc::unknown_type if the type is not registered. Skipping the type is not safe: its objects would be
+    /// missing from the next snapshot.
+    void expect_known(std::uint64_t type) const {
+        if (objects_.types().find(type) == nullptr) {
+            throw_error(
+                errc::unknown_type,
+                fmt::format("reading a snapshot: it contains objects of {}, which this "
+                            "program has not registered. Register the type with type_registry::add, even if "
+                            "the program no longer opens it, or start with an empty folder",
+                            formats_.describe_type(type)));
+        }
+    }
+
+    object_store& objects_;
+    format_catalog& formats_;
+    const std::string directory_;
+    const codec::limits& limits_;
+    crdt::buffer_allocator* buffers_;
+    transfer_target target_;
+    /// The store into which `target_` joins: first the node's own, and then that of each interval.
+    object_store* destination_ = &objects_;
+    bool has_ended_ = false;
+    /// True if an unsent batch has an earlier version of a type, which this release no longer reads.
+    bool has_retired_version_ = false;
+    logged_batch batch_;
+    codec::vector_entry batch_name_{};
+    std::uint64_t total_ = 0;
+    bool continues_watermark_ = false;
+    std::vector<std::size_t> changed_;
+};
+
+} // namespace
+
+net::task<bool> visit_frames(std::string path, snapshot_head head, frame_visitor visit, on_damage reaction) {
+    const net::file file = co_await net::file::open(std::move(path));
+    block_reader items(file, snapshot_head_bytes, snapshot_head_bytes + head.bytes, head.id, reaction);
+    bool are_valid = true;
+    while (are_valid || reaction == on_damage::skip) {
+        const std::span<const std::byte> item = co_await items.next();
+        if (item.empty()) {
+            break;
+        }
+        try {
+            codec::frame_reader frames(any_limits());
+            frames.feed(item, visit);
+            are_valid = are_valid && frames.buffered() == 0;
+        } catch (const std::system_error& e) {
+            if (e.code().category() != codec::category() && e.code() != errc::protocol_violation) {
+                throw;
+            }
+            are_valid = false;
+        }
+    }
+    const bool is_whole = are_valid && items.is_intact();
+    co_return is_whole;
+}
+
+net::task<snapshot_content> read_snapshot(std::string path, snapshot_head head, object_store& objects,
+                                          format_catalog& formats, crdt::buffer_allocator* buffers) {
+    const codec::limits limits = any_limits();
+    net::loop& here = co_await net::this_loop();
+    net::monotonic_time next_report = net::later(here.now(), between_reports);
+    snapshot_reader reader(objects, formats, directory_of(path), limits, head.id, buffers);
+    const frame_visitor visit = [&](const codec::received_frame& frame) {
+        reader.take(frame);
+        objects.pack(here.now());
+        if (here.now() >= next_report) {
+            next_report = net::later(here.now(), between_reports);
+            here.log(net::log_level::info, "replication.durability", "restoring",
+                     "restored " + reader.progress());
+        }
+    };
+    co_await visit_frames(std::move(path), head, visit, on_damage::stop);
+    co_return std::move(reader.content);
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,110 @@
+#include "shard/progress/ack_guard.hpp"
+
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "base/number_max.hpp"
+
+#include <fmt/format.h>
+
+namespace phoenix::replication {
+
+void ack_guard::check_vector(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
+                             const batch_vector& known) {
+    check_relayed(from, has, known);
+    for (const codec::vector_entry& each : has) {
+        if (from_wire(each.origin) == self_) {
+            check_origin(from, self_, each.number);
+        }
+    }
+}
+
+void ack_guard::check_relayed(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
+                              const batch_vector& known) const {
+    std::size_t added = 0;
+    for (const codec::vector_entry& each : has) {
+        const crdt::replica_id origin = from_wire(each.origin);
+        check_range(from, origin, batch_vector::is_summary(each.number) ? 0 : each.number);
+        added += known.at(origin) == 0 ? 1 : 0;
+    }
+    check_room(from, known.size(), added);
+}
+
+void ack_guard::check_room(const crdt::replica_id& from, std::size_t known, std::size_t added) const {
+    if (added > 0 && known + added > options_.origins_max) {
+        throw_error(errc::limit_exceeded,
+                    fmt::format("node {} reported batches of {} more processes beside {} known ones: "
+                                "expected at most {} in all (origins_max)",
+                                to_string(from), added, known, options_.origins_max));
+    }
+}
+
+void ack_guard::check_range(const crdt::replica_id& from, const crdt::replica_id& origin,
+                            std::uint64_t number) const {
+    check_incarnation(from, origin);
+    if (number > number_max) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("node {} reported batch {} of node {}: expected at most {}", to_string(from),
+                                number, to_string(origin), number_max));
+    }
+}
+
+void ack_guard::check_origin(const crdt::replica_id& from, const crdt::replica_id& origin,
+                             std::uint64_t number) {
+    check_range(from, origin, number);
+    if (is_unmade(origin, number)) {
+        disputer_ = from.node;
+        throw_error(errc::protocol_violation,
+                    fmt::format("node {} reported batch {} of node {}: expected at most {}, the last batch "
+                                "that this process has made",
+                                to_string(from), number, to_string(self_), joined_.at(self_)));
+    }
+}
+
+void ack_guard::record_own_node(std::uint64_t incarnation, std::uint64_t joined_us) noexcept {
+    if (incarnation <= self_.incarnation || incarnation < fenced_by_) {
+        return;
+    }
+    fenced_by_ = incarnation;
+    if (joined_us != 0 && std::exchange(rival_time_us_, joined_us) != joined_us) {
+        has_sign_of_life_ = true;
+    }
+}
+
+void ack_guard::check_node(const crdt::replica_id& from, const crdt::replica_id& replica) const {
+    check_incarnation(from, replica);
+    if (replica.node == 0) {
+        throw_error(errc::protocol_violation,
+                    "node " + to_string(from) + " reported node 0: expected an id of at least 1");
+    }
+    if (peers_.find(replica.node) == nullptr && peers_.all().size() >= options_.nodes_max) {
+        throw_error(errc::limit_exceeded,
+                    fmt::format("node {} reported node {}: expected at most {} other nodes (nodes_max)",
+                                to_string(from), replica.node, options_.nodes_max));
+    }
+}
+
+void ack_guard::check_time(const crdt::replica_id& from, std::uint64_t time_us) {
+    if (time_us > number_max) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("node {} reported the time {} us: expected at most {}", to_string(from),
+                                time_us, number_max));
+    }
+}
+
+bool ack_guard::is_valid_incarnation(std::uint64_t incarnation) const {
+    // An incarnation can lie far in the future, since it must exceed the previous one even if a clock was set back.
+    return incarnation <= usual_incarnation_max ||
+           incarnation <= (time_us_ ? incarnation_max_at(time_us_()) : number_max);
+}
+
+void ack_guard::check_incarnation(const crdt::replica_id& from, const crdt::replica_id& replica) const {
+    if (!is_valid_incarnation(replica.incarnation)) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("node {} reported node {}: expected an incarnation that is a time in "
+                                "microseconds since 1970, or a lower number",
+                                to_string(from), to_string(replica)));
+    }
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,300 @@
+#include "shard/progress/barriers.hpp"
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+
+#include "shard/progress/ack_writer.hpp"
+#include "shard/progress/progress_queries.hpp"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// A row expires if it is not updated for this many repeat intervals. A node that is still waiting will have repeated
+/// its request by then.
+constexpr int intervals_kept = 12;
+
+[[nodiscard]] bool is_later(const codec::barrier& a, const codec::barrier& b) noexcept {
+    return std::tie(a.about.incarnation, a.version) > std::tie(b.about.incarnation, b.version);
+}
+
+} // namespace
+
+std::span<const codec::frame_kind> barriers::kinds() const noexcept {
+    static constexpr codec::frame_kind all[] = {codec::frame_kind::barrier};
+    return all;
+}
+
+void barriers::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& /*peer*/) {
+    ++changes_;
+    links_[link].unsent.insert(self_.node);
+    busy_.insert(link);
+}
+
+void barriers::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
+    ++changes_;
+    links_.erase(link);
+    busy_.erase(link);
+}
+
+void barriers::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
+    auto row = codec::decode<codec::barrier>(frame.payload(), frames_);
+    const auto from = links_.find(link);
+    const node_id node = node_id(row.about.node);
+    // Rows about unknown nodes can be ignored, since a peer sends its member list and acks before any row.
+    const bool is_known = acks_.members().rows().contains(node) || acks_.peers().find(node) != nullptr;
+    if (from == links_.end() || node == self_.node || !is_known) {
+        return;
+    }
+    acks_.guard().check_incarnation(acks_.links().at(link).peer, from_wire(row.about));
+    // An answer repeats a request that a third node may have relayed, so an impossible one does not end the link.
+    std::erase_if(row.answers, [this](const codec::vector_entry& each) {
+        return each.origin == to_wire(self_) && each.number > asked_;
+    });
+    codec::barrier& waiting = from->second.waiting[node];
+    if (!is_later(waiting, row)) {
+        waiting = std::move(row);
+    }
+    busy_.insert(link);
+}
+
+void barriers::tick(net::monotonic_time now, protocol_output& out) {
+    for (const link_id id : busy_) {
+        accept_rows(now, acks_.links().at(id), links_.at(id));
+    }
+    std::erase_if(busy_, [&](link_id id) {
+        link_state& link = links_.at(id);
+        send_rows(now, acks_.links().at(id), link, out);
+        return link.claimed.empty() && link.unsent.empty();
+    });
+    if (passed_ < awaited_) {
+        update_passed(now);
+    }
+}
+
+void barriers::accept_rows(net::monotonic_time now, const peer_link& from, link_state& link) {
+    while (!link.claimed.empty() || !link.waiting.empty()) {
+        if (link.claimed.empty()) {
+            link.claimed = std::exchange(link.waiting, {});
+            link.until = from.has;
+        }
+        if (!link.until.leq(acks_.joined())) {
+            return;
+        }
+        link.until = {};
+        for (auto& [node, row] : std::exchange(link.claimed, {})) {
+            accept(now, from, std::move(row));
+        }
+    }
+}
+
+void barriers::accept(net::monotonic_time now, const peer_link& from, codec::barrier row) {
+    const node_id node = node_id(row.about.node);
+    std::erase_if(others_, [&](const auto& each) {
+        return now - each.second.arrived > intervals_kept * options_.repeat_interval;
+    });
+    const auto known = others_.find(node);
+    const bool is_relayed = row.about != to_wire(from.peer);
+    // A node's own word replaces that of a relay, whatever their versions.
+    const bool replaces = known == others_.end() || is_later(row, known->second.row) ||
+                          (known->second.is_relayed && !is_relayed);
+    if (!is_current(row.about) || !replaces) {
+        return;
+    }
+    const bool is_same_process = known != others_.end() && known->second.row.about == row.about;
+    needs_seal_ = needs_seal_ || row.asks != (is_same_process ? known->second.row.asks : 0);
+    folds_heard_ += row.folds > (is_same_process ? known->second.row.folds : 0) ? 1 : 0;
+    others_.insert_or_assign(node, accepted_row{std::move(row), now, is_relayed});
+    for (auto& [id, link] : links_) {
+        const crdt::replica_id& to = acks_.links().at(id).peer;
+        const known_peer* const peer = acks_.peers().find(to);
+        if (id != from.id && to.node != node && peer != nullptr && !peer->is_neighbour(node)) {
+            link.unsent.insert(node);
+            busy_.insert(id);
+        }
+    }
+    ++changes_;
+    request_tick();
+}
+
+void barriers::send_rows(net::monotonic_time now, const peer_link& to, link_state& link,
+                         protocol_output& out) {
+    if (own_.about != to_wire(self_)) {
+        link.unsent.erase(self_.node);
+    }
+    if (link.unsent.empty()) {
+        return;
+    }
+    if (!acks_.has_acked_all(to)) {
+        // The replicator sends the ack at the beginning of the next tick.
+        acks_.schedule(now, to.peer);
+        request_tick();
+        return;
+    }
+    for (const node_id node : std::exchange(link.unsent, {})) {
+        if (node == self_.node) {
+            out.send(to.id, codec::encode(own_, frames_));
+        } else if (const auto known = others_.find(node); known != others_.end()) {
+            out.send(to.id, codec::encode(known->second.row, frames_));
+        }
+    }
+}
+
+bool barriers::is_current(const codec::identity& replica) const noexcept {
+    const auto member = acks_.members().rows().find(node_id(replica.node));
+    const known_peer* const peer = acks_.peers().find(node_id(replica.node));
+    return (member == acks_.members().rows().end() || member->second.incarnation <= replica.incarnation) &&
+           (peer == nullptr || peer->replica.incarnation <= replica.incarnation);
+}
+
+std::uint64_t barriers::answer_of(node_id node) const noexcept {
+    const auto known = others_.find(node);
+    if (known == others_.end() || !is_current(known->second.row.about)) {
+        return 0;
+    }
+    if (known->second.row.list != acks_.members().number()) {
+        return 0;
+    }
+    const std::vector<codec::vector_entry>& answers = known->second.row.answers;
+    const auto own = std::ranges::find(answers, to_wire(self_), &codec::vector_entry::origin);
+    return own != answers.end() ? own->number : 0;
+}
+
+std::vector<node_id> barriers::participants() const {
+    std::vector<node_id> all = awaited_members(acks_.peers(), acks_.members());
+    for (const auto& [id, link] : acks_.links()) {
+        if (!acks_.members().is_listed(link.peer.node)) {
+            all.push_back(link.peer.node);
+        }
+    }
+    std::ranges::sort(all);
+    return all;
+}
+
+void barriers::update_passed(net::monotonic_time now) {
+    if (const std::uint64_t changes = changes_ + acks_.members().changes().count();
+        changes != changes_seen_) {
+        changes_seen_ = changes;
+        std::uint64_t answered = own_.about == to_wire(self_) ? own_.asks : 0;
+        for (const node_id node : participants()) {
+            answered = std::min(answered, answer_of(node));
+        }
+        if (answered > passed_) {
+            passed_ = answered;
+            repeat_due_ = net::no_deadline;
+            request_tick();
+        }
+    }
+    if (repeat_due_ <= now) {
+        ++asked_;
+        needs_seal_ = true;
+        request_tick();
+    }
+    if (passed_ < awaited_ && (repeat_due_ <= now || repeat_due_ == net::no_deadline)) {
+        repeat_due_ = net::later(now, options_.repeat_interval);
+    }
+    PHOENIX_ASSERT(passed_ <= asked_, "only requests that were made can pass", passed_, asked_);
+}
+
+std::uint64_t barriers::ask() noexcept {
+    needs_seal_ = true;
+    request_tick();
+    return awaited_ = ++asked_;
+}
+
+node_id barriers::find_blocker(std::uint64_t request) const {
+    if (has_passed(request)) {
+        return 0;
+    }
+    const std::vector<node_id> all = participants();
+    const auto silent = std::ranges::find_if(all, [&](node_id node) { return answer_of(node) < request; });
+    return own_.asks >= request && silent != all.end() ? *silent : self_.node;
+}
+
+std::uint64_t barriers::view() const {
+    const member_list& members = acks_.members();
+    const auto is_latest = [&](const crdt::replica_id& process) {
+        const auto row = members.rows().find(process.node);
+        return row != members.rows().end() && row->second.incarnation == process.incarnation;
+    };
+    const auto leads_to_latest = [&](const auto& each) {
+        return is_latest(each.second.peer);
+    };
+    if (!is_latest(self_) || !std::ranges::all_of(acks_.links(), leads_to_latest)) {
+        return 0;
+    }
+    std::vector<node_id> all = participants();
+    all.insert(std::ranges::lower_bound(all, self_.node), self_.node);
+    return members.view_of(all);
+}
+
+node_id barriers::find_dissenter(std::uint64_t request) const {
+    const std::uint64_t own = view();
+    if (own == 0) {
+        return self_.node;
+    }
+    for (const node_id node : participants()) {
+        if (answer_of(node) < request || others_.at(node).row.view != own) {
+            return node;
+        }
+    }
+    return 0;
+}
+
+std::optional<std::vector<node_id>> barriers::find_unreachable(std::uint64_t request) const {
+    std::vector<node_id> answered;
+    std::vector<node_id> silent;
+    for (const node_id node : participants()) {
+        if (answer_of(node) >= request) {
+            answered.push_back(node);
+        } else if (acks_.neighbours().is_linked(node)) {
+            return std::nullopt;
+        } else {
+            silent.push_back(node);
+        }
+    }
+    const auto reaches_none = [&](node_id node) {
+        return std::ranges::includes(others_.at(node).row.unlinked, silent);
+    };
+    return std::ranges::all_of(answered, reaches_none) ? std::optional(silent) : std::nullopt;
+}
+
+codec::barrier barriers::seal() {
+    needs_seal_ = false;
+    sealed_list_ = acks_.members().number();
+    codec::barrier row{.about = to_wire(self_),
+                       .version = ++versions_,
+                       .asks = asked_,
+                       .folds = own_folds_,
+                       .list = sealed_list_,
+                       .view = view()};
+    for (const auto& [node, known] : others_) {
+        if (known.row.asks > 0 && row.answers.size() < entries_per_frame(frames_)) {
+            row.answers.push_back({known.row.about, known.row.asks});
+        }
+    }
+    // Three ids take the room of one answer.
+    const std::size_t room = 3 * (entries_per_frame(frames_) - row.answers.size());
+    for (const node_id node : participants()) {
+        if (!acks_.neighbours().is_linked(node) && row.unlinked.size() < room) {
+            row.unlinked.push_back(node);
+        }
+    }
+    return row;
+}
+
+void barriers::publish(codec::barrier row) {
+    own_ = std::move(row);
+    for (auto& [id, link] : links_) {
+        link.unsent.insert(self_.node);
+        busy_.insert(id);
+    }
+    ++changes_;
+    request_tick();
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,162 @@
+// Barriers let a node confirm that all members have its batches, and that it has theirs.
+//
+//   const std::uint64_t request = all.ask();
+//   if (all.needs_seal()) {                         // in each turn
+//       ... put all local changes into batches ...
+//       codec::barrier draft = all.seal();
+//       ... wait until these batches are on disk ...
+//       all.publish(std::move(draft));
+//   }
+//   if (all.has_passed(request)) { ... }
+//
+// A request passes once two conditions hold. First, every member has joined everything that this node had at the time
+// of the request. Second, this node has joined everything that each member had when that member answered. Any node that
+// is linked to this node counts as a member, and an excluded one does not. With a Raft-managed member list, an answer
+// counts only if it was given under the list that this node uses: a node with a later list may have sent data to a
+// newcomer that this node does not know.
+//
+// Each node publishes a row: a message with its latest request and its answers to the requests of other nodes. A node
+// accepts a row, and relays it, only after joining all batches that the sending peer had. Rows are not
+// retransmitted. Instead, a waiting node repeats its request at intervals. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/detail/delta_messages.hpp>
+#include <phoenix/codec/limits.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/protocol.hpp>
+
+#include "base/batch_vector.hpp"
+#include "shard/progress/ack_exchange.hpp"
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <span>
+#include <vector>
+
+namespace phoenix::replication {
+
+class barriers final : public protocol {
+public:
+    /// The first three arguments must outlive the protocol. `frames` holds limits that all members accept. Add the
+    /// protocol to a node after the replicator.
+    barriers(const crdt::replica_id& self, ack_exchange& acks, const codec::limits& frames,
+             const ack_options& options) noexcept
+        : self_(self), acks_(acks), frames_(frames), options_(options) {}
+
+    [[nodiscard]] std::string_view name() const noexcept override { return "gc"; }
+
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
+    void link_down(net::monotonic_time now, link_id link) noexcept override;
+    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
+    void tick(net::monotonic_time now, protocol_output& out) override;
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return repeat_due_; }
+
+    /// Returns the number of a new request.
+    [[nodiscard]] std::uint64_t ask() noexcept;
+
+    /// Once true for a request, this stays true even if the members change.
+    [[nodiscard]] bool has_passed(std::uint64_t request) const noexcept { return request <= passed_; }
+
+    /// Returns the first node that has not answered the request. Returns this node if the request is not published yet.
+    /// Returns 0 if the request has passed.
+    [[nodiscard]] node_id find_blocker(std::uint64_t request) const;
+
+    /// Returns 0 if a request that has passed also shows that all other processes are *closed*: they have ended, and no
+    /// member can still get a write of theirs that this node lacks. Otherwise, returns a node that does not confirm it.
+    ///
+    /// Passing alone is not enough. A member may have answered while the last batch of a dead process was still on its
+    /// way over an old link, or while it knew of a member that this node does not know.
+    [[nodiscard]] node_id find_dissenter(std::uint64_t request) const;
+
+    /// Returns the number of the latest local request that `node` has answered in its current incarnation; 0 if none.
+    [[nodiscard]] std::uint64_t answer_of(node_id node) const noexcept;
+
+    /// Returns the participants that have not answered a request, once neither this node nor any node that has answered
+    /// is linked to one of them. Returns nothing until then.
+    [[nodiscard]] std::optional<std::vector<node_id>> find_unreachable(std::uint64_t request) const;
+
+    /// Returns the ids of the other nodes that must answer, in ascending order.
+    [[nodiscard]] std::vector<node_id> participants() const;
+
+    /// Tells all nodes that this node has folded counters (shard/gc/counter_pruner.hpp).
+    void announce_fold() noexcept {
+        ++own_folds_;
+        ++folds_heard_;
+        needs_seal_ = true;
+    }
+
+    /// A counter that increases after a fold by any node, once this node has joined the changes of that fold.
+    [[nodiscard]] std::uint64_t folds_heard() const noexcept { return folds_heard_; }
+
+    /// True if there are requests or answers that seal() has not yet returned under the present member list.
+    [[nodiscard]] bool needs_seal() const noexcept {
+        return needs_seal_ || sealed_list_ != acks_.members().number();
+    }
+
+    /// Returns the next row of this node. Precondition: the joined batches contain all changes of this node's objects.
+    [[nodiscard]] codec::barrier seal();
+
+    /// Sends a row from seal(). Precondition: on a node with a disk, all batches joined before seal() are durable.
+    void publish(codec::barrier row);
+
+private:
+    using rows = std::map<std::uint64_t, codec::barrier>;
+
+    struct accepted_row {
+        codec::barrier row;
+        net::monotonic_time arrived;
+        bool is_relayed = false;
+    };
+
+    struct link_state {
+        /// The rows in `claimed` are accepted once this node has joined the batches in `until`. Later rows are queued
+        /// in `waiting`. If each new row raised the vector `until` instead, no row would ever be accepted under
+        /// constant load.
+        rows claimed = {};
+        batch_vector until = {};
+        rows waiting = {};
+        /// The nodes whose rows still have to be sent to the peer.
+        std::set<node_id> unsent = {};
+    };
+
+    void accept_rows(net::monotonic_time now, const peer_link& from, link_state& link);
+    void accept(net::monotonic_time now, const peer_link& from, codec::barrier row);
+    void send_rows(net::monotonic_time now, const peer_link& to, link_state& link, protocol_output& out);
+    /// True unless a later incarnation of the node is known.
+    [[nodiscard]] bool is_current(const codec::identity& replica) const noexcept;
+    /// See codec::barrier::view.
+    [[nodiscard]] std::uint64_t view() const;
+    void update_passed(net::monotonic_time now);
+
+    const crdt::replica_id& self_;
+    ack_exchange& acks_;
+    const codec::limits& frames_;
+    const ack_options& options_;
+    std::map<link_id, link_state> links_;
+    std::map<node_id, accepted_row> others_;
+    /// The last published row of this node.
+    codec::barrier own_;
+    /// `passed_ <= own_.asks <= asked_`. Callers wait for requests up to `awaited_`; later requests are repetitions.
+    std::uint64_t passed_ = 0;
+    std::uint64_t asked_ = 0;
+    std::uint64_t awaited_ = 0;
+    std::uint64_t versions_ = 0;
+    std::uint64_t own_folds_ = 0;
+    std::uint64_t folds_heard_ = 0;
+    bool needs_seal_ = false;
+    /// The number of the member list at the last seal().
+    std::uint64_t sealed_list_ = 0;
+    /// The links on which rows wait to be accepted or sent.
+    std::set<link_id> busy_;
+    /// `changes_` counts changes to rows and links. `changes_seen_` is the sum of that count and the number of
+    /// membership changes, as of the last update of `passed_`.
+    std::uint64_t changes_ = 0;
+    std::uint64_t changes_seen_ = 0;
+    net::monotonic_time repeat_due_ = net::no_deadline;
+};
+
+} // namespace phoenix::replication

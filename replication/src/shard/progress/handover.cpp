@@ -1,0 +1,88 @@
+#include "shard/progress/handover.hpp"
+
+#include <phoenix/config.hpp>
+
+#include "shard/progress/progress_queries.hpp"
+
+#include <algorithm>
+
+namespace phoenix::replication {
+
+void handover::link_down(const peer_link& link) {
+    if (link.phase == codec::node_phase::stopping) {
+        met_.erase(link.peer.node);
+        ended_.insert(link.peer.node);
+        add_holdings(link, at_ended_);
+    }
+    check();
+}
+
+void handover::leftovers_published() {
+    wanted_ = acks_.joined();
+    has_leftovers_ = false;
+    check();
+}
+
+bool handover::is_delivered() const {
+    return !has_leftovers_ && std::ranges::any_of(acks_.links(), [&](const auto& each) {
+        const peer_link& link = each.second;
+        // A peer that was replaced by a later process of its node does not count, even if it has everything.
+        return link.has_acked && link.phase != codec::node_phase::stopping &&
+               acks_.peers().find(link.peer) != nullptr && acks_.is_complete(link) && wanted_.leq(link.has);
+    });
+}
+
+void handover::add_holdings(const peer_link& link, batch_vector& to) const {
+    if (acks_.is_complete(link)) {
+        to.merge(link.has);
+    }
+    to.advance(link.peer, wanted_.at(link.peer));
+}
+
+std::uint64_t handover::undelivered() const {
+    // Only nodes that are linked, or have stopped together with this one, count. Others may have lost their data.
+    batch_vector elsewhere = at_ended_;
+    for (const auto& [id, link] : acks_.links()) {
+        add_holdings(link, elsewhere);
+    }
+    std::uint64_t count = has_leftovers_ ? 1 : 0;
+    for (const auto& [origin, number] : wanted_) {
+        count += batch_vector::distance(elsewhere.at(origin), number);
+    }
+    return count;
+}
+
+bool handover::is_everybody_stopping(const named_peers& named) const {
+    const member_list& members = acks_.members();
+    const auto is_going = [&](node_id node) {
+        bool is_linked = false;
+        for (const auto& [id, link] : acks_.links()) {
+            if (link.peer.node == node && link.phase == codec::node_phase::stopping) {
+                return true;
+            }
+            is_linked = is_linked || link.peer.node == node;
+        }
+        return ended_.contains(node) || (!is_linked && !members.is_listed(node));
+    };
+    // A Raft-managed list shows whether an address that has never answered can belong to a further member.
+    const bool are_members_going =
+        members.number() != 0 && std::ranges::all_of(acks_.other_members(), is_going);
+    return std::ranges::all_of(met_, is_going) && std::ranges::all_of(named, [&](const named_peer& each) {
+               return each.node != 0 ? is_going(each.node) : are_members_going;
+           });
+}
+
+bool handover::is_done(net::monotonic_time now, const named_peers& named) const {
+    check();
+    return due_ <= now || (wanted_.empty() && !has_leftovers_) || is_delivered() ||
+           is_everybody_stopping(named);
+}
+
+void handover::check() const noexcept {
+    PHOENIX_ASSERT(acks_.phase() == codec::node_phase::stopping, "only a stopping node hands over",
+                   acks_.phase());
+    PHOENIX_ASSERT(wanted_.leq(acks_.joined()), "a node hands over only batches that it has", wanted_.size(),
+                   acks_.joined().size());
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,71 @@
+// The handover of a stopping node: decides when its process may end.
+//
+//   handover stop(acks, met, now, at_most);
+//   if (stop.is_done(now, named)) { ... }          // after each tick, and at the time next()
+//
+// The process may end once a peer has everything that this node had when the handover began. That peer must not be
+// stopping itself. The node waits a limited time for such a peer. It does not wait if all other nodes are stopping,
+// too; this means all configured peers, and all nodes that were ever linked to this one, except former members.
+// Not thread-safe.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/time.hpp>
+
+#include "base/batch_vector.hpp"
+#include "shard/progress/ack_exchange.hpp"
+#include "shard/progress/peer_table.hpp"
+
+#include <cstdint>
+#include <set>
+#include <utility>
+
+namespace phoenix::replication {
+
+class handover {
+public:
+    /// `met` contains the nodes linked so far. `acks` must outlive this object. Precondition: no pending changes.
+    /// Set `has_leftovers` if some changes have yet to be put into batches (shard/rejoin/uncovered_objects.hpp).
+    handover(const ack_exchange& acks, std::set<node_id> met, net::monotonic_time now,
+             net::nanoseconds at_most, bool has_leftovers = false)
+        : acks_(acks), met_(std::move(met)), wanted_(acks.joined()), due_(net::later(now, at_most)),
+          has_leftovers_(has_leftovers) {}
+
+    [[nodiscard]] bool has_leftovers() const noexcept { return has_leftovers_; }
+
+    /// Adds the batches with the leftovers to the handover.
+    void leftovers_published();
+
+    /// Records that a link went down. If the peer was stopping, it is not expected to return.
+    void link_down(const peer_link& link);
+
+    [[nodiscard]] bool is_done(net::monotonic_time now, const named_peers& named) const;
+
+    /// Returns true if a peer that is not stopping has joined everything that this node had.
+    [[nodiscard]] bool is_delivered() const;
+
+    /// Returns how many of the batches to hand over are not known to have reached any linked node. Leftovers count
+    /// as one batch.
+    [[nodiscard]] std::uint64_t undelivered() const;
+
+    /// The time at which to call is_done() again if no event occurs earlier.
+    [[nodiscard]] net::monotonic_time next() const noexcept { return due_; }
+
+private:
+    [[nodiscard]] bool is_everybody_stopping(const named_peers& named) const;
+    /// Adds the batches that the peer on a link has.
+    void add_holdings(const peer_link& link, batch_vector& to) const;
+    void check() const noexcept;
+
+    const ack_exchange& acks_;
+    /// Nodes that were linked before the handover began, except those in `ended_`.
+    std::set<node_id> met_;
+    /// Nodes that were stopping and went down after this handover began, and the batches that they had.
+    std::set<node_id> ended_;
+    batch_vector at_ended_;
+    batch_vector wanted_;
+    net::monotonic_time due_;
+    bool has_leftovers_;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,109 @@
+// The state of the acks that are exchanged on one link.
+#pragma once
+
+#include <phoenix/codec/detail/delta_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/protocol.hpp>
+
+#include "base/batch_vector.hpp"
+#include "shard/progress/probe_log.hpp"
+#include "shard/progress/relay.hpp"
+#include "shard/progress/vector_ack.hpp"
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// Adds `origin` to an ascending list, unless the list has it.
+inline void insert_sorted(std::vector<crdt::replica_id>& origins, const crdt::replica_id& origin) {
+    if (const auto next = std::ranges::lower_bound(origins, origin);
+        next == origins.end() || *next != origin) {
+        origins.insert(next, origin);
+    }
+}
+
+struct peer_link {
+    peer_link(link_id link, const crdt::replica_id& process, const peer_table& peers,
+              const neighbourhood& around)
+        : id(link), peer(process), others(process, peers, around) {}
+
+    link_id id;
+    crdt::replica_id peer;
+    /// See link_peer::round_trip.
+    std::function<net::nanoseconds()> round_trip = [] {
+        return net::nanoseconds(0);
+    };
+
+    /// Only the link_agenda changes these two.
+    bool is_awake = false;
+    net::monotonic_time timer = net::no_deadline;
+
+    // --- Reports by the peer.
+
+    /// True if the peer has reported its own vector.
+    bool has_acked = false;
+    /// The batches that the peer has joined: those that it has reported or sent.
+    batch_vector has;
+    /// The entries of `has` that the peer's last ack contained.
+    batch_vector reported;
+    codec::node_phase phase = codec::node_phase::loading;
+    /// True if the peer is open, or was open before it began to stop.
+    bool has_loaded = false;
+    /// See codec::ack::empty_hops.
+    std::uint32_t empty_hops = 0;
+    /// True if the peer knows of nodes that it has not reported yet.
+    bool has_more = true;
+
+    /// The (replica, time) pairs of an ack. Once this node has joined the batches in `until`, it has everything that
+    /// each of these replicas had at the given time.
+    struct joined_claim {
+        batch_vector until;
+        std::vector<std::pair<crdt::replica_id, std::uint64_t>> joined_us;
+    };
+
+    std::optional<joined_claim> claim;
+
+    /// `lacks_watermark` is true if the peer lacks a watermark (watermarks.hpp) of this node. `has_further_watermark`
+    /// is true if this node lacks a watermark of the peer.
+    bool lacks_watermark = false;
+    bool has_further_watermark = false;
+
+    // --- Reports to the peer.
+
+    vector_ack own;
+    relay others;
+    /// True once the peer was told of every node that was known when its link came up.
+    bool has_relayed_all = false;
+    /// The origins of the batches that the peer has sent since the last ack to it, ascending.
+    std::vector<crdt::replica_id> delivered;
+    /// When these batches must be acknowledged.
+    net::monotonic_time receipt_due = net::no_deadline;
+    /// When the next ack is due; no_deadline if there is nothing to report.
+    net::monotonic_time ack_due = net::no_deadline;
+    /// When to repeat the next part of this node's version vector; no_deadline while the link sleeps.
+    net::monotonic_time page_due{};
+    /// True if the next page must be sent even if the link is idle.
+    bool owes_page = true;
+    /// The number of times that `page_due` has passed.
+    std::int64_t pages = 0;
+    std::uint64_t neighbours_revision = 0;
+    std::optional<codec::node_phase> reported_phase;
+    std::uint32_t reported_empty_hops = 0;
+
+    probe_log probes;
+    /// The number of the last probe that ack_exchange::ask_all() asked on this link.
+    std::uint64_t last_of_all = 0;
+
+    /// True if the peer has answered that probe, and has reported all nodes that it knows.
+    [[nodiscard]] bool has_answered() const noexcept {
+        return has_acked && !has_more && probes.is_answered(last_of_all);
+    }
+};
+
+} // namespace phoenix::replication

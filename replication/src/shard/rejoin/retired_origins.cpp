@@ -1,0 +1,186 @@
+#include "shard/rejoin/retired_origins.hpp"
+
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "shard/delta/batch_frames.hpp"
+
+#include <fmt/format.h>
+
+#include <string>
+#include <system_error>
+
+namespace phoenix::replication {
+
+void retired_origins::admit(net::monotonic_time now, const peer_link& from, const batch_vector& has) {
+    for (const batch_vector::entry& each : has) {
+        if (batch_vector::is_summary(each.counter)) {
+            admit_summary(now, from, each);
+        }
+    }
+}
+
+void retired_origins::admit(net::monotonic_time now, const peer_link& from, codec::ack& message) {
+    for (codec::peer_ack& row : message.peers) {
+        std::erase_if(row.has, [&](const codec::vector_entry& each) {
+            if (!batch_vector::is_summary(each.number)) [[likely]] {
+                return false;
+            }
+            const batch_vector::entry summary{from_wire(each.origin), each.number};
+            context_.acks.guard().check_incarnation(from.peer, summary.replica);
+            if (from_wire(row.about) != from.peer && !is_known(summary) &&
+                (retires_self(summary) || contradicts(summary))) {
+                return true;
+            }
+            admit_summary(now, from, summary);
+            return false;
+        });
+    }
+}
+
+bool retired_origins::is_known(const batch_vector::entry& summary) const noexcept {
+    const std::uint64_t number = context_.joined.vector.at(summary.replica);
+    return number == summary.counter || number == batch_vector::retired;
+}
+
+bool retired_origins::retires_self(const batch_vector::entry& summary) const noexcept {
+    const crdt::replica_id& self = context_.objects.self();
+    return self.node == summary.replica.node && self <= summary.replica;
+}
+
+bool retired_origins::contradicts(const batch_vector::entry& summary) const {
+    const batch_vector joined = unrepeated();
+    batch_vector covered = joined;
+    covered.merge(uncovered_.covered_by());
+    return joined.contradicts(summary) || covered.contradicts(summary);
+}
+
+void retired_origins::serve(net::monotonic_time now) {
+    const std::size_t origins = context_.joined.vector.entries().size();
+    if (std::exchange(origins_seen_, origins) == origins) [[likely]] {
+        return;
+    }
+    for (const auto& [id, link] : context_.acks.links()) {
+        try {
+            admit(now, link, link.has);
+        } catch (const std::system_error& e) {
+            context_.out.fail(id, e.what());
+        }
+    }
+}
+
+void retired_origins::admit_summary(net::monotonic_time now, const peer_link& from,
+                                    const batch_vector::entry& summary) {
+    const crdt::replica_id& last = summary.replica;
+    if (is_known(summary)) {
+        return;
+    }
+    const crdt::replica_id& self = context_.objects.self();
+    if (retires_self(summary)) {
+        throw_error(
+            errc::stale,
+            fmt::format(
+                "node {} has retired the incarnation of this process: expected one above {}, found {}",
+                from.peer.node, last.incarnation, self.incarnation));
+    }
+    repeat_unsent(now, last);
+    if (contradicts(summary)) {
+        const std::string reason = fmt::format(
+            "node {0} has retired the incarnations up to {1}: expected the same batches of them on node {2}, "
+            "found others. The data of node {2} is too old to be merged: keep a copy of its directory, and "
+            "start it with an empty one, so that it loads the data of its peers",
+            from.peer.node, to_string(last), self.node);
+        if (!std::exchange(has_refused_, true)) {
+            context_.out.log(net::log_level::error, "data_outdated", reason, {{"peer", from.peer.node}});
+        }
+        throw_error(errc::stale, reason);
+    }
+    if (unrepeated().summarize(last) != 0) {
+        adopt(now, summary);
+    }
+}
+
+void retired_origins::adopt(net::monotonic_time now, const batch_vector::entry& summary) {
+    context_.joined.vector.advance(summary.replica, summary.counter);
+    ++adoptions_;
+    origins_seen_ = 0;
+    context_.acks.schedule(now);
+
+    batch_vector retired;
+    retired.advance(summary.replica, summary.counter);
+    context_.joined.log.erase_retired(retired);
+    context_.joined.sources.shorten(summary);
+    context_.kept_together.shorten(summary);
+    context_.unsent.restore_held(retired);
+    // A subscriber of the summary's own origin still has to learn that it needs a transfer.
+    std::erase_if(context_.subscribers,
+                  [&](const auto& each) { return retired.at(each.first) == batch_vector::retired; });
+    sources_.erase_retired();
+}
+
+void retired_origins::prepare_restore(net::monotonic_time now, const batch_vector& has) {
+    const crdt::replica_id first = context_.objects.self();
+    if (!has.is_retired(first)) {
+        return;
+    }
+    std::uint64_t highest = 0;
+    for (const auto& [origin, number] : has) {
+        highest = origin.node == first.node ? origin.incarnation : highest;
+    }
+    overtake_(highest);
+    repeat_unsent(now, first);
+    if (unrepeated().at(first) != 0) {
+        throw_error(errc::stale,
+                    "the clock was set back: expected the writes from before the directory was read to "
+                    "fit into the batch log, found more. Correct the clock, or write after caught_up()");
+    }
+}
+
+batch_vector retired_origins::unrepeated() const {
+    batch_vector rest;
+    for (const auto& [origin, number] : context_.joined.vector.entries()) {
+        if (!repeated_.contains(origin) || batch_vector::is_summary(number)) {
+            rest.advance(origin, number);
+        }
+    }
+    return rest;
+}
+
+void retired_origins::repeat_unsent(net::monotonic_time now, const crdt::replica_id& last) {
+    if (context_.counters.batches_sent > 0 || context_.counters.transfers_sent > 0) {
+        return;
+    }
+    for (const auto& [origin, number] : made_) {
+        if (origin.node == last.node && origin <= last && !repeated_.contains(origin) &&
+            publish_batches(origin, number)) {
+            repetitions_.advance(context_.objects.self(), own_.close(now));
+            repeated_.insert(origin);
+        }
+    }
+}
+
+bool retired_origins::publish_batches(const crdt::replica_id& origin, std::uint64_t last) {
+    object_store& objects = context_.objects;
+    object_store deltas(objects.types(), objects.self());
+    for (std::uint64_t next = 1; next <= last;) {
+        const logged_batch* const batch = context_.joined.log.find(origin, next);
+        if (batch == nullptr) {
+            return false;
+        }
+        batch_joiner(deltas, context_.options.frames, context_.buffers, [](std::uint64_t /*type*/) {
+            return false;
+        }).join(*batch);
+        next = batch->last + 1;
+    }
+    for (std::size_t index = 0; index < deltas.indices(); ++index) {
+        const stored_object* const delta = deltas.table().find_at(index);
+        const stored_object* const object =
+            delta != nullptr ? objects.find_object(delta->type(), delta->key()) : nullptr;
+        if (object != nullptr) {
+            objects.publish(object->index(), *delta);
+        }
+    }
+    return true;
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,199 @@
+#include "shard/rejoin/uncovered_objects.hpp"
+
+#include <phoenix/config.hpp>
+
+#include "shard/delta/part_assembly.hpp"
+
+#include <algorithm>
+#include <functional>
+#include <memory>
+
+namespace phoenix::replication {
+
+std::vector<std::size_t>& uncovered_objects::changed_by(const peer_link& from) noexcept {
+    has_new_objects_ = true;
+    return from.has.leq(context_.joined.vector.entries()) ? unnumbered_ : indices_;
+}
+
+void uncovered_objects::add(const std::vector<std::size_t>& indices) {
+    indices_.insert(indices_.end(), indices.begin(), indices.end());
+    has_new_objects_ = has_new_objects_ || !indices.empty();
+    // Removes duplicates: the same objects are added again whenever a peer repeats a malformed batch.
+    if (indices_.size() > 2 * distinct_ + context_.options.batch_changes_max) {
+        std::ranges::sort(indices_);
+        indices_.erase(std::ranges::unique(indices_).begin(), indices_.end());
+        distinct_ = indices_.size();
+    }
+}
+
+void uncovered_objects::cover_by(const batch_vector& has, net::monotonic_time now) {
+    covered_by_.merge(has);
+    context_.joined.sources.add_leftovers(has);
+    for (const auto& [origin, number] : has) {
+        if (has_new_objects_ && number > context_.joined.vector.at(origin) &&
+            !batch_vector::is_summary(number)) {
+            context_.acks.members().add_uncovered(origin, number);
+        }
+    }
+    has_new_objects_ = false;
+    if (publish_due_ == net::no_deadline) {
+        publish_due_ = net::later(now, 3 * context_.options.stall_max);
+    }
+}
+
+void uncovered_objects::stop_waiting(net::monotonic_time now) noexcept {
+    if (!indices_.empty() && waits_until_ <= now) {
+        publish_due_ = now;
+        waits_until_ = net::later(now, 3 * context_.options.stall_max);
+    }
+}
+
+net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_receiving, bool is_under_way) {
+    // No further objects are published until the peers have received last_batch(). Otherwise, the log could evict
+    // batches that were not sent yet.
+    net::monotonic_time due = refused_.empty() ? net::no_deadline : retry_refused(now);
+    if (!is_under_way && has_unnumbered() && context_.marks.probe_staleness()) {
+        publish_unnumbered();
+        due = has_unnumbered() ? now : due;
+    }
+    check(is_receiving);
+    if (is_receiving || publish_due_ == net::no_deadline) {
+        return due;
+    }
+    if (covered_by_.leq(context_.joined.vector.entries())) {
+        drop();
+        return due;
+    }
+    const bool is_coming = std::ranges::any_of(
+        context_.acks.links(), [&](const auto& each) { return covered_by_.leq(each.second.has); });
+    if (is_coming && publish_due_ <= now) {
+        publish_due_ = net::later(now, context_.options.stall_max);
+    }
+    if (publish_due_ > now) {
+        return std::min(due, publish_due_);
+    }
+    if (!is_under_way && context_.marks.probe_staleness()) {
+        publish_some(is_receiving);
+    }
+    return due;
+}
+
+bool uncovered_objects::publish_some(bool is_receiving) {
+    publish_unnumbered();
+    const bool is_covered = !is_receiving && covered_by_.leq(context_.joined.vector.entries());
+    if (!is_covered) {
+        publish_some(indices_);
+    }
+    if (is_covered || indices_.empty()) {
+        drop();
+    }
+    return indices_.empty() && unnumbered_.empty();
+}
+
+net::monotonic_time uncovered_objects::retry_refused(net::monotonic_time now) {
+    const auto has_changed = [this](std::size_t index) {
+        const stored_object* const found = context_.objects.table().find_at(index);
+        return found == nullptr || found->changed() > refused_at_;
+    };
+    if (retry_due_ <= now) {
+        retry_due_ = net::later(now, context_.options.stall_max);
+        if (std::ranges::any_of(refused_, has_changed)) {
+            update_limits();
+        }
+    }
+    return retry_due_;
+}
+
+bool uncovered_objects::has_unnumbered() const {
+    return !unnumbered_.empty() || context_.objects.may_have_unsent();
+}
+
+void uncovered_objects::publish_unnumbered() {
+    if (unnumbered_.empty()) {
+        context_.objects.find_unsent(context_.options.batch_changes_max, unnumbered_);
+    }
+    publish_some(unnumbered_);
+}
+
+void uncovered_objects::update_limits() {
+    unnumbered_.insert(unnumbered_.end(), refused_.begin(), refused_.end());
+    refused_.clear();
+}
+
+void uncovered_objects::reset() {
+    drop();
+    unnumbered_.clear();
+    last_batch_ = {};
+}
+
+void uncovered_objects::drop() {
+    indices_.clear();
+    distinct_ = 0;
+    covered_by_ = {};
+    publish_due_ = net::no_deadline;
+}
+
+bool uncovered_objects::is_held_by(const peer_link& peer, bool is_fed_elsewhere) const {
+    return unnumbered_.empty() && (indices_.empty() || (!is_fed_elsewhere && covered_by_.leq(peer.has)));
+}
+
+bool uncovered_objects::is_elsewhere() const {
+    const bool is_covered =
+        indices_.empty() || std::ranges::any_of(context_.acks.links(), [&](const auto& each) {
+            return each.second.phase != codec::node_phase::stopping && covered_by_.leq(each.second.has);
+        });
+    return is_covered && !has_unnumbered();
+}
+
+void uncovered_objects::publish_some(std::vector<std::size_t>& indices) {
+    if (indices.empty()) {
+        return;
+    }
+    const std::size_t rest = indices.size() - std::min(indices.size(), context_.options.batch_changes_max);
+    const auto first = indices.begin() + static_cast<std::ptrdiff_t>(rest);
+    std::sort(first, indices.end(), std::greater<>());
+    indices.erase(std::unique(first, indices.end()), indices.end());
+    for (std::size_t bytes = 0; indices.size() > rest && bytes < context_.options.window_bytes;) {
+        const std::size_t index = indices.back();
+        indices.pop_back();
+        bytes += publish(index);
+    }
+}
+
+std::size_t uncovered_objects::publish(std::size_t index) {
+    const stored_object* const found = context_.objects.table().find_at(index);
+    if (found == nullptr) {
+        return 0;
+    }
+    const auto writers = context_.marks.writers_to_hand_over();
+    const std::unique_ptr<stored_object> part = writers ? found->part_of(*writers) : nullptr;
+    const stored_object& object = part ? *part : *found;
+    context_.counters.stale_handovers += writers ? 1 : 0;
+    crdt::byte_writer state(crdt::large_strings::shared);
+    context_.objects.write_state(object, state);
+    const codec::limits accepted = context_.options.filled(context_.lowest);
+    if (!is_accepted(object.key().size(), state.size(), accepted)) {
+        // Publishing would make this state a pending delta that cannot be sent. Later small changes would be joined
+        // into that delta, and could not be sent either.
+        context_.out.log(net::log_level::error, "too_large",
+                         "the state of an object is not sent: " +
+                             describe_too_large(object, state.size(), accepted),
+                         {{"key", std::string(object.key())}, {"bytes", state.size()}});
+        refused_at_ = refused_.empty() ? context_.objects.changes() : refused_at_;
+        refused_.push_back(index);
+        return 0;
+    }
+    context_.objects.publish(index, object);
+    const crdt::replica_id& self = context_.objects.self();
+    last_batch_ = {};
+    last_batch_.advance(self, context_.joined.vector.at(self) + 1);
+    ++context_.counters.objects_published;
+    return state.size();
+}
+
+void uncovered_objects::check(bool is_receiving) const noexcept {
+    PHOENIX_ASSERT(is_receiving || indices_.empty() || !covered_by_.empty(),
+                   "some batch contains the changes of these objects", indices_.size(), covered_by_.size());
+}
+
+} // namespace phoenix::replication

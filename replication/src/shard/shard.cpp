@@ -1,0 +1,667 @@
+#include "shard/shard.hpp"
+
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "transport/protocol_host.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <functional>
+#include <limits>
+#include <memory>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+/// The changes that a placed shard may always keep until they are on the disks of the other copies, in bytes.
+constexpr std::size_t unsynced_share_min = 32UL * 1024;
+
+} // namespace
+
+shard::shard(const context& given, const crdt::replica_id& self, const shard_options& options)
+    : loop_(given.loop), members_(given.members), clocks_(given.clocks), work_(given.work), host_(given.host),
+      name_(options.name), objects_(given.types, self, options.store),
+      delta_(objects_, members_.list(), options.delta),
+      repair_(objects_, progress(), options.repair, options.delta.frames, options.repair_key,
+              options.client_bytes_max / 2),
+      durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
+      life_(delta_.acks(), options.life),
+      gc_({objects_, delta_, barriers_, members_, options.gc, options.memory_max, options.objects_share,
+           [this] { return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()); },
+           [this] {
+               return loop_.backend().now();
+           }}),
+      tracing_(loop_, objects_, delta_, options.tracing, options.name.empty()),
+      subscribers_(loop_, objects_, [this] { return host_.has_unsent_frames(); }),
+      updates_(options.updates_kept) {
+    objects_.set_wall_clock([this] { return clocks_.at(loop_.now()); });
+    objects_.set_packing_alert([this] { work_.set(); });
+    guard().limit_incarnations([this] { return objects_.wall_time(); });
+    delta_.acks().set_expects_peers([this] { return host_.expects_peers(); });
+    delta_.retired().set_overtake([this](std::uint64_t highest) { host_.overtake(highest); });
+    delta_.set_corruption_check(
+        {[this](const stored_object& object) { return repair_.prepare_check(object.index()); },
+         [this](const stored_object& object) {
+             return repair_.is_corrupt(object.index());
+         }});
+    if (given.log != nullptr) {
+        disk_.emplace(*given.log, options.id, objects_, delta_, members_, [this] { work_.set(); });
+        durable_.set_own(&disk_->durable());
+        // Changes wait for other disks only within the shard's share of the bound, or one full disk would fill the logs of
+        // all shards.
+        const std::size_t bound = options.gc.pinned_bytes_max;
+        const std::size_t share = std::max(bound / std::max(options.id.shards, 1U), unsynced_share_min);
+        delta_.unsent().await_disks([this, bound, share](node_id node, const crdt::replica_id& origin) {
+            return bound != 0 && delta_.log().bytes() + delta_.unsent().bytes() > share
+                       ? std::numeric_limits<std::uint64_t>::max()
+                       : durable_.last_durable_at(node, origin);
+        });
+        gc_.set_disk(*disk_);
+    }
+    // The host of a placed shard has evidence of its own.
+    life_.set_has_data(!members_.list().is_cluster());
+    objects_.add_observer(*this);
+}
+
+shard::~shard() {
+    objects_.remove_observer(*this);
+}
+
+void shard::log(net::log_level level, std::string_view key, const std::string& text,
+                std::initializer_list<net::log_field> fields) const {
+    if (name_.empty()) {
+        return loop_.log(level, node_component, key, text, fields);
+    }
+    loop_.log(level == net::log_level::info ? net::log_level::debug : level, node_component, key,
+              name_ + ": " + text, fields);
+}
+
+// --- Running.
+
+void shard::start(net::scope& children) {
+    children.spawn(close_full_batches());
+    children.spawn(subscribers_.run());
+}
+
+void shard::changed_locally(const stored_object& object) noexcept {
+    if (updates_.is_enabled()) {
+        updates_.add(object, loop_.now(), self().incarnation, delta_.last_own_batch());
+    }
+    if (!is_collecting_ || subscribers_.changes().reports_local(object) ||
+        objects_.pending_changes() >= delta_.options().batch_changes_max) {
+        work_.set();
+    }
+    if (is_batch_full()) [[unlikely]] {
+        batch_filled_.set_urgently();
+    }
+}
+
+net::task<> shard::close_full_batches() {
+    for (;;) {
+        co_await batch_filled_.wait();
+        batch_filled_.reset();
+        if (is_batch_full()) {
+            work_.set();
+            try {
+                delta_.close_batch(loop_.now());
+            } catch (const std::exception&) { // NOLINT(bugprone-empty-catch)
+                // The changes stay pending. The next tick tries again, and logs the error if it persists.
+            }
+        }
+    }
+}
+
+void shard::before_tick() {
+    if (is_loading() && (objects_.pending() > 0 || delta_.last_own_batch() > 0)) [[unlikely]] {
+        members_.list().formats().use();
+    }
+    if (disk_) {
+        disk_->tick();
+        if (durable_.is_sync_wanted()) {
+            disk_->sync();
+        }
+    }
+}
+
+void shard::notify(bool has_sent) {
+    is_collecting_ = !disk_ && delta_.has_open_batch() &&
+                     delta_.next_tick() <= net::later(loop_.now(), delta_.options().batch_interval_min);
+    tracing_.notify();
+    subscribers_.notify(has_sent);
+}
+
+void shard::advance() {
+    advance_reload();
+    advance_life();
+    writes_.update();
+    reads_.update();
+    tokens_.update();
+    ticked_.notify();
+    if (!is_throttled()) {
+        unthrottled_.set();
+    }
+}
+
+void shard::frame_received(link_id link, const crdt::replica_id& peer, codec::frame_kind kind) {
+    if (is_loading()) [[unlikely]] {
+        record_loading_progress(link, peer.node, kind);
+    }
+    if (objects_.skipped_types().size() != skipped_types_) {
+        log_skipped_types(peer);
+        publish_capabilities();
+    }
+}
+
+void shard::log_skipped_types(const crdt::replica_id& sender) {
+    const std::vector<std::uint64_t>& announced = members_.list().rows().at(self().node).skipped;
+    for (const std::uint64_t type : objects_.skipped_types()) {
+        if (!std::ranges::binary_search(announced, type)) {
+            const object_type* const known = objects_.types().find(type);
+            log(net::log_level::warning, "type_skipped",
+                fmt::format("skipped data from node {}{}: give this node the types and limits of its peers",
+                            to_string(sender),
+                            known != nullptr ? " of type " + quote_key(known->name()) +
+                                                   ", which exceeds this node's limits or version"
+                                             : " of the unknown type " + type_to_string(type)),
+                {{"node", self().node}, {"peer", sender.node}, {"type", type}});
+        }
+    }
+}
+
+void shard::members_changed() {
+    // A placed shard can move to any member.
+    const member_list& members = members_.list().cluster();
+    objects_.select_versions([&](std::uint64_t type) { return members.find_without(type); },
+                             [&](const object_type& type) {
+                                 return members.formats().is_pending(
+                                     format_catalog::name_of_type(type.name()));
+                             });
+    objects_.set_mixed_types([&](const object_type& type) {
+        return !members.hash_alike(format_catalog::name_of_type(type.name()));
+    });
+    const codec::limits lowest = members.lowest_limits(delta_.options().frames);
+    objects_.limit_keys(lowest.key_bytes_max);
+    objects_.set_delta_bytes_max(lowest.object_bytes_max);
+    gc_.members_changed();
+}
+
+// --- Loading and stopping.
+
+net::task<> shard::caught_up() {
+    // Check again after waking up: the node may have begun a reload before this task resumed.
+    do {
+        co_await has_loaded_.wait();
+    } while (!has_loaded_.is_set());
+    if (!delta_.acks().has_opened()) {
+        throw_error(errc::stopping,
+                    fmt::format("node {} stops before it has caught up with its peers", self().node));
+    }
+}
+
+void shard::suspend() {
+    has_loaded_.reset();
+    life_.suspend();
+}
+
+void shard::record_loading_progress(link_id from, node_id peer, codec::frame_kind kind) {
+    using codec::frame_kind;
+    const auto link = delta_.links().find(from);
+    if (link == delta_.links().end()) {
+        return;
+    }
+    if ((kind == frame_kind::transfer_objects || kind == frame_kind::transfer_part) &&
+        delta_.incoming().is_active_from(link->second.peer)) {
+        // A node takes one transfer at a time, so the other peers have to wait.
+        life_.record_progress(0);
+    } else if ((kind == frame_kind::batch || kind == frame_kind::batch_part) &&
+               link->second.receiver.held_bytes() > 0) {
+        life_.record_progress(peer);
+    }
+}
+
+void shard::advance_life() {
+    if (life_.next() == net::no_deadline && life_.phase() == codec::node_phase::open) {
+        return;
+    }
+    if (is_loading() && !host_.may_finish_loading()) {
+        is_held_back_ = true;
+        return life_.hold();
+    }
+    if (std::exchange(is_held_back_, false)) {
+        life_.begin(loop_.now());
+    }
+    if (life_.awaits_leftovers() && delta_.try_publish_leftovers(loop_.now())) {
+        life_.leftovers_published();
+        delta_.request_acks();
+        work_.set();
+    }
+    if (is_handing_over_) {
+        // The peers send a stale node nothing before it has dropped its state.
+        life_.record_progress(0);
+    }
+    if (!life_.take_turn(loop_.now())) {
+        return;
+    }
+    const bool was_blocked = life_.is_blocked();
+    const bool needs_open_peer = !conflict().empty();
+    const std::string unheard = life_.has_data()  ? ""
+                                : needs_open_peer ? "a peer that it is in conflict with"
+                                                  : host_.unheard_peers();
+    if (life_.advance(loop_.now(), host_.expected_peers(), needs_open_peer, unheard)) {
+        work_.set();
+        return life_.is_over() ? end_stopping() : end_loading();
+    }
+    if (life_.is_blocked() && !was_blocked) {
+        const std::string obstacle = loading_obstacle();
+        log(net::log_level::warning, "loading_blocked", "this node keeps loading, because " + obstacle,
+            {{"node", self().node}, {"reason", obstacle}});
+    }
+}
+
+std::string shard::conflict() const {
+    return delta_.retired().has_refused() ? "its data differs from the incarnations that a peer has retired"
+                                          : host_.loading_obstacle();
+}
+
+std::string shard::loading_obstacle() const {
+    if (!is_loading()) {
+        return {};
+    }
+    if (std::string found = conflict(); !found.empty() || life_.awaited().empty()) {
+        return found;
+    }
+    return fmt::format("it has no data of its own, and waits for {}. If a peer will never come, drop it "
+                       "(PHOENIX.PEER REMOVE, node::stop_dialling; also from a fixed member list), or "
+                       "restart one node with --lenient-start "
+                       "(loading_options::is_lenient)",
+                       life_.awaited());
+}
+
+void shard::end_loading() {
+    members_.list().formats().use();
+    if (members_.list().is_cluster()) {
+        clocks_.judge(loop_.now());
+    }
+    has_loaded_.set();
+    if (!life_.awaited().empty()) {
+        ++lenient_starts_;
+        log(net::log_level::warning, "lenient_start",
+            "the start is lenient, so this node opens although the cluster's data may be missing: it was "
+            "waiting for " +
+                life_.awaited(),
+            {{"node", self().node}, {"missing", life_.awaited()}});
+    }
+    std::string missing = host_.missing_peers();
+    for (const auto& [node, fault] : life_.skipped_peers()) {
+        log(net::log_level::warning, "loading_stalled",
+            fmt::format("loading ends without node {}, which is linked but {}: it may have more data, "
+                        "so check its log",
+                        node, fault),
+            {{"node", self().node}, {"peer", node}, {"reason", std::string(fault)}});
+        missing += (missing.empty() ? "node " : ", node ") + std::to_string(node);
+    }
+    missing = missing.empty() ? life_.awaited() : missing;
+    const bool is_complete = missing.empty();
+    log(is_complete ? net::log_level::info : net::log_level::warning, "caught_up",
+        is_complete
+            ? "this node has caught up with its peers"
+            : "this node has finished loading without these peers, which may have more data: " + missing,
+        {{"node", self().node}, {"complete", is_complete}, {"missing", missing}});
+}
+
+void shard::begin_stop() {
+    freeze();
+    delta_.close_batch(loop_.now());
+    const bool has_leftovers = !disk_ && !delta_.try_publish_leftovers(loop_.now());
+    delta_.request_acks();
+    life_.stop(loop_.now(), has_leftovers);
+    has_loaded_.set();
+    work_.set();
+    log(net::log_level::info, "stopping", "stopping once a peer has everything that this node has",
+        {{"node", self().node}});
+}
+
+void shard::end_stopping() {
+    if (const std::uint64_t left = life_.undelivered()) {
+        log(disk_ ? net::log_level::info : net::log_level::warning, "undelivered",
+            fmt::format("stopping with {}{} of changes that no linked peer has: {}", left,
+                        left == 1 ? " batch" : " batches",
+                        disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
+            {{"node", self().node}, {"batches", left}});
+    }
+    if (delta_.has_unsendable_changes() || delta_.has_unpublished_state()) {
+        log(net::log_level::warning, "undelivered_too_large",
+            "stopping with changes that are larger than a member accepts: they may be lost with this node",
+            {{"node", self().node}});
+    }
+    if (delta_.has_truncated_changes()) {
+        log(net::log_level::warning, "undelivered_version",
+            "stopping with changes that the previous version of their type cannot express: they may be "
+            "lost with this node",
+            {{"node", self().node}});
+    }
+    is_over_.set();
+}
+
+net::task<> shard::until_handed_over() {
+    co_await is_over_.wait();
+}
+
+void shard::close() noexcept {
+    unthrottled_.set();
+    has_loaded_.set();
+    tracing_.stop();
+    if (disk_) {
+        disk_->close();
+    }
+    freeze();
+}
+
+// --- Reloading.
+
+void shard::advance_reload() {
+    const peer_link* const source = !is_stopping() ? delta_.marks().find_source() : nullptr;
+    if (source == nullptr) {
+        if (std::exchange(is_handing_over_, false)) {
+            objects_.set_reloading(false);
+        }
+        return;
+    }
+    if (!std::exchange(is_handing_over_, true)) {
+        begin_handover(source->peer.node);
+    }
+    // A process that was overtaken by a newer one with the same node id keeps its state: a new incarnation would
+    // overtake the newer process in turn. A snapshot in progress delays the reload, since the snapshot must contain all
+    // batches that the node had when writing began.
+    if (delta_.hand_over(loop_.now()) && !is_fenced_ && !(disk_ && disk_->is_writing_snapshot())) {
+        reload();
+    }
+}
+
+void shard::begin_handover(node_id to) {
+    objects_.set_reloading(true);
+    has_loaded_.reset();
+    life_.load_again(loop_.now());
+    delta_.close_batch(loop_.now());
+    delta_.request_acks();
+    work_.set();
+    log(net::log_level::warning, "stale",
+        fmt::format("node {} has collected removals that this node has missed: this node hands over "
+                    "its changes, and then {}",
+                    to, is_fenced_ ? "must be restarted with an id of its own" : "loads again"),
+        {{"node", self().node}, {"peer", to}});
+}
+
+void shard::reload() {
+    // Restart the loading timeouts first, so that the node waits for the peers whose links are about to close.
+    life_.load_again(loop_.now());
+    host_.renew_incarnation();
+    tokens_.remember_state();
+    delta_.drop_state();
+    life_.set_has_data(!members_.list().is_cluster());
+    is_handing_over_ = false;
+    objects_.set_reloading(false);
+    ++reloads_;
+    work_.set();
+    log(net::log_level::info, "reloading",
+        fmt::format("a peer has all changes of this node: loading again in incarnation {}",
+                    self().incarnation),
+        {{"node", self().node}, {"incarnation", self().incarnation}});
+}
+
+// --- Identity and admission of writes.
+
+std::uint64_t shard::highest_incarnation(node_id node) const {
+    std::uint64_t highest = 0;
+    if (const known_peer* const known = delta_.acks().peers().find(node)) {
+        highest = known->replica.incarnation;
+    }
+    // A process that has written nothing leaves only its row in the member list on disk. Peers that receive this row
+    // would ignore the barrier answers of a lower incarnation.
+    const auto& rows = delta_.acks().members().rows();
+    if (const auto row = rows.find(node);
+        node == self().node && row != rows.end() && row->second.incarnation > self().incarnation) {
+        highest = std::max(highest, row->second.incarnation);
+    }
+    // Even if an incarnation never had a link to this node, its batches may have arrived through other nodes.
+    for (const auto& [origin, number] : delta_.joined()) {
+        if (origin.node == node) {
+            highest = std::max(highest, origin.incarnation);
+        }
+    }
+    return highest;
+}
+
+void shard::begin_incarnation(std::uint64_t incarnation, const std::function<void()>& close_links) {
+    static_cast<void>(writes_.mark());
+    delta_.begin_incarnation(loop_.now(), incarnation);
+    publish_capabilities();
+    close_links();
+    if (disk_) {
+        disk_->update_owner();
+    }
+    gc_.reset();
+}
+
+void shard::publish_capabilities() {
+    const codec::limits& accepted = delta_.options().frames;
+    skipped_types_ = objects_.skipped_types().size();
+    members_.merge({.node = self().node,
+                    .incarnation = self().incarnation,
+                    .object_bytes_max = accepted.object_bytes_max,
+                    .frame_bytes_max = accepted.frame_bytes_max,
+                    .entries_max = accepted.entries_max,
+                    .key_bytes_max = accepted.key_bytes_max,
+                    .types = objects_.types().ids(),
+                    .skipped = objects_.skipped_types(),
+                    .marks = members_.list().is_cluster() ? members_.list().formats().marks()
+                                                          : std::vector<std::uint64_t>()});
+}
+
+void shard::freeze() noexcept {
+    if (!objects_.is_frozen()) {
+        objects_.freeze(errc::stopping);
+    }
+}
+
+void shard::set_fenced(bool is_fenced) noexcept {
+    is_fenced_ = is_fenced;
+    quorum_.set_fenced(is_fenced);
+    if (is_fenced || refuses_writes_) {
+        objects_.freeze(is_fenced ? errc::fenced : errc::stopping);
+    } else {
+        objects_.thaw();
+    }
+}
+
+std::optional<batch_vector> shard::refuse_writes() {
+    refuses_writes_ = true;
+    freeze();
+    const bool is_reloading = reloads_ > 0 && !delta_.acks().has_opened();
+    if (is_reloading || (disk_ && disk_->needs_restart())) {
+        return std::nullopt;
+    }
+    delta_.close_batch(loop_.now());
+    if (!delta_.try_publish_leftovers(loop_.now()) || delta_.has_withheld_changes() ||
+        delta_.has_unpublished_state()) {
+        return std::nullopt;
+    }
+    work_.set();
+    return delta_.joined();
+}
+
+void shard::accept_writes() noexcept {
+    refuses_writes_ = false;
+    if (!is_fenced_ && !is_stopping()) {
+        objects_.thaw();
+    }
+}
+
+acknowledgements shard::depart(departure_state& state) {
+    // After a reload, the batches are those of the peers.
+    if (!state.owed || state.poll.self != self()) {
+        state = {};
+        state.owed = refuse_writes();
+        if (!state.owed) {
+            return {};
+        }
+        state.barrier = barriers_.ask();
+    }
+    static_cast<void>(reads_.count(state.poll));
+    reads_.ask_linked(state.poll);
+    return quorum_.count(false, [&](const known_peer& peer) {
+        // A failed disk does not hold barriers up for ever.
+        const bool is_saved =
+            !durable_.is_durable_at(peer.replica, {}) || durable_.is_durable_at(peer.replica, *state.owed);
+        return state.poll.answers.contains(peer.replica) &&
+               barriers_.answer_of(peer.replica.node) >= state.barrier && is_saved;
+    });
+}
+
+// --- Waiting for other replicas and for the disk.
+
+write_mark shard::mark() {
+    work_.set();
+    return writes_.mark();
+}
+
+std::uint64_t shard::close_batch() {
+    if (delta_.has_open_batch()) {
+        delta_.close_batch(loop_.now());
+        work_.set();
+    }
+    return delta_.last_own_batch();
+}
+
+causal_token shard::token() {
+    if (delta_.has_open_batch()) {
+        // The batch would otherwise wait for its pacing timer, although issue() closes it.
+        work_.set();
+    }
+    return tokens_.issue();
+}
+
+net::task<> shard::throttle() {
+    if (delta_.has_uncounted_lag()) {
+        work_.set();
+        co_await net::next_turn();
+    }
+    while (is_throttled()) {
+        unthrottled_.reset();
+        co_await unthrottled_.wait();
+    }
+}
+
+std::function<std::optional<acknowledgements>()> shard::watch_level(const object_type& type,
+                                                                    consistency_level wanted) {
+    // In these two cases, a local writer awaits until_durable().
+    const bool needs_disk = disk_ && (type.kept() == durability::disk ||
+                                      (type.kept() == durability::interval && is_disk_behind()));
+    if (wanted.is_local() && !needs_disk) {
+        return {};
+    }
+    write_mark written = mark();
+    written.type = type.id();
+    writes_.request_sync(written, wanted);
+    if (!wanted.is_local()) {
+        delta_.acks().await(loop_.now(), delta_.covered());
+    }
+    if (needs_disk) {
+        writes_.request_sync(written, consistency_level::local.durable());
+    }
+    // A write that has changed nothing relies on an earlier one, which any node may have made.
+    return [this, written, wanted, needs_disk, received = delta_.covered()] {
+        const auto shortfall = [&](consistency_level level) {
+            acknowledgements found = writes_.acknowledged(written, level, received);
+            return level.is_met_by(found) ? std::nullopt : std::optional(std::move(found));
+        };
+        const auto too_few = shortfall(wanted);
+        return !too_few && needs_disk ? shortfall(consistency_level::local.durable()) : too_few;
+    };
+}
+
+net::task<result<transfer_status>> shard::request_full_sync(node_id peer) {
+    struct completion {
+        result<transfer_status> synced;
+        net::event finished;
+    };
+
+    // Shared, since the transfer outlives this task if the task is cancelled.
+    const auto shared = std::make_shared<completion>();
+    delta_.request_full_sync(peer, [shared](const result<transfer_status>& synced) {
+        shared->synced = synced;
+        shared->finished.set();
+    });
+    work_.set();
+    co_await shared->finished.wait();
+    co_return shared->synced;
+}
+
+// --- Status.
+
+convergence_status shard::convergence() const {
+    convergence_status result = repair_.status();
+    result.busy = timed_repair_.busy();
+    sum_up(result);
+    return result;
+}
+
+void shard::sum_up(convergence_status& result) const {
+    const ack_exchange& acks = delta_.acks();
+    const std::vector<node_id> members = acks.other_members();
+    result.other_members = members.size();
+    result.converged_members = 0;
+    for (peer_convergence& row : result.peers) {
+        row.differing_ratio = static_cast<double>(row.differing_objects) /
+                              static_cast<double>(std::max<std::uint64_t>(result.objects, 1));
+        // Of several processes with one node id, only the latest counts.
+        const known_peer* const latest = acks.peers().find(row.peer.node);
+        if (row.state == agreement::equal && latest != nullptr && latest->replica == row.peer &&
+            std::ranges::binary_search(members, row.peer.node)) {
+            ++result.converged_members;
+        }
+    }
+}
+
+gc_status shard::collection() const {
+    gc_status result = gc_.status(loop_.now());
+    result.reloads = reloads_;
+    return result;
+}
+
+std::vector<logged_update> shard::recent_updates(std::size_t count) const {
+    const net::monotonic_time now = loop_.now();
+    return updates_.last(count, self().node, delta_.joined(), now, clocks_.at(now));
+}
+
+void shard::add_status(node_status& status) const {
+    status.self = objects_.self();
+    status.phase = life_.phase();
+    status.loading_obstacle = loading_obstacle();
+    status.lenient_starts = lenient_starts_;
+    status.is_fenced = is_fenced_;
+    status.is_time_provisional = objects_.is_time_provisional();
+    status.objects = objects_.size();
+    status.pending_objects = objects_.pending();
+    status.buffered_bytes = delta_.log().bytes();
+    status.buffered_batches = delta_.log().batches();
+    status.evicted_batches = delta_.log().evicted();
+    status.receives_transfer = delta_.is_receiving_transfer();
+    status.convergence = convergence();
+    status.gc = collection();
+    status.memory.batches.used = delta_.log().bytes();
+    status.memory.gc.used = gc_.copied_bytes();
+    status.memory.types = gc_.census().types();
+    for (const type_memory& each : status.memory.types) {
+        status.memory.objects_used += each.bytes;
+    }
+    status.memory.is_full = objects_.is_memory_full();
+    status.delta = delta_.counters();
+}
+
+} // namespace phoenix::replication::detail

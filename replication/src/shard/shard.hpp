@@ -1,0 +1,342 @@
+// A shard: one node's replica of a set of objects, with everything that keeps it equal to the other replicas.
+//
+//   shard replica({loop, types, members, clocks, work, host, log}, self, options);
+//   for (protocol* each : replica.protocols()) { ... }      // the host connects them to its links
+//   co_await log->recover(has_peers, create_copy);
+//   replica.start(children);
+//   replica.before_tick();                                  // then the host ticks the protocols
+//   replica.notify(has_sent);
+//   replica.advance();
+//
+// A shard owns the store, deltas, repair, garbage collection, expiry, persistence, notifications and consistency
+// levels. It is given the members, the cluster's clock and a log. Beyond these, it knows its node only as a
+// shard_host. Use it only on the loop's thread.
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/scope.hpp>
+#include <phoenix/replication/status.hpp>
+#include <phoenix/replication/update_log.hpp>
+
+#include "shard/consistency/read_tracker.hpp"
+#include "shard/consistency/token_tracker.hpp"
+#include "shard/consistency/write_tracker.hpp"
+#include "shard/gc/garbage_collector.hpp"
+#include "shard/notifier.hpp"
+#include "shard/progress/life_cycle.hpp"
+#include "shard/progress/shard_clock.hpp"
+#include "shard/repair/anti_entropy.hpp"
+#include "shard/write_tracing.hpp"
+#include "transport/timed_protocol.hpp"
+
+#include <array>
+#include <functional>
+#include <optional>
+#include <string>
+
+namespace phoenix::replication::detail {
+
+/// The fields have the meanings of those in node_options.
+struct shard_options {
+    std::string cluster;
+    /// The key with which all replicas hash their objects.
+    digest256 repair_key;
+    std::size_t memory_max;
+    std::size_t objects_share;
+    std::size_t client_bytes_max;
+    std::size_t updates_kept;
+    store_options store;
+    delta_options delta;
+    repair_options repair;
+    gc_options gc;
+    life_cycle_options life;
+    /// Shared by all shards of the node.
+    std::shared_ptr<trace_hub> tracing;
+    /// The name of a placed shard in the log; empty for the ordinary objects.
+    std::string name = {};
+    shard_id id = {};
+};
+
+/// The owner of a shard's links and identity.
+class shard_host {
+public:
+    virtual ~shard_host() = default;
+
+    /// Returns the peers that the shard waits for when it loads or stops.
+    [[nodiscard]] virtual named_peers expected_peers() const = 0;
+
+    /// Names the expected peers that are not linked, with the reasons; empty if there are none.
+    [[nodiscard]] virtual std::string missing_peers() const { return {}; }
+
+    /// Names the nodes that may have data, and have not answered; empty if there are none. A shard without data of its
+    /// own waits for them, unless a peer that has loaded supplies the data.
+    [[nodiscard]] virtual std::string unheard_peers() const { return {}; }
+
+    /// True if the host may be dialling another node.
+    [[nodiscard]] virtual bool expects_peers() const { return false; }
+
+    /// Returns the reason why the shard must not finish loading without a peer that has loaded; empty if it may.
+    [[nodiscard]] virtual std::string loading_obstacle() const { return {}; }
+
+    /// While this is false, the shard keeps loading. It then asks its peers anew which batches they have.
+    [[nodiscard]] virtual bool may_finish_loading() { return true; }
+
+    /// True if some outgoing frames have not been handed to the kernel yet.
+    [[nodiscard]] virtual bool has_unsent_frames() const noexcept = 0;
+    /// Closes all links, and calls shard::begin_incarnation() with a later incarnation.
+    virtual void renew_incarnation() = 0;
+    /// Like renew_incarnation(), for a node that has already run in the incarnation `highest`.
+    virtual void overtake(std::uint64_t highest) = 0;
+};
+
+class shard final : private change_observer {
+public:
+    /// Everything here must outlive the shard.
+    struct context {
+        net::loop& loop;
+        const type_registry& types;
+        member_exchange& members;
+        clock_exchange& clocks;
+        /// The shard sets this event when it needs a tick.
+        net::event& work;
+        shard_host& host;
+        /// Null if the node has no directory.
+        shard_log* log;
+    };
+
+    shard(const context& given, const crdt::replica_id& self, const shard_options& options);
+    ~shard() override;
+
+    // --- Running.
+
+    /// Returns the shard's protocols, in the order in which they must be called.
+    [[nodiscard]] std::array<protocol*, 7> protocols() noexcept {
+        return {&delta_.marks(), &tracing_.tracer(), &delta_, &timed_repair_, &durable_, &barriers_, &gc_};
+    }
+
+    /// Spawns the shard's tasks.
+    void start(net::scope& children);
+    void before_tick();
+    /// Calls the subscribers. `has_sent` is true if the tick has produced frames that they must not delay.
+    void notify(bool has_sent);
+    /// Ends a tick: continues loading, reloading or stopping, and wakes the tasks that wait for a consistency level.
+    void advance();
+    /// Must be called after each frame that a protocol has accepted.
+    void frame_received(link_id link, const crdt::replica_id& peer, codec::frame_kind kind);
+    /// Must be called when the member list has changed.
+    void members_changed();
+
+    /// See ack_exchange::request_times().
+    void request_times(net::monotonic_time now) { delta_.acks().request_times(now); }
+
+    // --- Loading and stopping.
+
+    [[nodiscard]] life_cycle& life() noexcept { return life_; }
+
+    [[nodiscard]] codec::node_phase phase() const noexcept { return life_.phase(); }
+
+    [[nodiscard]] bool is_loading() const noexcept { return phase() == codec::node_phase::loading; }
+
+    [[nodiscard]] bool is_stopping() const noexcept { return phase() == codec::node_phase::stopping; }
+
+    /// False while the objects may be incomplete or outdated.
+    [[nodiscard]] bool is_current() const noexcept {
+        return progress().has_opened() && !is_loading() && !is_handing_over_ && !is_fenced_;
+    }
+
+    /// See node::loading_obstacle().
+    [[nodiscard]] std::string loading_obstacle() const;
+
+    /// See node::caught_up().
+    [[nodiscard]] net::task<> caught_up();
+    /// Returns to the phase `loading`, and stays there until life_cycle::load_again() is called.
+    void suspend();
+    /// Refuses further writes, and begins to hand the data over to a peer.
+    void begin_stop();
+    /// Waits until that handover has ended.
+    [[nodiscard]] net::task<> until_handed_over();
+    /// Refuses further writes, and wakes all tasks that wait for the shard.
+    void close() noexcept;
+
+    // --- Identity and admission of writes.
+
+    [[nodiscard]] const crdt::replica_id& self() const noexcept { return objects_.self(); }
+
+    /// Returns the highest incarnation of a node that appears in an ack or a batch; 0 if there is none.
+    [[nodiscard]] std::uint64_t highest_incarnation(node_id node) const;
+    /// Continues in a later incarnation. `close_links` must close all links.
+    void begin_incarnation(std::uint64_t incarnation, const std::function<void()>& close_links);
+    /// Writes the types and limits of this replica into the member list.
+    void publish_capabilities();
+    /// A fenced shard accepts no writes, since a later process runs with the same node id.
+    void set_fenced(bool is_fenced) noexcept;
+
+    [[nodiscard]] bool is_fenced() const noexcept { return is_fenced_; }
+
+    /// See member_host for these two.
+    [[nodiscard]] std::optional<batch_vector> refuse_writes();
+    void accept_writes() noexcept;
+
+    /// The progress of depart().
+    struct departure_state {
+        std::optional<batch_vector> owed;
+        std::uint64_t barrier = 0;
+        read_tracker::poll poll;
+    };
+
+    /// Refuses writes, and returns the members that have taken this replica's data over. Such a member has answered a
+    /// later probe, and has the data and the member list, on its disk if it has one. Call it again after each tick.
+    [[nodiscard]] acknowledgements depart(departure_state& state);
+
+    // --- These implement the functions of `node` that have the same names.
+
+    [[nodiscard]] write_mark mark();
+    /// Sends all local changes without further delay, and returns the number of this incarnation's last batch.
+    std::uint64_t close_batch();
+    [[nodiscard]] causal_token token();
+
+    [[nodiscard]] bool is_disk_behind() const noexcept { return disk_ && disk_->is_behind(); }
+
+    [[nodiscard]] bool is_throttled() const noexcept {
+        return delta_.has_lagging_peer() && !objects_.is_frozen();
+    }
+
+    [[nodiscard]] net::task<> throttle();
+    [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
+    [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
+
+    /// See client_host::watch_level().
+    [[nodiscard]] std::function<std::optional<acknowledgements>()> watch_level(const object_type& type,
+                                                                               consistency_level wanted);
+    /// Fills in the fields that describe the data, as opposed to links and members.
+    void add_status(node_status& status) const;
+    [[nodiscard]] convergence_status convergence() const;
+    /// Computes the ratios and the numbers of members from the other fields.
+    void sum_up(convergence_status& result) const;
+    [[nodiscard]] gc_status collection() const;
+
+    // --- The parts.
+
+    [[nodiscard]] object_store& objects() noexcept { return objects_; }
+
+    [[nodiscard]] const object_store& objects() const noexcept { return objects_; }
+
+    [[nodiscard]] const replicator& delta() const noexcept { return delta_; }
+
+    [[nodiscard]] const ack_exchange& progress() const noexcept { return delta_.acks(); }
+
+    [[nodiscard]] ack_guard& guard() noexcept { return delta_.acks().guard(); }
+
+    [[nodiscard]] crdt::buffer_allocator& buffers() noexcept { return delta_.buffers(); }
+
+    [[nodiscard]] anti_entropy& repairs() noexcept { return repair_; }
+
+    [[nodiscard]] barriers& rounds() noexcept { return barriers_; }
+
+    [[nodiscard]] absence_monitor& absences() noexcept { return gc_.absences(); }
+
+    [[nodiscard]] memory_census& census() noexcept { return gc_.census(); }
+
+    [[nodiscard]] bool has_disk() const noexcept { return disk_.has_value(); }
+
+    /// Null unless has_disk().
+    [[nodiscard]] persistence* disk() noexcept { return disk_ ? &*disk_ : nullptr; }
+
+    [[nodiscard]] const durable_vectors& durable() const noexcept { return durable_; }
+
+    [[nodiscard]] notifier& subscribers() noexcept { return subscribers_; }
+
+    [[nodiscard]] write_tracing& tracing() noexcept { return tracing_; }
+
+    [[nodiscard]] write_tracker& writes() noexcept { return writes_; }
+
+    [[nodiscard]] const write_tracker& writes() const noexcept { return writes_; }
+
+    [[nodiscard]] read_tracker& reads() noexcept { return reads_; }
+
+    /// Notified at the end of each tick.
+    [[nodiscard]] change_signal& ticked() noexcept { return ticked_; }
+
+    [[nodiscard]] token_tracker& tokens() noexcept { return tokens_; }
+
+    [[nodiscard]] update_log& updates() noexcept { return updates_; }
+
+private:
+    /// Closes each batch that reaches delta_options::batch_objects_max. A task can do so only while the writer is
+    /// suspended, so it never splits an update, or an atomic batch.
+    [[nodiscard]] net::task<> close_full_batches();
+
+    [[nodiscard]] bool is_batch_full() const noexcept {
+        return objects_.pending() >= delta_.options().batch_objects_max;
+    }
+
+    /// A node has many placed shards, which load and stop routinely. So for these, the level `info` becomes `debug`.
+    void log(net::log_level level, std::string_view key, const std::string& text,
+             std::initializer_list<net::log_field> fields) const;
+    void freeze() noexcept;
+    void advance_life();
+    /// Returns the reason why only a peer that has loaded can end loading; empty if there is none.
+    [[nodiscard]] std::string conflict() const;
+    void end_loading();
+    void end_stopping();
+    /// Counts a frame as progress of loading if it has continued a transfer or a large batch.
+    void record_loading_progress(link_id from, node_id peer, codec::frame_kind kind);
+    void log_skipped_types(const crdt::replica_id& sender);
+    /// A shard is stale if it has missed removals that its peers have collected. It then hands over its changes, drops
+    /// its state, and loads again (progress/watermarks.hpp).
+    void advance_reload();
+    void begin_handover(node_id to);
+    void reload();
+
+    void changed_locally(const stored_object& object) noexcept override;
+
+    void changed_remotely(const stored_object& /*object*/) noexcept override { work_.set(); }
+
+    net::loop& loop_;
+    member_exchange& members_;
+    clock_exchange& clocks_;
+    net::event& work_;
+    shard_host& host_;
+    const std::string name_;
+    object_store objects_;
+    replicator delta_;
+    shard_clock time_{objects_, delta_.acks(), clocks_};
+    anti_entropy repair_;
+    timed_protocol timed_repair_{loop_, repair_};
+    durable_vectors durable_;
+    quorum quorum_{delta_.acks()};
+    write_tracker writes_{loop_, delta_, durable_, quorum_};
+    token_tracker tokens_;
+    life_cycle life_;
+    /// Empty without context::log.
+    std::optional<persistence> disk_;
+    barriers barriers_{self(), delta_.acks(), delta_.lowest_limits(), delta_.options().acks};
+    garbage_collector gc_;
+    write_tracing tracing_;
+    notifier subscribers_;
+    read_tracker reads_{loop_, delta_, barriers_, quorum_, work_};
+    update_log updates_;
+    change_signal ticked_;
+    net::event batch_filled_;
+    net::event unthrottled_;
+    /// Set when the shard has finished loading, or when it begins to stop while still loading.
+    net::event has_loaded_;
+    net::event is_over_;
+    /// The size of object_store::skipped_types() at the last call of publish_capabilities().
+    std::size_t skipped_types_ = 0;
+    std::uint64_t reloads_ = 0;
+    std::uint64_t lenient_starts_ = 0;
+    /// True while the shard is stale, and waits for a peer to receive all of its changes.
+    bool is_handing_over_ = false;
+    /// True while the open batch waits for more changes, and its timer will soon cause a tick. These changes need no
+    /// tick of their own.
+    bool is_collecting_ = false;
+    bool is_fenced_ = false;
+    /// True while loading is suspended because of shard_host::may_finish_loading().
+    bool is_held_back_ = false;
+    /// True between refuse_writes() and accept_writes().
+    bool refuses_writes_ = false;
+};
+
+} // namespace phoenix::replication::detail

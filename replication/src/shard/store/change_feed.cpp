@@ -1,0 +1,558 @@
+#include "shard/store/change_feed.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+// Bounds for the work at the beginning of one round.
+constexpr std::size_t scanned_per_round = 4096;
+constexpr std::size_t copied_per_round = 256;
+constexpr std::size_t expiries_per_round = 512;
+
+constexpr std::uint32_t no_notification = std::numeric_limits<std::uint32_t>::max();
+
+[[nodiscard]] std::vector<std::byte> visible_content(const stored_object* object) {
+    crdt::byte_writer out;
+    return object != nullptr && object->write_content(out) ? out.take() : std::vector<std::byte>();
+}
+
+[[nodiscard]] crdt::byte_rope to_rope(const crdt::byte_source& bytes) {
+    if (bytes.rope != nullptr || bytes.empty()) {
+        return bytes.empty() ? crdt::byte_rope() : *bytes.rope;
+    }
+    return crdt::byte_rope(crdt::shared_bytes(std::vector(bytes.base.begin(), bytes.base.end())));
+}
+
+} // namespace
+
+change_feed::~change_feed() {
+    stop_observing();
+}
+
+void change_feed::stop_observing() noexcept {
+    if (std::exchange(is_observing_, false)) {
+        objects_->set_watcher(nullptr);
+        objects_->remove_observer(*this);
+    }
+    objects_->remove_erasure_observer(*this);
+}
+
+void change_feed::observe() {
+    if (!is_observing_) {
+        objects_->add_erasure_observer(*this);
+        objects_->add_observer(*this);
+        objects_->set_watcher(this);
+        is_observing_ = true;
+    }
+}
+
+// --- Subscribing.
+
+subscription change_feed::subscribe(change_callback callback, bool also_here) {
+    observe();
+    if (!also_here) {
+        return to_changes_elsewhere_.add(std::move(callback));
+    }
+    // A search without a type finds the deadlines of the present objects.
+    const auto search = std::make_shared<scan>(scan{.began = objects_->wall_time()});
+    if (objects_->size() > 0) {
+        scans_.push_back(search);
+        wake_();
+    }
+    return to_all_.add([search, callback = std::move(callback)](const change& seen) { callback(seen); });
+}
+
+subscription change_feed::subscribe(const object_type& type, std::string key, change_callback callback) {
+    return open_topic(type, std::move(key), false, true).subscribers.add(std::move(callback));
+}
+
+subscription change_feed::follow(detail::follow_request request, detail::patch_callback callback) {
+    topic& followed = open_topic(*request.type, request.key, request.is_prefix, request.wants_expiry);
+    followed.snapshot = request.snapshot;
+    last_follow_ = sequence_;
+    if (!request.is_prefix) {
+        if (const stored_object* const object = objects_->find_object(*request.type, request.key)) {
+            close(*object);
+        }
+        return followed.followers.add(
+            [since = sequence_, callback = std::move(callback)](const notification& next) {
+                if (next.sequence > since && next.only_for == nullptr) {
+                    callback(next.patch);
+                }
+            });
+    }
+    const auto search = std::make_shared<scan>(scan{std::move(request)});
+    scans_.push_back(search);
+    wake_();
+    return followed.followers.add([search, callback = std::move(callback)](const notification& next) {
+        if (next.only_for != nullptr ? next.only_for == search : next.index < search->known_below) {
+            callback(next.patch);
+        }
+    });
+}
+
+void change_feed::defer(std::function<void()> callback) {
+    deferred_.push_back(std::move(callback));
+    wake_();
+}
+
+subscription change_feed::on_round_end(std::function<void()> callback) {
+    return at_round_end_.add([callback = std::move(callback)](std::monostate) { callback(); });
+}
+
+// --- Topics.
+
+change_feed::topic* change_feed::find_topic(const object_type& type, std::string_view key,
+                                            bool is_prefix) const noexcept {
+    topic* const* const found = by_key_.find(object_table::hash_of(type, key), [&](const topic* each) {
+        return each->type == &type && each->is_prefix == is_prefix && each->key == key;
+    });
+    return found != nullptr ? *found : nullptr;
+}
+
+change_feed::topic& change_feed::open_topic(const object_type& type, std::string key, bool is_prefix,
+                                            bool wants_expiry) {
+    observe();
+    topic* found = find_topic(type, key, is_prefix);
+    if (found == nullptr) {
+        sweep();
+        by_key_.make_room();
+        if (is_prefix) {
+            ++prefix_lengths_[key.size()];
+        }
+        found = &topics_.emplace_back(topic{&type, std::move(key), is_prefix});
+        found->position = std::prev(topics_.end());
+        by_key_.insert(object_table::hash_of(type, found->key), found);
+    }
+    found->wants_expiry |= wants_expiry;
+    if (const stored_object* const object = !is_prefix ? objects_->find_object(type, found->key) : nullptr) {
+        objects_->set_watched(object->index(), true);
+        if (wants_expiry && object->deadline() != detail::no_expiry) {
+            track_deadline(*object, time_for(*object));
+            wake_();
+        }
+    }
+    return *found;
+}
+
+void change_feed::erase_topic(topic& gone) noexcept {
+    if (gone.is_prefix && --prefix_lengths_.find(gone.key.size())->second == 0) {
+        prefix_lengths_.erase(gone.key.size());
+    }
+    by_key_.erase(object_table::hash_of(*gone.type, gone.key), &gone);
+    topics_.erase(gone.position);
+}
+
+void change_feed::sweep() {
+    if (topics_.size() < next_sweep_) {
+        return;
+    }
+    for (auto next = topics_.begin(); next != topics_.end();) {
+        topic& each = *next++;
+        if (each.subscribers.is_over() && each.followers.is_over() &&
+            std::ranges::count(notified_, &each) == 0) {
+            erase_topic(each);
+        }
+    }
+    // Waiting until the number of topics has doubled keeps the amortized cost of a subscription constant.
+    next_sweep_ = std::max<std::size_t>(64, 2 * topics_.size());
+}
+
+template <class Visit>
+void change_feed::for_each_topic(const object_type& type, std::string_view key, Visit visit) const {
+    if (topics_.empty()) {
+        return;
+    }
+    if (topic* const found = find_topic(type, key, false)) {
+        visit(*found);
+    }
+    for (auto each = prefix_lengths_.begin(); each != prefix_lengths_.end() && each->first <= key.size();
+         ++each) {
+        if (topic* const found = find_topic(type, key.substr(0, each->first), true)) {
+            visit(*found);
+        }
+    }
+}
+
+bool change_feed::watches(const stored_object& object) const noexcept {
+    bool has_topic = false;
+    for_each_topic(object.type(), object.key(), [&](const topic&) { has_topic = true; });
+    return has_topic;
+}
+
+const change_feed::topic* change_feed::find_followed(const stored_object& object) const noexcept {
+    const topic* found = nullptr;
+    if (object.is_watched()) {
+        for_each_topic(object.type(), object.key(),
+                       [&](const topic& each) { found = each.followers.empty() ? found : &each; });
+    }
+    return found;
+}
+
+// --- Recording.
+
+std::uint64_t change_feed::time_for(const stored_object& object) const {
+    return object.type().is_expirable() ? objects_->wall_time() : 0;
+}
+
+change_feed::notification& change_feed::touch(const stored_object& object) {
+    if (object.index() >= open_.size()) {
+        open_.resize(object.index() + 1, no_notification);
+    }
+    const std::uint64_t now = time_for(object);
+    std::uint32_t& position = open_[object.index()];
+    const auto can_extend = [&](const notification& open) {
+        // A join without an effect leaves a notification, but no object that follow() could have closed.
+        return open.index == object.index() && open.type == &object.type() &&
+               std::string_view(open.key) == object.key() &&
+               (open.patch != nullptr || open.sequence > last_follow_ || find_followed(object) == nullptr);
+    };
+    if (position >= next_.size() || !can_extend(next_[position])) {
+        notification added{&object.type(), crdt::short_string(object.key()), object.index()};
+        if (find_followed(object) != nullptr) {
+            added.patch = std::make_shared<detail::object_patch>();
+            added.patch->key = object.key();
+            added.patch->first_time = now;
+        }
+        next_.push_back(std::move(added));
+        position = static_cast<std::uint32_t>(next_.size() - 1);
+    }
+    notification& open = next_[position];
+    open.sequence = ++sequence_;
+    open.time = now;
+    return open;
+}
+
+void change_feed::close(const stored_object& object) noexcept {
+    if (object.index() < open_.size()) {
+        open_[object.index()] = no_notification;
+    }
+}
+
+template <class Record>
+void change_feed::record(const stored_object& object, Record record) noexcept {
+    try {
+        record(touch(object));
+    } catch (...) {
+        lost_ = std::current_exception();
+        wake_();
+    }
+}
+
+void change_feed::changed_locally(const stored_object& object) noexcept {
+    if (reports_local(object)) {
+        record(object, [](notification& open) { open.here = true; });
+    }
+}
+
+void change_feed::changed_remotely(const stored_object& object) noexcept {
+    if (reports_local(object) || !to_changes_elsewhere_.empty()) {
+        record(object, [](notification& open) { open.elsewhere = true; });
+    }
+}
+
+object_delta* change_feed::delta_for(const stored_object& object) {
+    detail::object_patch* const patch = touch(object).patch.get();
+    if (patch == nullptr) {
+        return nullptr;
+    }
+    if (patch->delta == nullptr) {
+        patch->delta = object.type().create_delta();
+    }
+    return patch->delta.get();
+}
+
+void change_feed::replaced(const stored_object& object) noexcept {
+    if (const topic* const followed = find_followed(object)) {
+        // The copy supersedes the open patch, whose change the store may just have undone. A notification without a
+        // patch is older than a follower's search, which will find the object.
+        record(object, [&](notification& open) {
+            if (open.patch != nullptr) {
+                open.patch->delta = followed->snapshot(object);
+                open.patch->is_replacement = true;
+            }
+        });
+    }
+}
+
+void change_feed::cleaned(const stored_object& object, cleanup_kind kind,
+                          const crdt::byte_source& stable) noexcept {
+    if (find_followed(object) != nullptr) {
+        close(object);
+        record(object,
+               [&](notification& open) { open.patch->then = {kind, to_rope(stable), objects_->self()}; });
+        close(object);
+    }
+}
+
+void change_feed::erasing(const stored_object& object) noexcept {
+    close(object);
+    deadlines_.erase(object.index());
+    expired_.erase(object.index());
+}
+
+void change_feed::replace_store(object_store& next) noexcept {
+    PHOENIX_ASSERT(empty(), "no notification or search refers to the indices of the previous store");
+    stop_observing();
+    const object_store& previous = *std::exchange(objects_, &next);
+    deadlines_.clear();
+    expired_.clear();
+    if (topics_.empty() && to_all_.empty() && to_changes_elsewhere_.empty()) {
+        return;
+    }
+    try {
+        observe();
+        record_differences(previous);
+        wake_();
+    } catch (...) {
+        lost_ = std::current_exception();
+    }
+}
+
+void change_feed::record_differences(const object_store& previous) {
+    const auto is_reported = [this](const stored_object& object) {
+        return reports_local(object) || !to_changes_elsewhere_.empty();
+    };
+    for (std::size_t index = 0; index < previous.indices(); ++index) {
+        const stored_object* const old = previous.table().find_at(index);
+        if (old != nullptr && is_reported(*old) &&
+            objects_->find_object(old->type(), old->key()) == nullptr) {
+            notification& vanished = touch(*old);
+            vanished.elsewhere = !visible_content(old).empty();
+            if (vanished.patch != nullptr) {
+                vanished.patch->delta = old->type().create_delta();
+                vanished.patch->is_replacement = true;
+            }
+            close(*old);
+        }
+    }
+    for (std::size_t index = 0; index < objects_->indices(); ++index) {
+        if (const stored_object* const object = objects_->table().find_at(index)) {
+            objects_->set_watched(index, watches(*object));
+            // Followers need the state even if it reads the same, since later deltas build on it.
+            replaced(*object);
+            if (is_reported(*object)) {
+                touch(*object).elsewhere =
+                    visible_content(object) !=
+                    visible_content(previous.find_object(object->type(), object->key()));
+            }
+        }
+    }
+}
+
+// --- Deadlines.
+
+void change_feed::track_deadline(const stored_object& object, std::uint64_t reported) {
+    const std::uint64_t deadline = object.is_removed() ? detail::no_expiry : object.deadline();
+    if (deadline <= reported) {
+        // An entry in `deadlines_` stays, since earlier subscribers may not have heard of the expiry yet.
+        expired_.insert(object.index());
+        last_expiry_ = std::max(last_expiry_, deadline);
+    } else if (deadline != detail::no_expiry) {
+        deadlines_.set(object.index(), deadline);
+    }
+}
+
+std::optional<std::uint64_t> change_feed::check_deadlines() {
+    if (deadlines_.size() == 0 && expired_.empty()) {
+        return std::nullopt;
+    }
+    const std::uint64_t now = objects_->wall_time();
+    const auto cross = [](notification& open) {
+        open.crosses_deadline = true;
+    };
+    if (now < last_expiry_) {
+        last_expiry_ = now;
+        for (const std::size_t index : expired_) {
+            if (now < objects_->at(index).deadline()) {
+                record(objects_->at(index), cross);
+            }
+        }
+    }
+    for (std::size_t left = expiries_per_round; left > 0; --left) {
+        const std::optional<std::size_t> index = deadlines_.pop(now);
+        if (!index) {
+            return deadlines_.size() > 0 ? std::optional(deadlines_.earliest() - now) : std::nullopt;
+        }
+        if (const stored_object& object = objects_->at(*index);
+            object.is_removed() || now < object.deadline()) {
+            track_deadline(object, now);
+        } else {
+            record(object, cross);
+        }
+    }
+    return 0;
+}
+
+// --- Delivery.
+
+void change_feed::begin_round() {
+    is_delivering_ = true;
+    due_.swap(next_);
+    due_calls_.swap(deferred_);
+    std::ranges::reverse(due_calls_);
+    std::ranges::sort(due_, std::greater(), &notification::sequence);
+    while (!scans_.empty()) {
+        const std::shared_ptr<scan> search = scans_.front().lock();
+        scans_.pop_front();
+        if (search != nullptr) {
+            return continue_scan(search);
+        }
+    }
+}
+
+void change_feed::continue_scan(const std::shared_ptr<scan>& search) {
+    // The subscriber skips this round's changes of the objects that are found now, because their copies include them.
+    due_calls_.emplace(due_calls_.begin(), [this, weak = std::weak_ptr(search)] {
+        if (const std::shared_ptr<scan> alive = weak.lock()) {
+            alive->known_below = alive->cursor;
+            if (alive->cursor != no_index) {
+                scans_.push_back(weak);
+            } else if (alive->request.on_loaded) {
+                alive->request.on_loaded();
+            }
+        }
+    });
+    const detail::follow_request& request = search->request;
+    const std::size_t end = std::min(search->cursor + scanned_per_round, objects_->indices());
+    std::vector<notification> found;
+    std::size_t index = search->cursor;
+    for (; index < end && found.size() < copied_per_round; ++index) {
+        const stored_object* const object = objects_->table().find_at(index);
+        if (object != nullptr && request.type == nullptr) {
+            track_deadline(*object, search->began);
+        } else if (object != nullptr && &object->type() == request.type &&
+                   object->key().starts_with(request.key)) {
+            objects_->set_watched(index, true);
+            const std::uint64_t now = time_for(*object);
+            auto patch = std::make_shared<detail::object_patch>(detail::object_patch{
+                std::string(object->key()), request.snapshot(*object), true, {}, now, now});
+            found.push_back({.type = request.type,
+                             .key = crdt::short_string(object->key()),
+                             .index = index,
+                             .time = now,
+                             .patch = std::move(patch),
+                             .only_for = search});
+        }
+    }
+    // The copies come last, since the round may erase an earlier object with the same key.
+    due_.insert(due_.begin(), std::move_iterator(found.rbegin()), std::move_iterator(found.rend()));
+    search->cursor = index < objects_->indices() ? index : no_index;
+}
+
+void change_feed::notify(const notification& next, const error_handler& failed) {
+    std::size_t hint = next.index;
+    objects_->table().locate(*next.type, next.key, hint);
+    const stored_object* const found = objects_->find_object(*next.type, next.key);
+    // Subscribers get a typed_object, which also shows the changes that their callbacks make.
+    const bool has_event = next.here || next.elsewhere || next.crosses_deadline;
+    const stored_object* const stored =
+        found != nullptr && has_event ? &objects_->unpack(found->index()) : found;
+    notified_.clear();
+    for_each_topic(*next.type, next.key, [this](topic& each) { notified_.push_back(&each); });
+    if (stored != nullptr && next.type->is_expirable()) {
+        if (next.crosses_deadline || stored->is_removed()) {
+            expired_.erase(stored->index());
+        }
+        if (!to_all_.empty() || std::ranges::any_of(notified_, &topic::wants_expiry)) {
+            track_deadline(*stored, next.time);
+        }
+    }
+
+    if (next.patch != nullptr) {
+        next.patch->last_time = next.time;
+        for (topic* const each : notified_) {
+            each->followers.call(next, failed);
+        }
+    }
+    if (has_event) {
+        const std::unique_ptr<stored_object> erased =
+            stored == nullptr ? next.type->create(next.key) : nullptr;
+        const stored_object& object = stored != nullptr ? *stored : *erased;
+        const change event{object, next.here, next.elsewhere,
+                           !object.is_removed() && object.deadline() <= next.time};
+        to_all_.call(event, failed);
+        if (event.elsewhere) {
+            to_changes_elsewhere_.call(event, failed);
+        }
+        for (topic* const each : notified_) {
+            each->subscribers.call(event, failed);
+        }
+    }
+
+    bool has_topic = false;
+    for (topic* const each : notified_) {
+        if (each->subscribers.empty() && each->followers.empty()) {
+            erase_topic(*each);
+        } else {
+            has_topic = true;
+        }
+    }
+    notified_.clear();
+    if (stored != nullptr && stored->is_watched() && !has_topic) {
+        objects_->set_watched(stored->index(), watches(*stored));
+    }
+}
+
+void change_feed::end_round(const error_handler& failed) {
+    is_delivering_ = false;
+    at_round_end_.call({}, failed);
+    if (constexpr std::size_t kept_max = 4096; due_.capacity() > kept_max) {
+        due_.shrink_to_fit();
+    }
+}
+
+void change_feed::deliver(const error_handler& failed, std::size_t count) {
+    if (lost_ != nullptr) {
+        failed(std::exchange(lost_, nullptr));
+        // Any copy may lack a patch. Recording which one would have needed memory, too.
+        for (std::size_t index = 0; index < objects_->indices(); ++index) {
+            if (const stored_object* const object = objects_->table().find_at(index)) {
+                replaced(*object);
+            }
+        }
+    }
+    if (empty()) {
+        return;
+    }
+    try {
+        if (!is_delivering_) {
+            begin_round();
+        }
+        for (; !due_.empty() && count > 0; --count) {
+            const notification next = std::move(due_.back());
+            due_.pop_back();
+            notify(next, failed);
+        }
+    } catch (...) {
+        lost_ = std::current_exception();
+        wake_();
+    }
+    for (; due_.empty() && !due_calls_.empty() && count > 0; --count) {
+        const std::function<void()> call = std::move(due_calls_.back());
+        due_calls_.pop_back();
+        try {
+            call();
+        } catch (...) {
+            failed(std::current_exception());
+        }
+    }
+    if (due_.empty() && due_calls_.empty()) {
+        end_round(failed);
+    }
+}
+
+subscription detail::subscribe(change_feed& changes, const object_type& type, std::string key,
+                               change_callback callback) {
+    return changes.subscribe(type, std::move(key), std::move(callback));
+}
+
+subscription detail::follow(change_feed& changes, follow_request request, patch_callback callback) {
+    return changes.follow(std::move(request), std::move(callback));
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,762 @@
+#include <phoenix/replication/detail/store/object_store.hpp>
+
+#include <phoenix/codec/detail/session_messages.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/crdt/detail/compact_dot.hpp>
+#include <phoenix/crdt/detail/sorted_keys.hpp>
+#include <phoenix/replication/detail/identity.hpp>
+
+#include "base/options_check.hpp"
+#include "shard/store/packed_object.hpp"
+#include "shard/store/working_set.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <exception>
+#include <limits>
+#include <memory>
+#include <new>
+#include <string>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Maximum number of skipped types. The list is sent to other nodes, so it must not exceed the default of
+/// codec::limits::types_max.
+constexpr std::size_t skipped_types_max = 4096;
+
+/// Converts data to the latest version of its type. While snapshots and transfers convert it back, it must also survive
+/// that round trip. Throws crdt::decode_error or errc::schema_mismatch.
+[[nodiscard]] std::vector<std::byte>
+convert_to_latest(const object_type& type, const crdt::byte_source& previous, const wire_versions& versions) {
+    const type_conversion& conversion = *type.conversion();
+    std::string failure = "expected that down() reverses up(), found a value that the two change";
+    try {
+        std::vector<std::byte> latest = conversion.from_previous(previous);
+        if (versions.id_of(type) == type.id() ||
+            conversion.from_previous(conversion.to_previous(latest)) == latest) {
+            return latest;
+        }
+    } catch (const crdt::decode_error&) {
+        throw;
+    } catch (const std::bad_alloc&) {
+        throw;
+    } catch (const std::exception& e) {
+        failure = e.what();
+    }
+    throw_error(
+        errc::schema_mismatch,
+        fmt::format(
+            "converting the type {} to version {}: {}. Run a release whose conversion accepts all old values",
+            type.name(), type.version(), failure));
+}
+
+/// A delta or state in the latest version of its type, converted if it arrived in the previous version.
+struct latest_version {
+    latest_version(const object_type& type, std::uint64_t id, const crdt::byte_source& received,
+                   const wire_versions& versions)
+        : bytes(received) {
+        if (id != type.id()) [[unlikely]] {
+            bytes = converted = convert_to_latest(type, received, versions);
+        }
+    }
+
+    std::vector<std::byte> converted;
+    crdt::byte_source bytes;
+};
+
+} // namespace
+
+void store_options::validate() const {
+    constexpr options_check expect("store_options");
+    expect(unpacked_objects_min <= unpacked_objects_max, "unpacked_objects_min",
+           "at most unpacked_objects_max");
+}
+
+object_store::object_store(const type_registry& types, const crdt::replica_id& self,
+                           const store_options& options)
+    : types_(types), self_(self), options_(options),
+      working_set_(std::make_unique<working_set>(objects_, erasure_observers_, options.unpacked_objects_min,
+                                                 options.unpacked_objects_max)),
+      clock_(options.clock), key_bytes_max_(options.key_bytes_max), versions_(types) {
+    set_wall_time(0);
+}
+
+object_store::~object_store() = default;
+
+stored_object& object_store::find_or_create(const object_type& type, std::string_view key) {
+    const auto [object, is_new] = objects_.find_or_create(type, key);
+    if (is_new) {
+        object.is_watched_ = watcher_ != nullptr && watcher_->watches(object);
+        object.start_above(used_);
+    }
+    return object.is_used_ ? object : working_set_->use(object);
+}
+
+stored_object& object_store::begin_use(std::size_t index) const {
+    return working_set_->use(objects_.at(index));
+}
+
+const stored_object& object_store::unpack(std::size_t index) const {
+    return working_set_->admit(objects_.at(index));
+}
+
+const stored_object& object_store::lend(std::size_t index) {
+    stored_object& object = working_set_->admit(objects_.at(index));
+    object.is_lent_ = true;
+    return use(object);
+}
+
+void object_store::erase(stored_object& object) noexcept {
+    working_set_->erase(object);
+    objects_.erase(object);
+}
+
+net::monotonic_time object_store::pack(net::monotonic_time now) noexcept {
+    return working_set_->pack(now);
+}
+
+void object_store::set_packing_alert(std::function<void()> alert) noexcept {
+    working_set_->set_alert(std::move(alert));
+}
+
+const object_type* object_store::find_or_skip(std::uint64_t id) {
+    const object_type* const found = types_.find(id);
+    if (found == nullptr) [[unlikely]] {
+        skip_type(id);
+    }
+    return found;
+}
+
+void object_store::skip_type(std::uint64_t id) {
+    const auto index = std::ranges::lower_bound(skipped_types_, id);
+    if (index != skipped_types_.end() && *index == id) {
+        return;
+    }
+    if (skipped_types_.size() >= skipped_types_max) {
+        throw_error(errc::limit_exceeded, fmt::format("skipping type {}: expected at most {} skipped types",
+                                                      type_to_string(id), skipped_types_max));
+    }
+    skipped_types_.insert(index, id);
+}
+
+template <class Change>
+stored_object* object_store::change_from_bytes(const object_type& type, std::string_view key,
+                                               Change&& change) {
+    const std::size_t before = objects_.size();
+    stored_object& object = find_or_create(type, key);
+    const crdt::reclaimer::scope deferring(reclaimer_);
+    bool changed = false;
+    try {
+        changed = change(object);
+    } catch (...) {
+        if (objects_.size() > before) {
+            erase(object);
+        } else {
+            // The object may have changed before the exception.
+            note_replacement(object);
+            note_change(object);
+            note_removal(object, object.shows_nothing());
+        }
+        throw;
+    }
+    if (!changed) {
+        if (objects_.size() > before) {
+            erase(object);
+        }
+        return nullptr;
+    }
+    note_change(object);
+    note_removal(object, object.shows_nothing());
+    return &object;
+}
+
+std::optional<std::size_t> object_store::notify_elsewhere(const stored_object* changed) noexcept {
+    if (changed == nullptr) {
+        return std::nullopt;
+    }
+    if (deadlines_.is_recording()) [[unlikely]] {
+        deadlines_.changed_remotely(*changed);
+    }
+    for (change_observer* const each : observers_) {
+        each->changed_remotely(*changed);
+    }
+    return changed->index();
+}
+
+std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view key,
+                                              std::span<const std::byte> delta) {
+    const object_type* const type = find_or_skip(id);
+    if (type == nullptr) [[unlikely]] {
+        return std::nullopt;
+    }
+    const latest_version latest(*type, id, delta, versions_);
+    note_version(*type, id);
+    std::uint64_t before = 0;
+    stored_object* const changed = change_from_bytes(*type, key, [&](stored_object& object) {
+        before = object.changed();
+        object.join(latest.bytes.base, delta_of(object));
+        return true;
+    });
+    if (before == 0) {
+        working_set_->keep_encoding(static_cast<unpacked_object&>(*changed), latest.bytes.base);
+    }
+    if (id != type->id()) [[unlikely]] {
+        undo_.add(*changed, before, latest.bytes.base);
+    }
+    if (delta_observer_ != nullptr) [[unlikely]] {
+        delta_observer_->joined(*changed, latest.bytes.base);
+    }
+    return notify_elsewhere(changed);
+}
+
+std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view key,
+                                              const crdt::byte_rope& delta) {
+    const std::optional<std::size_t> index = join_state(id, key, delta);
+    const object_type* const type = types_.find(id);
+    if (index || type == nullptr) {
+        return index;
+    }
+    // Unlike a state, a delta counts as a change even if it contains nothing new.
+    return notify_elsewhere(change_from_bytes(*type, key, [](stored_object&) { return true; }));
+}
+
+std::optional<std::size_t> object_store::join_state(std::uint64_t id, std::string_view key,
+                                                    const crdt::byte_source& state) {
+    const object_type* const type = find_or_skip(id);
+    if (type == nullptr) [[unlikely]] {
+        return std::nullopt;
+    }
+    const latest_version latest(*type, id, state, versions_);
+    note_version(*type, id);
+    return notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
+        return object.join_if_new(latest.bytes, delta_of(object));
+    }));
+}
+
+std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::span<const std::byte> state) {
+    const object_type* const type = types_.find(id);
+    if (type == nullptr) {
+        throw_error(errc::unknown_type,
+                    "restoring an object: no type with id " + type_to_string(id) + " is registered here");
+    }
+    const latest_version latest(*type, id, state, versions_);
+    std::unique_ptr<stored_object> copy = type->create(key);
+    copy->join(latest.bytes.base, nullptr);
+    return restore(std::move(copy));
+}
+
+bool object_store::stage(stored_object& copy, std::uint64_t id, const crdt::byte_source& slice,
+                         const stored_object* known) const {
+    const latest_version latest(copy.type(), id, slice, versions_);
+    const std::unique_ptr<stored_object> part = copy.type().create(copy.key());
+    if (!part->join_if_new(latest.bytes, nullptr) || (known != nullptr && known->contains(*part)) ||
+        copy.contains(*part)) {
+        return false;
+    }
+    copy.absorb(*part, nullptr);
+    return true;
+}
+
+std::optional<std::size_t> object_store::join_staged(std::uint64_t id, std::unique_ptr<stored_object> copy) {
+    const crdt::reclaimer::scope deferring(reclaimer_);
+    // The parameter would outlive that scope.
+    const std::unique_ptr<stored_object> staged = std::move(copy);
+    note_version(staged->type(), id);
+    return notify_elsewhere(change_from_bytes(staged->type(), staged->key(), [&](stored_object& object) {
+        if (object.contains(*staged)) {
+            return false;
+        }
+        object.absorb(*staged, delta_of(object));
+        return true;
+    }));
+}
+
+std::size_t object_store::restore(std::unique_ptr<stored_object> copy) {
+    if (stored_object* const old = objects_.find(copy->type(), copy->key())) {
+        try {
+            working_set_->admit(*old);
+        } catch (const crdt::decode_error&) {
+            // The packed bytes are damaged.
+            working_set_->admit_for_overwrite(*old).start_above(used_);
+        }
+    }
+    return *notify_elsewhere(change_from_bytes(copy->type(), copy->key(), [&](stored_object& object) {
+        object.restore(*copy, self_.node != node_id(codec::client_node) ? &self_ : nullptr);
+        note_replacement(object);
+        return true;
+    }));
+}
+
+void object_store::note_replacement(const stored_object& object) const noexcept {
+    if (is_watched(object)) {
+        watcher_->replaced(object);
+    }
+}
+
+void object_store::compact(std::size_t index, std::span<const std::byte> stable) {
+    stored_object& object = working_set_->admit_for_cleanup(objects_.at(index));
+    if (stable.empty()) {
+        object.compact();
+    } else {
+        object.compact(stable);
+    }
+    if (is_watched(object)) {
+        watcher_->cleaned(object, cleanup_kind::compact, stable);
+    }
+}
+
+void object_store::publish(std::size_t index, const stored_object& part) {
+    stored_object& object = working_set_->admit(objects_.at(index));
+    note_pending(object);
+    note_change(object);
+    note_removal(object, object.is_removed());
+    object.publish(part.is_packed() ? object : part);
+}
+
+void object_store::set_wall_time(std::uint64_t wall_us) {
+    set_wall_clock([wall_us] { return wall_us; });
+}
+
+void object_store::set_self(const crdt::replica_id& self) noexcept {
+    PHOENIX_ASSERT(self.node == self_.node && self.incarnation > self_.incarnation,
+                   "a node continues in a later incarnation", self.node, self_.node, self.incarnation,
+                   self_.incarnation);
+    PHOENIX_ASSERT(pending_.empty(), "pending changes are sent in the incarnation that made them",
+                   pending_.size());
+    self_ = self;
+    used_ = {};
+}
+
+void object_store::freeze(errc why) noexcept {
+    frozen_by_ = why;
+    update_restriction();
+}
+
+void object_store::thaw() noexcept {
+    frozen_by_.reset();
+    update_restriction();
+}
+
+void object_store::set_reloading(bool is_reloading) noexcept {
+    is_reloading_ = is_reloading;
+    update_restriction();
+}
+
+void object_store::set_absence_error(std::string reason) noexcept {
+    absence_error_ = std::move(reason);
+    update_restriction();
+}
+
+void object_store::set_disk_full(bool is_full) noexcept {
+    is_disk_full_ = is_full;
+    update_restriction();
+}
+
+bool object_store::can_change(const object_type& type, std::string_view key) const noexcept {
+    return !is_frozen() && !is_reloading_ && !(is_disk_full_ && type.kept() != durability::memory) &&
+           versions_.unknown_to(type) == 0 && key.size() <= key_bytes_max_ && absence_error_.empty();
+}
+
+void object_store::update_restriction() noexcept {
+    is_restricted_ = is_frozen() || is_reloading_ || is_disk_full_ || versions_.is_any_limited() ||
+                     !absence_error_.empty();
+}
+
+void object_store::refuse_growth() const {
+    throw_error(
+        errc::memory_full,
+        fmt::format("changing an object: the objects of node {} exceed {} bytes, their share of "
+                    "node_options::memory_max: free memory with remove() or shrink(), or raise the limit",
+                    self_.node, exceeded_share_));
+}
+
+void object_store::check_change(const object_type& type, std::string_view key) const {
+    const std::string node = fmt::format("node {}", self_.node);
+    if (frozen_by_ == errc::stopping) {
+        throw_error(errc::stopping,
+                    "changing an object: " + node + " is stopping, send your changes to another node");
+    }
+    if (frozen_by_ == errc::banned) {
+        throw_error(errc::banned, "changing an object: " + node +
+                                      " was removed for good: restart it with an empty directory");
+    }
+    if (is_frozen()) {
+        throw_error(errc::fenced, "changing an object: another process with the id of " + node +
+                                      " has started later, so this process accepts no more changes");
+    }
+    if (is_reloading_) {
+        throw_error(errc::reloading,
+                    "changing an object: " + node +
+                        " was away for too long, and hands over its changes before it loads again");
+    }
+    if (!absence_error_.empty()) {
+        throw_error(errc::members_absent, "changing an object: " + absence_error_);
+    }
+    if (is_disk_full_ && type.kept() != durability::memory) {
+        throw_error(errc::storage_full,
+                    "changing an object: the disk of " + node +
+                        " is full or has failed, or is far behind, so the change could be lost");
+    }
+    if (const node_id unknown_to = versions_.unknown_to(type)) {
+        throw_error(errc::unsupported_type,
+                    fmt::format("changing an object of type \"{}\": node {} does not know this type yet: "
+                                "upgrade that node, or remove it if it has left the cluster. A program that "
+                                "does not open the type must declare it with type_registry::add",
+                                type.name(), unknown_to));
+    }
+    if (key.size() > key_bytes_max_) {
+        throw_error(errc::limit_exceeded, fmt::format("changing an object: expected a key of at most {} "
+                                                      "bytes (the limit that all nodes accept), found {}",
+                                                      key_bytes_max_, key.size()));
+    }
+}
+
+std::unique_ptr<tentative_change> object_store::begin_restricted_change(const object_type& type,
+                                                                        std::string_view key) {
+    if (!can_change(type, key)) {
+        check_change(type, key);
+    }
+    return versions_.id_of(type) != type.id()
+               ? std::make_unique<tentative_change>(*this, undo_, find_or_create(type, key))
+               : nullptr;
+}
+
+void object_store::set_mixed_types(const wire_versions::type_filter& is_mixed) {
+    mixed_types_.clear();
+    for (const auto& type : types_.all()) {
+        if (is_mixed(*type)) {
+            mixed_types_.push_back(type.get());
+        }
+    }
+}
+
+bool object_store::is_comparable(const object_type& type) const noexcept {
+    return versions_.unknown_to(type) == 0 && std::ranges::count(mixed_types_, &type) == 0;
+}
+
+bool object_store::is_current_everywhere(const object_type& type) const noexcept {
+    return versions_.id_of(type) == type.id() && is_comparable(type);
+}
+
+void object_store::select_versions(const wire_versions::member_search& find_without,
+                                   const wire_versions::type_filter& is_pending) {
+    const std::vector<const object_type*> upgraded = versions_.select(find_without, is_pending);
+    update_restriction();
+    std::erase_if(upgraded_, [&](const object_type* each) {
+        return versions_.id_of(*each) != each->id() || std::ranges::count(upgraded, each) > 0;
+    });
+    if (!upgraded.empty()) {
+        upgraded_.insert(upgraded_.end(), upgraded.begin(), upgraded.end());
+        unchecked_ = 0;
+        undo_.clear();
+        outdated_changes_ += changes_ > 0 ? 1 : 0;
+    }
+}
+
+void object_store::find_unsent(std::size_t count, std::vector<std::size_t>& indices) {
+    if (upgraded_.empty()) {
+        return;
+    }
+    for (; count > 0 && unchecked_ < objects_.indices(); ++unchecked_, --count) {
+        const stored_object* const object = objects_.find_at(unchecked_);
+        if (object != nullptr && std::ranges::count(upgraded_, &object->type()) > 0 &&
+            !object->type().conversion()->fits_previous(*object)) {
+            indices.push_back(unchecked_);
+        }
+    }
+    if (unchecked_ >= objects_.indices()) {
+        upgraded_.clear();
+    }
+}
+
+std::uint64_t object_store::write_pending(const stored_object& object, crdt::byte_writer& out) const {
+    return write(object, &stored_object::write_pending, out);
+}
+
+std::uint64_t object_store::write_state(const stored_object& object, crdt::byte_writer& out) const {
+    return write(object, &stored_object::write_state, out);
+}
+
+void object_store::write_state(const stored_object& object, std::uint64_t version, crdt::byte_writer& out) {
+    write(object, &stored_object::write_state, version, out);
+}
+
+std::uint64_t object_store::write(const stored_object& object, writer write, crdt::byte_writer& out) const {
+    const std::uint64_t version = versions_.id_of(object.type());
+    object_store::write(object, write, version, out);
+    return version;
+}
+
+void object_store::write(const stored_object& object, writer write, std::uint64_t version,
+                         crdt::byte_writer& out) {
+    if (version == object.type().id()) [[likely]] {
+        (object.*write)(out);
+        return;
+    }
+    crdt::byte_writer latest;
+    (object.*write)(latest);
+    out.write_raw(object.type().conversion()->to_previous(latest.bytes()));
+}
+
+void object_store::note_pending(stored_object& object) {
+    ++pending_changes_;
+    object.is_lent_ = false;
+    if (!object.is_pending_) {
+        pending_.push_back(&object);
+        object.is_pending_ = true;
+    }
+}
+
+std::span<stored_object* const> object_store::sorted_pending() {
+    if (pending_.size() <= 1) {
+        return pending_;
+    }
+    PHOENIX_ASSERT(pending_.size() <= objects_.size(), "an object is pending at most once", pending_.size(),
+                   objects_.size());
+    const std::string_view first = pending_.front()->key();
+    std::size_t common = first.size();
+    for (std::size_t at = 0; at < pending_.size(); ++at) {
+        prefetch_ahead(pending_, at);
+        const std::string_view key = pending_[at]->key().substr(0, common);
+        common = static_cast<std::size_t>(std::ranges::mismatch(key, first).in1 - key.begin());
+    }
+    order_.clear();
+    for (std::size_t at = 0; at < pending_.size(); ++at) {
+        prefetch_ahead(pending_, at);
+        stored_object* const each = pending_[at];
+        order_.push_back(
+            {versions_.id_of(each->type()), crdt::detail::rank_bytes(each->key(), common), each});
+    }
+    std::ranges::sort(order_, std::less<>());
+    std::ranges::transform(order_, pending_.begin(), &object_order::object);
+    return pending_;
+}
+
+void object_store::settle(stored_object& object) noexcept {
+    if (delta_observer_ != nullptr) [[unlikely]] {
+        delta_observer_->settling(object);
+    }
+    object.clear_pending();
+    object.is_pending_ = false;
+}
+
+void object_store::set_aside(stored_object& object) noexcept {
+    object.is_pending_ = false;
+}
+
+void object_store::resume(std::size_t index) {
+    note_pending(working_set_->admit(objects_.at(index)));
+    note_change(objects_.at(index));
+}
+
+void object_store::sweep_pending() noexcept {
+    std::erase_if(pending_, [](const stored_object* each) { return !each->is_pending_; });
+    pending_changes_ = pending_.size();
+    is_kept_together_ = is_kept_together_ && !pending_.empty();
+}
+
+template <class Write>
+bool object_store::write_invisibly(std::size_t index, Write&& write) {
+    stored_object& object = working_set_->admit(objects_.at(index));
+    if (!can_change(object.type(), object.key())) {
+        return false;
+    }
+    if (pending_.size() == pending_.capacity()) {
+        // Reserve now, so that note_pending() cannot throw after the object has changed.
+        pending_.reserve(2 * pending_.size() + 1);
+    }
+    if (!write(object)) {
+        return false;
+    }
+    note_pending(object);
+    note_change(object);
+    note_removal(object, object.shows_nothing());
+    return true;
+}
+
+bool object_store::fold(std::size_t index, fold_step step) {
+    // The previous version of a type may be unable to represent folded counters.
+    return write_invisibly(index, [&](stored_object& object) {
+        return is_current_everywhere(object.type()) && object.fold(self_, step, delta_of(object));
+    });
+}
+
+bool object_store::take_over(std::size_t index, const crdt::replica_id& ended) {
+    return write_invisibly(
+        index, [&](stored_object& object) { return object.take_over(self_, ended, delta_of(object)); });
+}
+
+bool object_store::give_rights(std::size_t index, const crdt::held_rights& gift) {
+    return write_invisibly(
+        index, [&](stored_object& object) { return object.give_rights(self_, gift, delta_of(object)); });
+}
+
+std::vector<crdt::held_rights> object_store::find_rights(std::size_t index) const {
+    std::vector<crdt::held_rights> found;
+    if (at(index).type().keeps_rights()) {
+        unpack(index).find_rights(found);
+    }
+    return found;
+}
+
+bool object_store::retire(std::size_t index, const crdt::byte_source& stable) {
+    const bool has_written = write_invisibly(
+        index, [&](stored_object& object) { return object.retire(self_, stable, delta_of(object)); });
+    // A sequence now shows the elements that had waited for collected parents.
+    if (const stored_object& object = objects_.at(index);
+        has_written && object.type().keeps_tombstones() && !object.is_removed()) {
+        for (change_observer* const each : observers_) {
+            each->changed_locally(object);
+        }
+    }
+    return has_written;
+}
+
+void object_store::remove(std::size_t index) {
+    stored_object& object = working_set_->admit(objects_.at(index));
+    check_change(object.type(), object.key());
+    note_pending(object);
+    note_change(object);
+    const crdt::reclaimer::scope deferring(reclaimer_);
+    const notification<stored_object> at_end{*this, object};
+    object.remove_all(self_, delta_of(object));
+}
+
+bool object_store::write_again(const stored_object& saved) {
+    const std::unique_ptr<tentative_change> trial = begin_restricted_change(saved.type(), saved.key());
+    const fixed_time now{wall_time(), stamp()};
+    stored_object& object = find_or_create(saved.type(), saved.key());
+    note_pending(object);
+    note_change(object);
+    const crdt::reclaimer::scope deferring(reclaimer_);
+    const notification<stored_object> at_end{*this, object};
+    const bool is_written = object.write_again(saved, now, self_, delta_of(object));
+    if (trial != nullptr) {
+        trial->commit();
+    }
+    // The saved deadline was not computed from this node's clock, so it needs no correction.
+    deadlines_.record(object, provisional_deadlines::none, {});
+    return is_written;
+}
+
+bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
+    stored_object& object = working_set_->admit_for_cleanup(objects_.at(index));
+    const crdt::reclaimer::scope deferring(reclaimer_);
+    const bool is_bottom = object.collect(stable, self_);
+    if (is_watched(object)) {
+        watcher_->cleaned(object, cleanup_kind::collect, stable);
+    }
+    undo_.erase(object);
+    if (!stable.empty()) {
+        objects_.note_rebuild();
+        if (is_bottom && !object.is_removed()) {
+            // The object held only tombstones, and its type is not removable. Mark it, so that the collector erases it.
+            note_change(object);
+            note_removal(object, true);
+        }
+        return false;
+    }
+    if (!is_bottom || object.is_pending_) {
+        return false;
+    }
+    crdt::used_numbers used = object.start();
+    // Only a faulty peer can have made up such a dot. Starting above it could exhaust the dots of all objects.
+    used.dots = used.dots <= crdt::detail::max_counter / 2 ? used.dots : 0;
+    used_.raise(used);
+    for (erasure_observer* const each : erasure_observers_) {
+        each->erasing(object);
+    }
+    erase(object);
+    return true;
+}
+
+void object_store::add_observer(change_observer& added) {
+    observers_.push_back(&added);
+}
+
+void object_store::remove_observer(change_observer& gone) noexcept {
+    std::erase(observers_, &gone);
+}
+
+void object_store::add_erasure_observer(erasure_observer& added) {
+    erasure_observers_.push_back(&added);
+}
+
+void object_store::remove_erasure_observer(erasure_observer& gone) noexcept {
+    std::erase(erasure_observers_, &gone);
+}
+
+std::uint64_t object_store::first_change_in_use() const noexcept {
+    std::uint64_t first = std::numeric_limits<std::uint64_t>::max();
+    for (const erasure_observer* const each : erasure_observers_) {
+        first = std::min(first, each->first_change_in_use());
+    }
+    return first;
+}
+
+void object_store::shrink() {
+    objects_.shrink();
+    if (pending_.empty()) {
+        pending_.shrink_to_fit();
+        order_ = std::vector<object_order>();
+    }
+}
+
+std::unique_ptr<stored_object> object_store::relocate(std::size_t index) {
+    stored_object& object = objects_.at(index);
+    if (object.is_pending_ || object.changed() >= first_change_in_use()) {
+        return nullptr;
+    }
+    if (object.is_packed()) {
+        return objects_.replace(index, static_cast<const packed_object&>(object).copy());
+    }
+    std::unique_ptr<stored_object> copy = object.clone();
+    if (copy == nullptr) {
+        return nullptr;
+    }
+    working_set_->erase(object);
+    working_set_->admit(*copy);
+    return objects_.replace(index, std::move(copy));
+}
+
+bool object_store::dismantle_some(std::size_t& next) {
+    constexpr std::size_t objects_per_step = 1024;
+    if (reclaimer_.free_some()) {
+        return true;
+    }
+    if (next >= objects_.indices() || !pending_.empty()) {
+        return false;
+    }
+    const crdt::reclaimer::scope deferring(reclaimer_);
+    for (const std::size_t end = next + objects_per_step; next < end; ++next) {
+        if (stored_object* const found = objects_.find_at(next)) {
+            erase(*found);
+        }
+    }
+    return true;
+}
+
+void object_store::drop_all() {
+    const crdt::reclaimer::scope deferring(reclaimer_);
+    PHOENIX_ASSERT(pending_.empty(), "a state is dropped after all its changes were sent", pending_.size());
+    for (std::size_t index = 0; index < objects_.indices(); ++index) {
+        if (stored_object* const found = objects_.find_at(index)) {
+            const bool was_packed = found->is_packed();
+            unpacked_object* const object = &working_set_->admit_for_overwrite(*found);
+            object->drop();
+            note_replacement(*object);
+            note_change(*object);
+            note_removal(*object, true);
+            notify_elsewhere(object);
+            if (was_packed) {
+                working_set_->evict(*object);
+            }
+        }
+    }
+}
+
+} // namespace phoenix::replication

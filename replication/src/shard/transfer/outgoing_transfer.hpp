@@ -1,0 +1,159 @@
+// Sends state transfers to one peer, if the peer lacks batches that cannot be sent (batch_sender::is_peer_behind).
+//
+//   outgoing_transfer to(context, sender, link, progress);
+//   to.announce(now);                               // the peer needs a transfer
+//   to.receive(now, request);
+//   to.serve();                                     // at the end of each turn
+//
+// A transfer starts only when the peer requests it, since the peer may get one from another node.
+//
+// Objects are normally read and joined frame by frame, which could show a part of a *block*: changes that are kept
+// together (object_store::keep_together). So if the peer lacks a block, the transfer is *atomic*: all objects are read
+// in one turn, and joined in one turn. That is impossible if they are too large, or if the block comes after the first
+// frame. A transfer that only replaces a backlog (backlog_watch.hpp) is then withdrawn, and the batches are sent.
+//
+// A stale node (shard/progress/watermarks.hpp) transfers joined deltas instead of its objects (unsent_changes.hpp). If
+// it has none for the missing batches, it first gives other nodes time to supply them. Only then does it send its
+// objects, reduced to the data of the batches' origins. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/detail/delta_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/delta_status.hpp>
+
+#include "base/batch_vector.hpp"
+#include "shard/delta/batch_sender.hpp"
+#include "shard/delta/delta_context.hpp"
+#include "shard/progress/peer_link.hpp"
+#include "shard/transfer/transfer_source.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <map>
+#include <memory>
+#include <optional>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// The progress of interrupted transfers, by node. The next transfer to the same process continues where the
+/// last one stopped.
+class transfer_progress {
+public:
+    struct entry {
+        crdt::replica_id peer;
+        /// The peer has all changes up to this number (object_store::changes).
+        std::uint64_t since = 0;
+        transfer_mark reached = {};
+    };
+
+    /// Returns the last interrupted transfer to this process; an empty entry if there was none.
+    [[nodiscard]] entry find(const crdt::replica_id& peer) const {
+        const auto found = entries_.find(peer.node);
+        return found != entries_.end() && found->second.peer == peer ? found->second : entry{peer};
+    }
+
+    void set(const entry& interrupted) { entries_[interrupted.peer.node] = interrupted; }
+
+    void erase(node_id node) noexcept { entries_.erase(node); }
+
+private:
+    std::map<std::uint64_t, entry> entries_;
+};
+
+class outgoing_transfer {
+public:
+    /// `sender` sends batches to the same peer. All arguments must outlive the transfer.
+    outgoing_transfer(delta_context& context, batch_sender& sender, const peer_link& to,
+                      transfer_progress& interrupted) noexcept
+        : context_(context), sender_(sender), to_(to), interrupted_(interrupted) {}
+
+    [[nodiscard]] bool is_active() const noexcept { return source_.has_value(); }
+
+    /// Returns the number up to which the active transfer covers the batches of `origin`; 0 if none is active.
+    [[nodiscard]] std::uint64_t covered(const crdt::replica_id& origin) const noexcept {
+        return source_ ? brings_.at(origin) : 0;
+    }
+
+    /// Returns nothing unless a transfer is active.
+    [[nodiscard]] std::optional<transfer_status> status(net::monotonic_time now) const noexcept;
+
+    /// Periodically tells the peer to request a transfer, unless one is active. Returns the time for the next call.
+    net::monotonic_time announce(net::monotonic_time now);
+
+    /// Throws errc::protocol_violation if another transfer to the peer is active.
+    void receive(net::monotonic_time now, const codec::transfer_request& message);
+    void receive(net::monotonic_time now, const codec::transfer_ack& message);
+    void receive(net::monotonic_time now, const codec::transfer_cancel& message);
+
+    /// Returns true if objects can be sent now. Before calling serve(), the caller must put all changes into batches
+    /// and report these batches, since the peer must know which batches cover the transferred objects.
+    [[nodiscard]] bool has_room() const noexcept;
+
+    /// Sends objects within the limits of the window and of one step (delta_options::step_bytes). Returns true if
+    /// another tick is due at once, because more can be sent or because the transfer has ended.
+    bool serve();
+
+    /// True if this node may have a block that the peer lacks.
+    [[nodiscard]] bool has_blocks() const noexcept;
+
+    [[nodiscard]] std::size_t atomic_bytes_max() const noexcept;
+
+    /// Withdraws the transfer, and returns true, if the peer lacks a block and can get batches instead.
+    /// Precondition: has_room().
+    bool withdraw_for_blocks();
+
+    /// The time at which the peer last confirmed a withdrawal.
+    [[nodiscard]] net::monotonic_time withdrawn_at() const noexcept { return withdrawn_at_; }
+
+    /// Saves the progress of the active transfer, so that the next transfer to this peer can resume from there.
+    void interrupt();
+
+private:
+    enum class stage : std::uint8_t {
+        deferred, ///< serve() begins the transfer, and makes it atomic if possible
+        stepwise,
+        atomic,
+        withdrawn,
+    };
+
+    void send_begin();
+    /// Sends the whole transfer. Returns false, and sends nothing, if that is too much for one turn.
+    [[nodiscard]] bool send_atomic(const codec::limits& accepted);
+    /// True if this node is stale for the peer, and the peer can join batches of this node.
+    [[nodiscard]] bool is_handing_over() const;
+    /// Returns the earliest time at which a handover may send objects.
+    [[nodiscard]] net::monotonic_time objects_due(net::monotonic_time now);
+    /// Each of these sets `source_` and `brings_`. A null interval gives an empty transfer.
+    void begin_objects(const codec::transfer_request& message);
+    void begin_deltas(std::uint64_t id, const delta_interval* interval);
+    [[nodiscard]] std::vector<codec::vector_entry>
+    missing_at_peer(std::size_t entries_max = std::numeric_limits<std::size_t>::max()) const;
+    void check() const noexcept;
+
+    delta_context& context_;
+    batch_sender& sender_;
+    const peer_link& to_;
+    transfer_progress& interrupted_;
+    std::optional<transfer_source> source_;
+    stage stage_ = stage::stepwise;
+    /// True if batches can take the place of the announced or active transfer.
+    bool is_optional_ = false;
+    net::monotonic_time withdrawn_at_{};
+    /// The store that `source_` reads; null if that is the node's own.
+    std::shared_ptr<const object_store> deltas_;
+    net::monotonic_time objects_due_ = net::no_deadline;
+    /// The transfer contains the objects that changed after this change number of the store.
+    std::uint64_t since_ = 0;
+    batch_vector brings_;
+    /// The time at which the transfer began, and the number of objects in the store at that time.
+    net::monotonic_time began_{};
+    std::uint64_t objects_expected_ = 0;
+    net::monotonic_time next_announcement_{};
+    /// The batches in the last announcement. Once the peer has them, it no longer heeds that announcement.
+    batch_vector announced_;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,157 @@
+// Encodes the frames of one state transfer. At the start of a transfer, the sender records its own version vector. Each
+// object is then sent in its current state, which contains all changes that the vector covers, and possibly later ones.
+// Writes never wait for the transfer: their changes are sent in batches. A peer that has completed an earlier
+// transfer from this process gets only the objects that have changed since then. A large collection is sent
+// as a series of slices (crdt/detail/slice.hpp), which the receiver joins after the last one. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/detail/batch.hpp>
+#include <phoenix/codec/frame.hpp>
+#include <phoenix/replication/detail/store/object_store.hpp>
+#include <phoenix/replication/protocol.hpp>
+
+#include "shard/delta/readable_types.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// Progress of a peer in an interrupted transfer: it has the objects before `index` (an index in the store),
+/// with all changes up to change number `until`. The next transfer resumes there.
+struct transfer_mark {
+    std::size_t index = 0;
+    std::uint64_t until = 0;
+    /// The types whose objects were left out, entirely or in part (codec::transfer_end::left_out).
+    std::set<std::uint64_t> left_out = {};
+};
+
+/// Finds objects whose memory is damaged (state_index::prepare_check, state_index::is_corrupt). Both may be unset.
+struct corruption_check {
+    std::function<bool(const stored_object&)> prepare = {};
+    std::function<bool(const stored_object&)> is_corrupt = {};
+};
+
+class transfer_source {
+public:
+    /// Sends the objects that changed after change number `since`. The peer already has the objects at indices
+    /// below `reached.index`, so those objects are sent only if they changed after `reached.until`. Each object is
+    /// encoded in the version of its type that `readable` chooses.
+    transfer_source(std::uint64_t id, const object_store& objects, std::uint64_t since,
+                    const transfer_mark& reached = {}, readable_types readable = {});
+
+    /// Restricts the transfer to all removals, plus the live data written by `writers` (stored_object::part_of).
+    void keep_only(std::vector<crdt::replica_id> writers) noexcept { writers_ = std::move(writers); }
+
+    /// Declares that the store is not the node's own, so that a later transfer cannot build on its change numbers.
+    void omit_change_number() noexcept { until_ = 0; }
+
+    [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
+
+    [[nodiscard]] std::size_t in_flight() const noexcept { return in_flight_; }
+
+    /// The number of objects that were sent completely or in part.
+    [[nodiscard]] std::uint64_t objects() const noexcept { return objects_ - further_slices_; }
+
+    /// The total size of the sent frames that carry objects.
+    [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_; }
+
+    /// Returns the next frame: whole objects, a part of a large object, or the final `transfer_end`. Must not be called
+    /// after the final frame. Objects that exceed `limits` are left out and logged, since the peer would refuse the
+    /// whole transfer. The final frame lists the types of these objects. It also lists a type if the peer has an older
+    /// version that cannot hold the whole state. Corrupt objects are left out, too: the
+    /// peer gets them in a later repair.
+    [[nodiscard]] codec::frame next(const object_store& objects, const codec::limits& limits,
+                                    protocol_output& out, const corruption_check& corruption = {});
+
+    /// True if the next frame begins a further slice, which is enough work for a turn of its own.
+    [[nodiscard]] bool is_between_slices() const noexcept { return sliced_ && !large_key_; }
+
+    /// Returns the progress that the peer has acknowledged, in this transfer or in the interrupted transfer before it.
+    [[nodiscard]] transfer_mark reached() const;
+
+    [[nodiscard]] bool is_over() const noexcept { return is_over_; }
+
+    /// Records that the peer has processed the first `messages` frames of this transfer.
+    /// Returns true if any of them was not acknowledged before.
+    bool acked(std::uint64_t messages);
+
+private:
+    /// An object of the next frame, and the position of its encoded state.
+    struct picked {
+        std::uint64_t type;
+        std::string_view key;
+        std::size_t begin;
+        std::size_t end;
+    };
+
+    /// The object at `index_`, while it is sent in slices.
+    struct sliced_object {
+        const object_type* type;
+        std::string key;
+        crdt::slice_cursor cursor{crdt::slice_purpose::transfer};
+        bool is_checked = false;
+        std::uint64_t slices = 0;
+    };
+
+    /// Appends the state of an object or slice to `states`. Returns false if it is left out instead.
+    [[nodiscard]] bool write(const stored_object& object, crdt::byte_writer& states,
+                             const codec::limits& limits, protocol_output& out);
+    /// Passes the next slice to begin_parts(). Returns false if the rest of the object is left out instead.
+    [[nodiscard]] bool begin_slice(const stored_object& object, const codec::limits& limits,
+                                   protocol_output& out, const corruption_check& corruption);
+    /// Keeps the state of an object that is too large for a frame. Its parts are sent after the current frame.
+    void begin_parts(std::uint64_t type, const stored_object& object, crdt::byte_rope state);
+    [[nodiscard]] codec::frame next_part(const codec::limits& limits);
+    [[nodiscard]] codec::frame count(codec::frame made);
+    [[nodiscard]] bool find_next(const object_store& objects);
+    void check() const noexcept;
+
+    std::uint64_t id_;
+    std::uint64_t since_;
+    readable_types readable_;
+    std::optional<std::vector<crdt::replica_id>> writers_;
+    transfer_mark before_;
+    /// The store's last change number and its number of indices, both as of the start of the transfer.
+    std::uint64_t until_;
+    std::size_t indices_;
+    std::size_t index_ = 0;
+    std::uint64_t messages_ = 0;
+    /// Counts each slice, as codec::transfer_end does.
+    std::uint64_t objects_ = 0;
+    std::uint64_t further_slices_ = 0;
+    std::uint64_t bytes_ = 0;
+    /// The types that were left out (transfer_mark::left_out), in this transfer or in the interrupted one before it.
+    std::set<std::uint64_t> left_out_;
+    bool is_over_ = false;
+
+    /// The state of an object that is sent in parts, and the number of bytes that were sent.
+    std::optional<std::string> large_key_;
+    std::uint64_t large_type_ = 0;
+    crdt::byte_rope large_bytes_;
+    std::size_t large_sent_ = 0;
+    std::size_t large_index_ = 0;
+    std::uint64_t large_slice_ = 0;
+    std::optional<sliced_object> sliced_;
+
+    struct flight {
+        std::size_t bytes;
+        /// Once the frame has arrived, the receiver has all objects before this index.
+        std::size_t index;
+    };
+
+    std::deque<flight> unacked_;
+    std::uint64_t acked_ = 0;
+    std::size_t acked_index_ = 0;
+    std::size_t in_flight_ = 0;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,148 @@
+#include "shard/transfer/transfer_target.hpp"
+
+#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/type_registry.hpp>
+
+#include "shard/delta/batch_frames.hpp"
+
+#include <fmt/format.h>
+
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication {
+
+void transfer_target::begin(const codec::transfer_begin& message) {
+    if (has_begun_) {
+        throw_error(errc::protocol_violation, "receiving a transfer: expected one transfer_begin, found two");
+    }
+    has_begun_ = true;
+    is_atomic_ = message.is_atomic;
+    objects_expected_ = message.objects;
+    has_ = from_wire(message.has);
+    latest_ = {message.latest.wall_us, message.latest.logical};
+}
+
+void transfer_target::expect_begun() const {
+    if (!has_begun_) {
+        throw_error(errc::protocol_violation,
+                    "receiving a transfer: expected transfer_begin first, found another frame");
+    }
+}
+
+void transfer_target::expect_next(std::uint64_t sequence) const {
+    expect_begun();
+    if (sequence != messages_) {
+        throw_error(
+            errc::protocol_violation,
+            fmt::format("receiving a transfer: expected frame {}, found frame {}", messages_, sequence));
+    }
+}
+
+template <class Join>
+void transfer_target::take_state(const object_store& objects, std::uint64_t type, std::string_view key,
+                                 std::vector<std::size_t>& changed, Join join) {
+    try {
+        if (const std::optional<std::size_t> index = join()) {
+            changed.push_back(*index);
+        }
+    } catch (const std::system_error& e) {
+        throw std::system_error(e.code(),
+                                "joining a state: " + describe_invalid(objects.types(), type, key, e));
+    }
+    ++objects_;
+}
+
+std::uint64_t transfer_target::take(const codec::transfer_objects_view& message, object_store& objects,
+                                    std::vector<std::size_t>& changed) {
+    expect_next(message.sequence());
+    if (!part_.empty()) {
+        throw_error(errc::protocol_violation,
+                    "receiving a transfer: expected the next part of an object, found whole objects");
+    }
+    drop_slices(objects);
+    entry_prefetcher ahead(objects, message.entries());
+    for (const codec::entry& each : message.entries()) {
+        ahead.advance();
+        const std::string_view key = key_text(each.key);
+        take_state(objects, each.type, key, changed,
+                   [&] { return objects.join_state(each.type, key, each.delta); });
+    }
+    return ++messages_;
+}
+
+std::uint64_t transfer_target::take(const codec::transfer_part& message, object_store& objects,
+                                    std::size_t bytes_max, std::vector<std::size_t>& changed,
+                                    crdt::buffer_allocator* buffers) {
+    expect_next(message.sequence);
+    if (part_.take(message.part, bytes_max, buffers)) {
+        const part_assembly parts = std::exchange(part_, {});
+        take_state(objects, parts.type(), parts.key(), changed,
+                   [&] { return join_parts(objects, parts, message); });
+        further_slices_ += message.slice > 0 ? 1U : 0U;
+    }
+    return ++messages_;
+}
+
+std::optional<std::size_t> transfer_target::join_parts(object_store& objects, const part_assembly& parts,
+                                                       const codec::transfer_part& last) {
+    if (last.slice == 0) {
+        // The sender gives up an object that was erased, is corrupt, or has a slice that is too large.
+        drop_slices(objects);
+        if (!last.has_more_slices) {
+            return objects.join_state(parts.type(), parts.key(), parts.whole());
+        }
+        sliced_ = sliced_object{parts.type(), std::string(parts.key()), {objects, parts.type(), parts.key()}};
+    }
+    if (!sliced_ || sliced_->type != parts.type() || sliced_->key != parts.key() ||
+        sliced_->next_slice != last.slice) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected consecutive slices, found slice {} out of order", last.slice));
+    }
+    const crdt::reclaimer::scope deferring(objects.reclaimer());
+    sliced_->slices.add(objects, parts.whole());
+    ++sliced_->next_slice;
+    return last.has_more_slices ? std::nullopt : std::exchange(sliced_, std::nullopt)->slices.finish(objects);
+}
+
+void transfer_target::drop_slices(object_store& objects) noexcept {
+    const crdt::reclaimer::scope deferring(objects.reclaimer());
+    sliced_.reset();
+}
+
+std::uint64_t transfer_target::hold(codec::frame frame, std::size_t bytes_max) {
+    if (bytes > bytes_max) {
+        throw_error(errc::limit_exceeded,
+                    fmt::format("receiving an atomic transfer: expected at most {} bytes "
+                                "(frames.object_bytes_max), found more",
+                                bytes_max));
+    }
+    held_.push_back(std::move(frame));
+    return held_.size();
+}
+
+void transfer_target::take_held(object_store& objects, const codec::limits& limits,
+                                std::vector<std::size_t>& changed) {
+    for (const codec::frame& each : std::exchange(held_, {})) {
+        if (each.kind() == codec::frame_kind::transfer_objects) {
+            take(codec::transfer_objects_view::read(each.payload(), limits), objects, changed);
+        } else {
+            take(codec::decode<codec::transfer_part>(each.payload(), limits), objects,
+                 limits.object_bytes_max, changed);
+        }
+    }
+}
+
+const batch_vector& transfer_target::finish(const codec::transfer_end& message) const {
+    expect_begun();
+    if (message.messages != messages_ || message.objects != objects_ || !part_.empty()) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("receiving a transfer: expected transfer_end to follow a complete object, "
+                                "and to count {} frames and {} objects, found {} and {}",
+                                messages_, objects_, message.messages, message.objects));
+    }
+    return has_;
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,131 @@
+#include "shard/write_tracing.hpp"
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+
+#include "transport/protocol_host.hpp"
+
+#include <algorithm>
+#include <exception>
+#include <new>
+#include <set>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+/// While this observer exists, it collects the places of all objects that are changed locally.
+class changed_indices final : private change_observer {
+public:
+    explicit changed_indices(object_store& objects) : objects_(objects) { objects_.add_observer(*this); }
+
+    changed_indices(const changed_indices&) = delete;
+    changed_indices& operator=(const changed_indices&) = delete;
+
+    ~changed_indices() override { objects_.remove_observer(*this); }
+
+    [[nodiscard]] std::set<std::size_t> take() noexcept { return std::exchange(indices_, {}); }
+
+private:
+    void changed_locally(const stored_object& object) noexcept override {
+        try {
+            indices_.insert(object.index());
+        } catch (const std::bad_alloc&) {
+            return; // the change is still replicated, but not traced
+        }
+    }
+
+    void changed_remotely(const stored_object& /*object*/) noexcept override {}
+
+    object_store& objects_;
+    std::set<std::size_t> indices_;
+};
+
+} // namespace
+
+void write_tracing::trace(const trace_context& context, const std::function<void()>& change) {
+    if (!context.is_sampled()) {
+        return change();
+    }
+    shared_trace outer = std::exchange(hub_->current, hub_->options.writes_max > 0
+                                                          ? std::make_shared<const trace_context>(context)
+                                                          : nullptr);
+    std::exception_ptr failure;
+    try {
+        record(context, change);
+    } catch (...) {
+        failure = std::current_exception();
+    }
+    hub_->current = std::move(outer);
+    notify();
+    if (failure) {
+        std::rethrow_exception(failure);
+    }
+}
+
+void write_tracing::record(const trace_context& context, const std::function<void()>& change) {
+    const net::monotonic_time began = now();
+    std::exception_ptr failure;
+    std::set<std::size_t> indices;
+    {
+        changed_indices changed(objects_);
+        const bool was_in_callback = std::exchange(is_in_callback_, true);
+        try {
+            change();
+        } catch (...) {
+            // The changes that were made before the exception are replicated, so they are traced, too.
+            failure = std::current_exception();
+        }
+        is_in_callback_ = was_in_callback;
+        indices = changed.take();
+    }
+    if (!indices.empty()) {
+        tracer_.add_write(context, began, std::move(indices));
+        if (objects_.pending() == 0) {
+            // change() has closed the batch by calling node::mark(). This call only tells the tracer the batch number.
+            delta_.close_batch(loop_.now());
+        }
+    }
+    if (failure) {
+        std::rethrow_exception(failure);
+    }
+}
+
+void write_tracing::deliver() {
+    if (std::exchange(is_in_callback_, true)) {
+        return;
+    }
+    const scope_exit at_end([this] { is_in_callback_ = false; });
+    const callback_list<trace_event>::error_handler log_failure = [this](const std::exception_ptr& thrown) {
+        const std::string error = net::message_of(thrown);
+        loop_.log(net::log_level::error, node_component, "trace_hook_failed", "a trace hook failed: " + error,
+                  {{"node", objects_.self().node}, {"reason", error}});
+    };
+    hub_->deliver([&](const trace_event& event) { hooks_.call(event, log_failure); });
+}
+
+void write_tracing::stop() noexcept {
+    try {
+        tracer_.stop();
+        notify();
+    } catch (const std::bad_alloc&) {
+        loop_.log(net::log_level::error, node_component, "out_of_memory",
+                  "out of memory: the trace hooks were not told that the node has stopped");
+    }
+}
+
+std::uint64_t write_tracing::acknowledged(link_id link, const crdt::replica_id& peer,
+                                          const crdt::replica_id& origin) const noexcept {
+    // The table of peers outlasts a link, but knows only the latest process of each node.
+    const known_peer* const known = delta_.acks().peers().find(peer);
+    const auto linked = delta_.links().find(link);
+    return std::max(known != nullptr ? known->has.at(origin) : 0,
+                    linked != delta_.links().end() ? linked->second.peer.has.at(origin) : 0);
+}
+
+std::uint64_t write_tracing::in_transfer(link_id link, const crdt::replica_id& origin) const noexcept {
+    const auto linked = delta_.links().find(link);
+    return linked != delta_.links().end() ? linked->second.transfer.covered(origin) : 0;
+}
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,393 @@
+#include "storage/journal.hpp"
+
+#include <phoenix/codec/crc32c.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "base/failure.hpp"
+#include "base/options_check.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+constexpr std::string_view journal_component = "replication.journal";
+
+/// Number of segment generations that are skipped after a restart. The previous process may have begun segments whose
+/// first record was lost. If a new segment reused such a generation, the leftover records would pass as valid.
+constexpr std::uint32_t lost_generations_max = 64;
+
+/// Far above the time of a sync on a healthy disk, and short enough for other disks to take over a write that has a
+/// timeout of one second.
+constexpr net::nanoseconds stall_min = std::chrono::milliseconds(500);
+
+[[nodiscard]] std::size_t size_of(std::span<const std::span<const std::byte>> pieces) noexcept {
+    std::size_t sum = 0;
+    for (const std::span<const std::byte> each : pieces) {
+        sum += each.size();
+    }
+    return sum;
+}
+
+} // namespace
+
+journal::journal(net::loop& owner, std::string folder, const journal_options& options,
+                 const journal_owner& who, journal_content before, std::function<void()> progressed)
+    : loop_(owner), folder_(std::move(folder)), options_(options), owner_(who),
+      progressed_(std::move(progressed)),
+      next_(before.next - (before.is_tail_contiguous ? before.tail.size() : 0)),
+      durable_(std::min(before.durable, next_ - 1)), written_(durable_),
+      generation_(before.generation + lost_generations_max),
+      segments_(owner, folder_, options, before, next_, [this] { report_progress(); }),
+      sync_due_(owner, work_), synchronized_(owner.now()) {
+    replaces_from_ = before.next;
+    follows_gap_ = before.does_tail_follow_gap;
+    if (next_ < before.next) {
+        // The copies share one segment. A second one would supersede the later originals before these are copied.
+        std::size_t bytes = 0;
+        for (const kept_record& each : before.tail) {
+            bytes += record_bytes(each.payload.size());
+        }
+        begin_segment(bytes);
+    }
+    for (const kept_record& each : before.tail) {
+        const std::array pieces{std::span<const std::byte>(each.payload)};
+        enqueue(each.kind, pieces);
+    }
+    repeated_bytes_ = queued_bytes_;
+}
+
+journal::~journal() = default;
+
+// --- Appending.
+
+std::uint64_t journal::append(record_kind kind, std::span<const std::span<const std::byte>> pieces) {
+    limit_backlog(record_bytes(size_of(pieces)));
+    return enqueue(kind, pieces);
+}
+
+std::uint64_t journal::append(record_kind kind, std::unique_ptr<large_payload> payload) {
+    const std::size_t bytes = record_bytes(payload->size());
+    limit_backlog(bytes);
+    chunk& to = chunk_for(bytes);
+    to.large = std::move(payload);
+    to.large_head = {kind, next_, durable_, generation_};
+    return count_record(bytes);
+}
+
+void journal::limit_backlog(std::size_t bytes) {
+    if (queued_bytes_ > 0 && queued_bytes_ + bytes > options_.backlog_bytes_max + repeated_bytes_) {
+        overflows_ += is_full() ? 0 : 1;
+        interrupt(fmt::format("more than {} bytes wait to be written", options_.backlog_bytes_max));
+    }
+}
+
+std::uint64_t journal::enqueue(record_kind kind, std::span<const std::span<const std::byte>> pieces) {
+    const std::size_t bytes = record_bytes(size_of(pieces));
+    chunk& to = chunk_for(bytes);
+    append_record(to.bytes, {kind, next_, durable_, generation_}, pieces);
+    return count_record(bytes);
+}
+
+journal::chunk& journal::chunk_for(std::size_t bytes) {
+    if (room_ < bytes) {
+        begin_segment(bytes);
+    } else if (queue_.empty() || queue_.back().large != nullptr) {
+        queue_.emplace_back();
+    }
+    return queue_.back();
+}
+
+std::uint64_t journal::count_record(std::size_t bytes) {
+    queue_.back().last = next_;
+    room_ -= bytes;
+    queued_bytes_ += bytes;
+    work_.set();
+    check();
+    return next_++;
+}
+
+void journal::begin_segment(std::size_t record) {
+    if (std::exchange(is_filling_, true)) {
+        segments_.grow(queued_bytes_ + record);
+    }
+    chunk& begun = queue_.emplace_back();
+    begun.segment_bytes = std::max<std::uint64_t>(segments_.next_bytes(), segment_begin_bytes + record);
+    begun.last = next_ - 1;
+    begun.first = next_;
+    segment_begin begin;
+    begin.first = next_;
+    begin.replaces_from = replaces_from_.value_or(next_);
+    // Earlier segments are synced before this one is written, except after an interruption or a restart.
+    begin.durable = follows_gap_ || replaces_from_ ? durable_ : next_ - 1;
+    begin.generation = ++generation_;
+    begin.owner = owner_;
+    begin.follows_gap = follows_gap_;
+    append_segment_begin(begun.bytes, begin);
+    follows_gap_ = false;
+    replaces_from_.reset();
+    room_ = begun.segment_bytes - begun.bytes.size();
+    queued_bytes_ += begun.bytes.size();
+}
+
+void journal::set_owner(const journal_owner& who) {
+    owner_ = who;
+    is_filling_ = false;
+    room_ = 0;
+}
+
+bool journal::has_room(std::size_t bytes) const noexcept {
+    // A quarter of the last segment is reserved for changes that cannot be refused, such as those of other nodes.
+    const bool is_allocated =
+        std::ranges::all_of(queue_, [](const chunk& each) { return each.segment_bytes == 0; });
+    return !is_full() || (is_allocated && room_ > segments_.next_bytes() / 4 + bytes);
+}
+
+// --- Waiting.
+
+void journal::commit() noexcept {
+    if (last() > durable_) {
+        wanted_ = last();
+        work_.set();
+    }
+}
+
+net::task<> journal::until_durable(std::uint64_t number) {
+    const std::uint64_t interruptions = interruptions_;
+    if (number > durable_) {
+        wanted_ = std::max(wanted_, number);
+        work_.set();
+    }
+    while (durable_ < number) {
+        co_await has_progressed_.wait();
+        if (interruptions_ != interruptions) {
+            throw_error(errc::not_durable,
+                        fmt::format("waiting for record {} of the journal in {}, which was interrupted",
+                                    number, folder_));
+        }
+    }
+}
+
+bool journal::needs_mark() const noexcept {
+    return queue_.empty() && durable_ == last() && last() != marked_ && room_ >= record_header_bytes;
+}
+
+void journal::append_mark() {
+    marked_ = enqueue(record_kind::all_durable, {});
+}
+
+net::task<> journal::finish() {
+    co_await until_durable(last());
+    if (needs_mark()) {
+        append_mark();
+        co_await until_durable(last());
+    }
+}
+
+void journal::report_progress() {
+    has_progressed_.set();
+    has_progressed_.reset();
+    if (progressed_) {
+        progressed_();
+    }
+}
+
+// --- Writing.
+
+net::task<> journal::run() {
+    co_await net::with_scope(&journal::run_both, this);
+}
+
+net::task<> journal::run_both(net::scope& children, journal* self) {
+    children.spawn(self->segments_.run());
+    children.spawn(self->watch());
+    co_await self->write();
+}
+
+net::task<> journal::watch() {
+    for (;;) {
+        co_await stall_check_.wait();
+        stall_check_.reset();
+        const bool was_stalled = std::exchange(is_stalled_, stalls_at_ <= loop_.now());
+        next_stall_check_ = is_stalled_ ? net::no_deadline : stalls_at_;
+        stall_timer_.set(next_stall_check_);
+        if (is_stalled_ && !was_stalled) {
+            loop_.log(
+                net::log_level::info, journal_component, "journal_stalled",
+                fmt::format("the journal in {} has been waiting for its disk for half a second", folder_),
+                {{"directory", folder_}});
+        }
+        if (is_stalled_ != was_stalled) {
+            report_progress();
+        }
+    }
+}
+
+void journal::note_operation(net::monotonic_time began) {
+    stalls_at_ = net::later(began, stall_min);
+    if (is_stalled_) {
+        stall_check_.set();
+    } else if (stalls_at_ < next_stall_check_) {
+        next_stall_check_ = stalls_at_;
+        stall_timer_.set(next_stall_check_);
+    }
+}
+
+net::task<> journal::write() {
+    for (;;) {
+        co_await work_.wait();
+        work_.reset();
+        if (needs_mark() && net::later(synchronized_, options_.sync_interval) <= loop_.now()) {
+            append_mark();
+        }
+        const std::string failure = co_await failure_of(write_queue());
+        note_operation(net::no_deadline);
+        if (!failure.empty()) {
+            give_up_segment(failure);
+        }
+        sync_due_.set(written_ > durable_ || needs_mark() ? net::later(synchronized_, options_.sync_interval)
+                                                          : net::no_deadline);
+        check();
+    }
+}
+
+net::task<> journal::write_queue() {
+    // Records that are appended during this call are left for the next call, after the sync.
+    const std::uint64_t until = last();
+    while (!queue_.empty() && written_ < until) {
+        note_operation(loop_.now());
+        if (const std::uint64_t bytes = queue_.front().segment_bytes) {
+            if (written_ > durable_) {
+                co_await synchronize();
+                continue; // the queue may have changed
+            }
+            if (!file_ || file_->size() > 0 || file_->capacity() < bytes) {
+                const std::uint64_t interruptions = interruptions_;
+                file_ = co_await segments_.enter(bytes, queue_.front().first);
+                if (interruptions != interruptions_) {
+                    co_return; // the queued records were dropped; later records can use this segment
+                }
+            }
+        }
+        chunk next = std::move(queue_.front());
+        queue_.pop_front();
+        queued_bytes_ -= next.bytes.size();
+        if (next.large != nullptr) {
+            queued_bytes_ -= record_bytes(next.large->size());
+            co_await write_large(next);
+            written_ = next.last;
+            continue;
+        }
+        if (queue_.empty() && written_ == durable_ && wanted_ > durable_) {
+            co_await file_->append_durably(next.bytes);
+            written_ = next.last;
+            note_durable();
+            co_return;
+        }
+        co_await file_->append(next.bytes);
+        written_ = next.last;
+    }
+    const bool is_due = net::later(synchronized_, options_.sync_interval) <= loop_.now();
+    if (written_ > durable_ && (wanted_ > durable_ || is_due)) {
+        co_await synchronize();
+    }
+}
+
+net::task<> journal::write_large(chunk& next) {
+    // The steps grow with the backlog: a long turn of the loop is better than an interrupted journal.
+    const std::size_t step_bytes =
+        std::clamp<std::size_t>(queued_bytes_ / 16, 512UL * 1024, 4UL * 1024 * 1024);
+    large_payload& payload = *next.large;
+    net::turn_budget budget(loop_, step_bytes);
+    std::uint32_t checksum = 0;
+    for (auto piece = payload.next(); !piece.empty(); piece = payload.next()) {
+        checksum = codec::crc32c(piece, checksum);
+        if (budget.spend(piece.size())) {
+            co_await net::next_turn();
+        }
+    }
+    std::vector<std::byte>& buffer = next.bytes;
+    const std::uint64_t end = file_->size() + buffer.size() + record_bytes(payload.size());
+    append_record_header(buffer, next.large_head, payload.size(), checksum);
+    payload.rewind();
+    for (auto piece = payload.next(); !piece.empty(); piece = payload.next()) {
+        buffer.insert(buffer.end(), piece.begin(), piece.end());
+        if (buffer.size() >= step_bytes) {
+            co_await file_->append(buffer);
+            note_operation(loop_.now());
+            buffer.clear();
+        }
+        if (budget.spend(piece.size())) {
+            co_await net::next_turn();
+        }
+    }
+    const std::uint64_t unpadded = file_->size() + buffer.size();
+    PHOENIX_ASSERT(unpadded <= end && end - unpadded < 8, "a payload has its announced size", unpadded, end);
+    buffer.resize(end - file_->size());
+    if (!buffer.empty()) {
+        co_await file_->append(buffer);
+    }
+}
+
+net::task<> journal::synchronize() {
+    note_operation(loop_.now());
+    co_await file_->synchronize();
+    note_durable();
+}
+
+void journal::note_durable() {
+    durable_ = written_;
+    synchronized_ = loop_.now();
+    repeated_bytes_ = 0;
+    segments_.note_durable(durable_);
+    report_progress();
+}
+
+void journal::interrupt(const std::string& why) {
+    loop_.log(net::log_level::error, journal_component, "journal_interrupted",
+              fmt::format("the journal in {} was interrupted, and continues after the next snapshot: {}",
+                          folder_, why),
+              {{"directory", folder_}, {"reason", why}});
+    queue_.clear();
+    queued_bytes_ = 0;
+    room_ = 0;
+    follows_gap_ = true;
+    is_filling_ = false;
+    ++interruptions_;
+    segments_.interrupt();
+    report_progress();
+}
+
+void journal::give_up_segment(const std::string& why) {
+    file_.reset();
+    written_ = durable_;
+    segments_.note_failure();
+    interrupt(why);
+}
+
+void journal::check() const noexcept {
+    PHOENIX_ASSERT(durable_ <= written_ && written_ < next_, "records are written before they are durable",
+                   durable_, written_, next_);
+    PHOENIX_ASSERT(!queue_.empty() || queued_bytes_ == 0, "no bytes are queued without a chunk",
+                   queued_bytes_);
+}
+
+void journal_options::validate() const {
+    constexpr options_check expect("journal_options");
+    constexpr std::uint64_t page = 4096;
+    expect(segment_bytes >= page, "segment_bytes", "at least 4096");
+    expect(first_segment_bytes >= page, "first_segment_bytes", "at least 4096");
+    expect(sync_interval > net::nanoseconds(0), "sync_interval", "above zero");
+    expect(backlog_bytes_max >= page, "backlog_bytes_max", "at least 4096");
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,70 @@
+#include <phoenix/replication/node_thread.hpp>
+
+#include "base/options_check.hpp"
+#include "threads/thread_host.hpp"
+
+namespace phoenix::replication {
+
+void thread_options::validate() const {
+    constexpr options_check expect("thread_options");
+    expect(queue_capacity >= 2 && queue_capacity <= 1U << 24U, "queue_capacity", "2 to 16,777,216");
+    expect(increment_interval > net::nanoseconds(0), "increment_interval", "more than zero");
+    expect(view_backlog_max > 0, "view_backlog_max", "more than zero");
+    expect(stop_grace >= net::nanoseconds(0), "stop_grace", "no less than zero");
+}
+
+node_thread::node_thread(const node_options& options, thread_options thread)
+    : node_thread(type_registry().with_opened_types(), options, std::move(thread)) {}
+
+node_thread::node_thread(type_registry types, const node_options& options, thread_options thread)
+    : node_thread(std::move(thread),
+                  [&](net::loop& loop) { return std::make_unique<node>(loop, std::move(types), options); }) {}
+
+node_thread::node_thread(thread_options thread,
+                         const std::function<std::unique_ptr<node>(net::loop&)>& make_node)
+    : host_((thread.validate(), std::make_shared<detail::thread_host>(std::move(thread)))) {
+    host_->start(make_node);
+}
+
+// Callbacks may use this object until the thread has ended.
+node_thread::~node_thread() {
+    host_->join();
+}
+
+void node_thread::wait_until_caught_up() {
+    host_->wait_until_caught_up();
+}
+
+void node_thread::stop() {
+    host_->stop();
+}
+
+void node_thread::request_stop() noexcept {
+    host_->request_stop();
+}
+
+subscription node_thread::subscribe(const std::function<subscription(node&)>& start) {
+    return host_->subscribe(start);
+}
+
+result<> node_thread::flush(net::nanoseconds timeout) {
+    return host_->flush(timeout);
+}
+
+void node_thread::submit(std::unique_ptr<detail::call_job> call) {
+    host_->submit(std::move(call));
+}
+
+result<> node_thread::submit(std::unique_ptr<detail::write_job> write) {
+    return host_->submit(std::move(write));
+}
+
+result<> node_thread::submit(std::string_view key, const detail::increment& added) {
+    return host_->submit(key, added);
+}
+
+std::shared_ptr<const detail::view_state> node_thread::open_view(detail::view_source source) {
+    return host_->open_view(std::move(source));
+}
+
+} // namespace phoenix::replication

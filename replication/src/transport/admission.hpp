@@ -1,0 +1,27 @@
+// Decides whether two nodes may link although their types or limits differ.
+//
+//   if (const std::string why = find_objection(first, second); !why.empty()) { ... }      // `first` refuses `second`
+//
+// All members write only the types that all of them know, within the lowest limits. A single newcomer could therefore
+// stop the writes of a cluster. The verdict depends only on the two `welcome` frames, so both sides reach the same one,
+// and neither adds a refused peer to its member list. docs/reference/wire.md, "Admission", lists the rules.
+#pragma once
+
+#include <phoenix/codec/detail/session_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
+
+#include <string>
+
+namespace phoenix::replication {
+
+/// One side of a handshake.
+struct admission_party {
+    node_id node;
+    bool is_dialer;
+    const codec::welcome& welcome;
+};
+
+/// Returns the reason for which `judge` refuses `applicant`; empty if there is none.
+[[nodiscard]] std::string find_objection(const admission_party& judge, const admission_party& applicant);
+
+} // namespace phoenix::replication

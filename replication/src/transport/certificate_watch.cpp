@@ -1,0 +1,152 @@
+#include "transport/certificate_watch.hpp"
+
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/error.hpp>
+
+#include "transport/tls_transport.hpp"
+
+#include <fmt/format.h>
+
+#include <chrono>
+#include <system_error>
+#include <vector>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Returns null if there is no session, or if it does not use TLS.
+[[nodiscard]] tls_transport* tls_of(session* link) noexcept {
+    return link != nullptr ? dynamic_cast<tls_transport*>(&link->connection()) : nullptr;
+}
+
+} // namespace
+
+net::task<> certificate_watch::run() {
+    co_await net::with_scope(&certificate_watch::serve, this);
+}
+
+net::task<> certificate_watch::serve(net::scope& children, certificate_watch* self) {
+    const security_options& options = self->state_.who.security;
+    if (!options.watched_files.identities.empty()) {
+        // A task of its own, so that a stalled disk does not delay the checks.
+        children.spawn(self->watch_files());
+    }
+    for (;;) {
+        self->check_own_certificate();
+        co_await net::sleep_for(options.check_interval);
+        co_await self->verify_peers();
+        self->renew_one_link();
+    }
+}
+
+void certificate_watch::replace(const net::tls_credentials& credentials) {
+    if (!state_.credentials) {
+        throw_error(errc::invalid_options,
+                    "replacing credentials: expected security_options::tls not to be off");
+    }
+    link_credentials& own = *state_.credentials;
+    if (!own.replace(credentials)) {
+        return;
+    }
+    state_.loop.log(net::log_level::info, session_component, "credentials_replaced",
+                    "new TLS credentials are in use for the links between nodes",
+                    {{"node", state_.who.self.node}});
+    if (own.certificate_generation() == own.generation()) {
+        renewed_peer_ = 0;
+    }
+    next_own_check_ = net::monotonic_time::min();
+    check_own_certificate();
+}
+
+net::task<> certificate_watch::watch_files() {
+    const security_options& options = state_.who.security;
+    std::string last_error;
+    for (;;) {
+        co_await net::sleep_for(options.check_interval);
+        try {
+            const net::tls_credentials found = co_await net::read_credentials(options.watched_files);
+            net::verify_credentials(found, state_.loop.wall_now(), state_.credentials->source());
+            replace(found);
+            last_error.clear();
+        } catch (const std::system_error& e) {
+            rethrow_if_canceled(e);
+            if (last_error != e.what()) {
+                last_error = e.what();
+                state_.loop.log(net::log_level::error, session_component, "credentials_invalid",
+                                "the present TLS credentials stay in use: " + last_error,
+                                {{"node", state_.who.self.node}, {"reason", last_error}});
+            }
+        }
+    }
+}
+
+net::task<> certificate_watch::verify_peers() {
+    // Sessions may end while this task waits.
+    std::vector<crdt::replica_id> peers;
+    for (const session* const each : state_.sessions.all()) {
+        peers.push_back(each->peer().replica);
+    }
+    for (const crdt::replica_id& peer : peers) {
+        session* const link = state_.sessions.find(peer);
+        tls_transport* const secured = tls_of(link);
+        if (secured == nullptr || !secured->needs_verification()) {
+            continue;
+        }
+        try {
+            secured->verify_peer();
+        } catch (const std::system_error& e) {
+            host_.close(*link, close_reason::tls_failed, e.what());
+        }
+        co_await net::next_turn();
+    }
+}
+
+void certificate_watch::renew_one_link() {
+    if (!is_own_certificate_valid_ ||
+        (renewed_peer_ != 0 && state_.sessions.find(renewed_peer_) == nullptr)) {
+        return;
+    }
+    renewed_peer_ = 0;
+    for (session* const each : state_.sessions.all()) {
+        const tls_transport* const secured = tls_of(each);
+        // An admin client would not come back, and a client would have to load a new copy.
+        if (secured != nullptr && secured->is_outdated() && !each->peer().is_admin_client()) {
+            renewed_peer_ = each->peer().replica.node;
+            host_.close(*each, close_reason::replaced,
+                        fmt::format("node {} has a new certificate", state_.who.self.node));
+            return;
+        }
+    }
+}
+
+void certificate_watch::check_own_certificate() {
+    using namespace std::chrono_literals;
+    net::loop& here = state_.loop;
+    if (here.now() < next_own_check_) {
+        return;
+    }
+    const std::string defect = state_.credentials->defect_at(here.wall_now());
+    is_own_certificate_valid_ = defect.empty();
+    // A certificate that is not valid yet may soon be.
+    next_own_check_ = here.now() + (is_own_certificate_valid_ ? 60min : 1min);
+    if (!is_own_certificate_valid_) {
+        here.log(net::log_level::error, session_component, "certificate_unusable",
+                 "peers with the same authorities refuse this node " + defect,
+                 {{"node", state_.who.self.node}, {"reason", defect}});
+        return;
+    }
+    const net::nanoseconds ahead = state_.who.security.expiry_warning;
+    if (const std::string later = state_.credentials->defect_at(here.wall_now() + ahead); !later.empty()) {
+        here.log(net::log_level::warning, session_component, "certificate_expiring",
+                 fmt::format("unless the credentials are renewed, peers will refuse this node within {} h. "
+                             "The error will then be: {}",
+                             ahead / 1h, later),
+                 {{"node", state_.who.self.node}, {"reason", later}});
+    }
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,399 @@
+#include "transport/handshake.hpp"
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/type_id.hpp>
+
+#include "base/format_rules.hpp"
+#include "base/options_check.hpp"
+#include "transport/admission.hpp"
+#include "transport/link_credentials.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <string_view>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+constexpr std::size_t secret_bytes_min = 16;
+
+[[nodiscard]] std::string describe_versions(std::uint16_t lowest, std::uint16_t highest) {
+    return std::to_string(lowest) + (lowest != highest ? fmt::format(" to {}", highest) : "");
+}
+
+} // namespace
+
+void handshake_options::validate(const char* owner) const {
+    const options_check expect(owner);
+    frames.validate();
+    expect(self.node != 0, "self.node", "at least 1");
+    expect(self.incarnation != 0, "self.incarnation", "at least 1");
+    expect(!cluster.empty() && cluster.size() <= frames.name_bytes_max, "cluster",
+           "a name of 1 to frames.name_bytes_max bytes");
+    security.validate();
+    const bool needs_secret =
+        security.tls != tls_mode::required || !secret.empty() || !secret_fallbacks.empty();
+    expect(!needs_secret || secret.size() >= secret_bytes_min, "secret", "at least 16 bytes long");
+    expect(std::ranges::all_of(secret_fallbacks,
+                               [](const std::string& each) { return each.size() >= secret_bytes_min; }),
+           "secret_fallbacks", "secrets of at least 16 bytes");
+    expect(secret_fallbacks.size() <= secret_fallbacks_max, "secret_fallbacks", "at most 15 secrets");
+    expect(compression_window_bytes >= codec::compression_window_min &&
+               compression_window_bytes <= codec::compression_window_max,
+           "compression_window_bytes", "4 KiB to 8 MiB");
+    expect(window_bytes >= frames.frame_bytes_max, "window_bytes", "at least frames.frame_bytes_max");
+    expect(std::ranges::adjacent_find(types, std::greater_equal<>(), &codec::type_entry::name) == types.end(),
+           "types", "sorted by name, without duplicates");
+}
+
+handshake::handshake(side which, const handshake_options& options, const moment& at,
+                     std::function<std::uint64_t(node_id)> highest_incarnation_of,
+                     std::function<void(const crdt::replica_id&)> admit)
+    : side_(which), options_(options), at_(at), highest_incarnation_of_(std::move(highest_incarnation_of)),
+      admit_(std::move(admit)), secret_(at.secret) {
+    options_.validate();
+    codec::hello mine;
+    mine.cluster = options_.cluster;
+    mine.self = {options_.self.node, options_.self.incarnation};
+    mine.wall_us = at_.time_us;
+    mine.nonce = at_.nonce;
+    mine.features = hello_features();
+    hello_ = codec::encode(mine, options_.frames);
+    peer_.local_replica = options_.self;
+    check_invariants();
+}
+
+std::vector<codec::frame> handshake::receive(const codec::frame& frame) {
+    PHOENIX_ASSERT(!is_complete(), "a complete handshake receives no more frames", frame.kind());
+    std::vector<codec::frame> answers = answer(frame);
+    check_invariants();
+    return answers;
+}
+
+void handshake::check_invariants() const {
+    PHOENIX_ASSERT(secret_ <= options_.secret_fallbacks.size(),
+                   "a handshake uses a secret that this node has", secret_, options_.secret_fallbacks.size());
+    PHOENIX_ASSERT(expected_ == expected::hello || peer_.replica.node != options_.self.node,
+                   "a handshake continues only with another node", peer_.replica.node, options_.self.node);
+    PHOENIX_ASSERT(!has_proved_ || side_ == side::dialer || is_authenticated(),
+                   "an acceptor proves itself only to a peer that has done so", side_, expected_);
+}
+
+std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
+    if (frame.kind() == codec::frame_kind::bye) {
+        auto bye = codec::decode<codec::bye>(frame.payload(), options_.frames);
+        if (!is_authenticated() || peer_.is_admin_client()) {
+            // An unauthenticated peer or an admin client could invent an incarnation, so the value is ignored.
+            bye.highest_incarnation = 0;
+        }
+        throw handshake_refused(bye);
+    }
+    if (frame.kind() == codec::frame_kind::hello && expected_ == expected::hello) {
+        return take_hello(frame);
+    }
+    if (frame.kind() == codec::frame_kind::proof && expected_ == expected::proof) {
+        return take_proof(frame);
+    }
+    if (frame.kind() == codec::frame_kind::welcome && expected_ == expected::welcome) {
+        return take_welcome(frame);
+    }
+    static constexpr std::string_view names[] = {"hello", "proof", "welcome", "nothing"};
+    throw handshake_refused(close_reason::protocol_violation,
+                            fmt::format("expected {}, found {}", names[static_cast<std::size_t>(expected_)],
+                                        codec::to_string(frame.kind())));
+}
+
+std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
+    const auto theirs = codec::decode<codec::hello>(frame.payload(), options_.frames);
+    peer_.replica = {node_id(theirs.self.node), theirs.self.incarnation};
+    check_certificate(theirs);
+    if (theirs.wire_min > codec::wire_version_max || theirs.wire_max < codec::wire_version_min) {
+        const bool is_older = theirs.wire_max < codec::wire_version_min;
+        throw handshake_refused(
+            close_reason::wire_version,
+            fmt::format("expected version {}, found {}: upgrade {}",
+                        describe_versions(codec::wire_version_min, codec::wire_version_max),
+                        describe_versions(theirs.wire_min, theirs.wire_max),
+                        describe(is_older ? node_id(theirs.self.node) : options_.self.node)));
+    }
+    if (theirs.cluster != options_.cluster) {
+        throw handshake_refused(
+            close_reason::other_cluster,
+            fmt::format("expected the cluster \"{}\", found \"{}\"", options_.cluster, theirs.cluster));
+    }
+    if (theirs.self.node == 0 || theirs.self.incarnation == 0) {
+        throw handshake_refused(
+            close_reason::protocol_violation,
+            fmt::format("expected a node id and an incarnation of at least 1, found {} and {}",
+                        theirs.self.node, theirs.self.incarnation));
+    }
+    // Refuses reflection attacks, in which a peer sends this side's own messages back.
+    if (theirs.nonce == at_.nonce) {
+        throw handshake_refused(close_reason::wrong_proof, "both sides sent the same nonce");
+    }
+    if (theirs.self.node == options_.self.node) {
+        throw handshake_refused(
+            close_reason::own_node,
+            fmt::format("node {} found a peer with its own id: give each node an id of its own",
+                        options_.self.node),
+            theirs.self.incarnation);
+    }
+    if (side_ == side::dialer && peer_.is_admin_client()) {
+        throw handshake_refused(close_reason::protocol_violation,
+                                "expected a node at the dialled address, found an admin client");
+    }
+    agree_on_protection(theirs);
+    their_hello_ = frame;
+    their_time_us_ = theirs.wall_us;
+    expected_ = expected::proof;
+    if (side_ == side::acceptor) {
+        return {};
+    }
+    has_proved_ = true;
+    return {proof_of(side::dialer)};
+}
+
+std::string handshake::describe(node_id node) {
+    if (node == codec::client_node) {
+        return "the client";
+    }
+    return node == codec::admin_node ? "the admin client" : fmt::format("node {}", node);
+}
+
+std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
+    const auto theirs = codec::decode<codec::proof>(frame.payload(), options_.frames);
+    if (!accept_mac(theirs.mac)) {
+        throw handshake_refused(
+            close_reason::wrong_proof,
+            fmt::format("{} does not accept the secret that {} used: give all nodes the same secret",
+                        describe(options_.self.node), describe(peer_.replica.node)));
+    }
+    expected_ = expected::welcome;
+    const std::uint64_t highest = peer_.is_admin_client() ? 0 : highest_incarnation_of_(peer_.replica.node);
+    // A peer with an outdated incarnation is refused only while it is loading its state (and so sends 0 as its time).
+    // Once it has loaded, it is accepted, because it may have batches that the other nodes lack.
+    if (peer_.replica.incarnation < highest && their_time_us_ == 0) {
+        throw handshake_refused(close_reason::fenced,
+                                fmt::format("expected an incarnation of node {} of at least {}, found {}",
+                                            peer_.replica.node, highest, peer_.replica.incarnation),
+                                highest);
+    }
+    if (admit_) {
+        admit_(peer_.replica);
+    }
+    if (at_.terms_for && !peer_.is_admin_client()) {
+        terms_ = at_.terms_for(peer_.replica.node);
+    }
+    if (at_.formats && peer_.replica.node != codec::admin_node) {
+        formats_ = at_.formats();
+    }
+    std::vector<codec::frame> answers;
+    if (side_ == side::acceptor) {
+        has_proved_ = true;
+        answers.push_back(proof_of(side::acceptor));
+    }
+    answers.push_back(codec::encode(welcome(), options_.frames));
+    return answers;
+}
+
+std::vector<codec::frame> handshake::parting(const handshake_refused& why) const {
+    if (is_authenticated() && !has_proved_) {
+        return {proof_of(side_), why.bye()};
+    }
+    return {why.bye()};
+}
+
+std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
+    auto theirs = codec::decode<codec::welcome>(frame.payload(), options_.frames);
+    check_formats(theirs);
+    check_admission(theirs);
+    peer_.software = std::move(theirs.software);
+    peer_.features = theirs.features;
+    peer_.first_incarnation = theirs.terms.first_incarnation;
+    peer_.receiver_ban =
+        theirs.terms.has(codec::admission_terms::has_receiver_ban) ? theirs.terms.receiver_ban : 0;
+    peer_.window_bytes = theirs.window_bytes;
+    peer_.compressions = theirs.compressions;
+    peer_.compression_window_bytes = theirs.compression_window_bytes;
+    peer_.capabilities = {.node = peer_.replica.node,
+                          .incarnation = peer_.replica.incarnation,
+                          .object_bytes_max = theirs.object_bytes_max,
+                          .frame_bytes_max = theirs.frame_bytes_max,
+                          .entries_max = theirs.entries_max,
+                          .key_bytes_max = theirs.key_bytes_max,
+                          .types = std::move(theirs.type_ids)};
+    if (peer_.replica.node == codec::client_node) {
+        peer_.formats = std::move(theirs.formats);
+    }
+    expected_ = expected::nothing;
+    return {};
+}
+
+void handshake::check_formats(const codec::welcome& theirs) {
+    const format_holder local{describe(options_.self.node), formats_};
+    const format_holder remote{describe(peer_.replica.node), theirs.formats};
+    const bool is_established = theirs.terms.has(codec::admission_terms::is_established);
+    const std::string why = is_established ? find_mismatch(remote, local) : find_mismatch(local, remote);
+    if (!why.empty()) {
+        mismatch_ = is_established ? why : "";
+        throw handshake_refused(close_reason::incompatible, why);
+    }
+}
+
+void handshake::check_admission(const codec::welcome& theirs) {
+    if (codec::is_admin_client(options_.self.node) || peer_.is_admin_client()) {
+        return;
+    }
+    const codec::welcome mine = welcome();
+    const admission_party local{options_.self.node, side_ == side::dialer, mine};
+    const admission_party remote{peer_.replica.node, side_ != side::dialer, theirs};
+    std::string objection = find_objection(local, remote);
+    if (objection.empty()) {
+        objection = find_objection(remote, local);
+        if (theirs.terms.has(codec::admission_terms::is_established)) {
+            is_refused_by_cluster_ = !objection.empty();
+        }
+    }
+    if (!objection.empty()) {
+        throw handshake_refused(close_reason::restrictive, objection);
+    }
+}
+
+codec::welcome handshake::welcome() const {
+    codec::welcome mine;
+    mine.software = options_.software;
+    mine.frame_bytes_max = options_.frames.frame_bytes_max;
+    mine.window_bytes = options_.window_bytes;
+    mine.types = options_.types;
+    mine.features = options_.accepts_traces ? codec::feature::tracing : 0;
+    mine.features |= options_.added_features;
+    for (const auto* const all : {&options_.types, &options_.previous_types}) {
+        for (const codec::type_entry& each : *all) {
+            mine.type_ids.push_back(type_id_of(each.name, each.fingerprint));
+        }
+    }
+    std::ranges::sort(mine.type_ids);
+    mine.entries_max = options_.frames.entries_max;
+    mine.key_bytes_max = options_.frames.key_bytes_max;
+    mine.object_bytes_max = options_.frames.object_bytes_max;
+    mine.compressions = options_.compressions;
+    mine.compression_window_bytes = options_.compression_window_bytes;
+    mine.terms = terms_;
+    // If the formats do not fit, the peer checks them when they arrive with the members.
+    if (wire_bytes_of(formats_) <= options_.frames.frame_bytes_max / 2) {
+        mine.formats = formats_;
+    }
+    return mine;
+}
+
+std::uint64_t handshake::hello_features() const noexcept {
+    if (at_.channel != nullptr) {
+        return options_.secret.empty() ? codec::hello_feature::no_secret : 0;
+    }
+    return options_.security.frames != frame_authentication::off ? codec::hello_feature::frame_authentication
+                                                                 : 0;
+}
+
+void handshake::check_certificate(const codec::hello& theirs) const {
+    if (lacks_tls()) {
+        throw handshake_refused(close_reason::unprotected,
+                                "expected TLS, found a connection without it: give the dialling node a "
+                                "certificate, and make it prefer or require TLS");
+    }
+    if (at_.channel == nullptr) {
+        return;
+    }
+    // The cluster in the hello is compared with this node's afterwards.
+    const std::string claimed = certified_name(theirs.cluster, node_id(theirs.self.node));
+    const std::vector<std::string>& found = at_.channel->peer_names;
+    if (std::ranges::find(found, claimed) == found.end()) {
+        throw handshake_refused(
+            close_reason::wrong_certificate,
+            fmt::format("expected the URI {} among the certificate's alternative names, found {}", claimed,
+                        describe_uris(found)));
+    }
+}
+
+void handshake::agree_on_protection(const codec::hello& theirs) {
+    const std::string self = describe(options_.self.node);
+    const std::string peer = describe(node_id(theirs.self.node));
+    if (at_.channel != nullptr) {
+        uses_secret_ = !options_.secret.empty() && (theirs.features & codec::hello_feature::no_secret) == 0;
+        if (!uses_secret_ && !options_.secret.empty() && !options_.security.is_secret_optional) {
+            throw handshake_refused(close_reason::unprotected,
+                                    fmt::format("{} requires the secret in addition to a certificate, and {} "
+                                                "has none: give it the secret, or make the secret optional",
+                                                self, peer));
+        }
+        return;
+    }
+    authenticates_frames_ =
+        (hello_features() & theirs.features & codec::hello_feature::frame_authentication) != 0;
+    if (!authenticates_frames_ && options_.security.frames == frame_authentication::required) {
+        throw handshake_refused(
+            close_reason::unprotected,
+            fmt::format("{} requires authenticated frames, and {} does not offer them: turn them on there",
+                        self, peer));
+    }
+}
+
+std::string_view handshake::secret_at(std::size_t number) const {
+    if (!uses_secret_) {
+        return "";
+    }
+    return number == 0 ? options_.secret : options_.secret_fallbacks[number - 1];
+}
+
+bool handshake::accept_mac(const digest256& theirs) {
+    if (side_ == side::dialer) {
+        // The acceptor must make its proof with the same secret as the dialer.
+        return equal_in_constant_time(theirs, mac_of(side::acceptor, secret_));
+    }
+    bool is_found = false;
+    // All secrets are compared, so that timing does not reveal which one matched.
+    for (std::size_t each = 0; each <= options_.secret_fallbacks.size(); ++each) {
+        if (equal_in_constant_time(theirs, mac_of(side::dialer, each))) {
+            secret_ = each;
+            is_found = true;
+        }
+    }
+    return is_found;
+}
+
+digest256 handshake::transcript() const {
+    const std::span<const std::byte> dialers = (side_ == side::dialer ? hello_ : their_hello_).payload();
+    const std::span<const std::byte> acceptors = (side_ == side::dialer ? their_hello_ : hello_).payload();
+    if (at_.channel != nullptr) {
+        return sha256({sha256({dialers}), sha256({acceptors}), at_.channel->binding});
+    }
+    return sha256({sha256({dialers}), sha256({acceptors})});
+}
+
+digest256 handshake::mac_of(side which, std::size_t secret) const {
+    using namespace std::string_view_literals;
+    // All labels include their final zero byte.
+    return hmac_sha256(secret_at(secret),
+                       which == side::dialer ? "phoenix dialer\0"sv : "phoenix acceptor\0"sv, transcript());
+}
+
+codec::frame handshake::proof_of(side which) const {
+    return codec::encode(codec::proof{mac_of(which, secret_)}, options_.frames);
+}
+
+std::optional<record_keys> handshake::keys() const {
+    PHOENIX_ASSERT(has_proved_ || is_authenticated(), "the keys depend on the secret that the proof uses",
+                   expected_);
+    if (!authenticates_frames_) {
+        return std::nullopt;
+    }
+    using namespace std::string_view_literals;
+    const digest256 both = transcript();
+    const digest256 dialers = hmac_sha256(secret_at(secret_), "phoenix dialer records\0"sv, both);
+    const digest256 acceptors = hmac_sha256(secret_at(secret_), "phoenix acceptor records\0"sv, both);
+    return side_ == side::dialer ? record_keys{dialers, acceptors} : record_keys{acceptors, dialers};
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,213 @@
+// Mutual authentication of two nodes, as a pure state machine: no socket, no clock, no random numbers.
+//
+//   handshake state(handshake::side::dialer, options, {time_us, nonce}, highest_incarnation_of);
+//   send(state.hello());
+//   while (!state.is_complete()) {
+//       for (const codec::frame& answer : state.receive(next_frame())) { send(answer); }
+//   }
+//   ... state.peer() ...
+//
+// Both sides send a hello. Then each side proves that it knows the cluster's secret, the dialer first. Finally, each
+// side sends a welcome. A proof is an HMAC over both hellos, and thus over both nonces, identities and incarnations.
+// The secret is never sent, and a recorded proof is useless on any other connection. Until a peer has proved itself, it
+// is unauthenticated, and can neither read nor change objects. docs/reference/wire.md specifies the bytes.
+//
+// With TLS, the peer's certificate must name the identity in its hello, and the proofs also cover the TLS connection.
+// Without TLS, the hellos say whether the frames after the proofs are authenticated: see keys().
+//
+// If receive() refuses the peer, send parting() before you close the connection. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/detail/compressor.hpp>
+#include <phoenix/codec/detail/member_messages.hpp>
+#include <phoenix/codec/detail/session_messages.hpp>
+#include <phoenix/codec/frame.hpp>
+#include <phoenix/codec/limits.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/close_reason.hpp>
+#include <phoenix/replication/security_options.hpp>
+
+#include "transport/authenticated_transport.hpp"
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication {
+
+struct handshake_options {
+    /// The node's id is 1 or more. Each start of the node needs a higher incarnation than all earlier starts.
+    crdt::replica_id self;
+    /// Name of the cluster, not empty. Nodes with a different cluster name are refused.
+    std::string cluster;
+    /// Secret that all nodes of the cluster share: at least 16 bytes, preferably 32 random ones. May be empty if TLS
+    /// is required.
+    std::string secret;
+    /// Additional secrets, used while the cluster rotates its secret. Peers may authenticate with them, and this node
+    /// tries them if a peer rejects `secret`. The list has at most `secret_fallbacks_max` entries.
+    std::vector<std::string> secret_fallbacks;
+    /// The types of this node (type_registry), sorted by name.
+    std::vector<codec::type_entry> types;
+    /// The previous version of each of these types, if this node can read that version as well.
+    std::vector<codec::type_entry> previous_types;
+    /// Maximum total size of the batches that a peer may send without acknowledgement. A larger batch is sent alone.
+    std::uint64_t window_bytes = std::uint64_t{4} * 1024 * 1024;
+    codec::limits frames;
+    /// The compressions that this node accepts, as in codec::welcome.
+    std::uint32_t compressions = codec::supported_compressions() | codec::short_forms_bit;
+    /// The largest compression window that this node accepts for `packed` frames (codec/detail/compressor.hpp).
+    std::uint32_t compression_window_bytes = 64 * 1024;
+    /// Name and version of this program. Peers show this text in their status.
+    std::string software = "phoenix";
+    /// True if peers may send trace contexts (codec::feature::tracing).
+    bool accepts_traces = false;
+    /// The bits of codec::feature that optional protocols of this node have added.
+    std::uint64_t added_features = 0;
+    security_options security;
+
+    /// Throws errc::invalid_options with the name of the invalid field, as a field of `owner`.
+    void validate(const char* owner = "handshake_options") const;
+};
+
+/// The other side of a session, as it describes itself.
+struct session_peer {
+    crdt::replica_id replica;
+    /// The identity by which the peer knows this node.
+    crdt::replica_id local_replica;
+    std::string software;
+    std::uint64_t features = 0;
+    std::uint64_t window_bytes = 0;
+    codec::member capabilities;
+    /// Methods with which the peer can decompress frames, as in codec::welcome.
+    std::uint32_t compressions = 0;
+    std::uint32_t compression_window_bytes = 0;
+    /// See link_peer::formats.
+    std::vector<codec::data_format> formats = {};
+    /// As in the peer's codec::admission_terms.
+    std::uint64_t first_incarnation = 0;
+    std::uint64_t receiver_ban = 0;
+
+    [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
+};
+
+class handshake {
+public:
+    enum class side : std::uint8_t { dialer, acceptor };
+
+    /// Values that are chosen anew for each connection.
+    struct moment {
+        /// The cluster time, in microseconds since 1970; 0 while the node is loading.
+        std::uint64_t time_us = 0;
+        /// Random, unpredictable and never reused.
+        std::array<std::byte, 32> nonce{};
+        /// Index of the secret that a dialer authenticates with: 0 for `handshake_options::secret`, `n` for
+        /// `secret_fallbacks[n - 1]`. A peer that rejects one secret may accept another.
+        std::size_t secret = 0;
+        /// Null without TLS. Must outlive the handshake.
+        const certified_channel* channel = nullptr;
+        /// Returns the conditions for a link with an authenticated node (admission.hpp). If empty, there are none.
+        std::function<codec::admission_terms(node_id node)> terms_for = {};
+        /// Returns the formats of this side's data (base/format_rules.hpp). If empty, they are not compared.
+        std::function<std::vector<codec::data_format>()> formats = {};
+    };
+
+    /// `highest_incarnation_of(node)` returns the latest known incarnation of a node, or 0. `admit(peer)` may
+    /// refuse an authenticated peer by throwing handshake_refused. `options` and everything that the two
+    /// functions refer to must outlive the handshake. Throws errc::invalid_options.
+    handshake(side which, const handshake_options& options, const moment& at,
+              std::function<std::uint64_t(node_id)> highest_incarnation_of,
+              std::function<void(const crdt::replica_id&)> admit = {});
+
+    [[nodiscard]] const codec::frame& hello() const noexcept { return hello_; }
+
+    /// Takes the peer's next frame and returns the answers. Throws handshake_refused, or std::system_error
+    /// with a codec error for a malformed payload. Must not be called after an exception or after completion.
+    [[nodiscard]] std::vector<codec::frame> receive(const codec::frame& frame);
+
+    /// Returns the frames that tell the peer why receive() refused it. If the peer is authenticated but has not got
+    /// this side's proof yet, the proof comes first, so that the peer can trust the reason.
+    [[nodiscard]] std::vector<codec::frame> parting(const handshake_refused& why) const;
+
+    /// True if both sides have proved themselves and welcomed each other.
+    [[nodiscard]] bool is_complete() const noexcept { return expected_ == expected::nothing; }
+
+    [[nodiscard]] bool is_authenticated() const noexcept {
+        return expected_ == expected::welcome || expected_ == expected::nothing;
+    }
+
+    /// True if this side requires TLS, but the connection lacks it. The hello must then not be sent, since it would
+    /// tell an unauthenticated peer the cluster's name. receive() refuses the peer's hello.
+    [[nodiscard]] bool lacks_tls() const noexcept {
+        return options_.security.tls == tls_mode::required && at_.channel == nullptr;
+    }
+
+    /// Returns the keys that authenticate all frames after the proofs; nothing unless both hellos have announced that.
+    /// Precondition: this side's proof has been returned for sending.
+    [[nodiscard]] std::optional<record_keys> keys() const;
+
+    /// The peer's identity is trustworthy once is_authenticated(). The other fields are empty until is_complete().
+    [[nodiscard]] const session_peer& peer() const noexcept { return peer_; }
+
+    /// True if an established peer has refused this node's types or limits, and false if it has admitted this node.
+    /// Empty in all other cases.
+    [[nodiscard]] std::optional<bool> is_refused_by_cluster() const noexcept {
+        return is_refused_by_cluster_;
+    }
+
+    /// The reason why an established peer's formats are incompatible with this side's; otherwise empty.
+    [[nodiscard]] const std::string& mismatch() const noexcept { return mismatch_; }
+
+private:
+    enum class expected : std::uint8_t { hello, proof, welcome, nothing };
+
+    /// Returns "node 7" or "the admin client", for messages.
+    [[nodiscard]] static std::string describe(node_id node);
+
+    void check_invariants() const;
+    [[nodiscard]] std::vector<codec::frame> answer(const codec::frame& frame);
+    [[nodiscard]] std::vector<codec::frame> take_hello(const codec::frame& frame);
+    [[nodiscard]] std::vector<codec::frame> take_proof(const codec::frame& frame);
+    [[nodiscard]] std::vector<codec::frame> take_welcome(const codec::frame& frame);
+    /// These throw handshake_refused.
+    void check_certificate(const codec::hello& theirs) const;
+    void agree_on_protection(const codec::hello& theirs);
+    void check_admission(const codec::welcome& theirs);
+    void check_formats(const codec::welcome& theirs);
+
+    [[nodiscard]] std::uint64_t hello_features() const noexcept;
+    [[nodiscard]] digest256 transcript() const;
+    [[nodiscard]] std::string_view secret_at(std::size_t number) const;
+    [[nodiscard]] codec::frame proof_of(side which) const;
+    [[nodiscard]] digest256 mac_of(side which, std::size_t secret) const;
+    /// Returns true if the peer's proof is valid. An acceptor then adopts the secret that the peer used.
+    [[nodiscard]] bool accept_mac(const digest256& theirs);
+    [[nodiscard]] codec::welcome welcome() const;
+
+    side side_;
+    const handshake_options& options_;
+    moment at_;
+    std::function<std::uint64_t(node_id)> highest_incarnation_of_;
+    std::function<void(const crdt::replica_id&)> admit_;
+    /// True if this side's proof has been returned for sending.
+    bool has_proved_ = false;
+    expected expected_ = expected::hello;
+    codec::frame hello_;
+    codec::frame their_hello_;
+    /// Index of the secret that this side authenticates with. An acceptor uses the same secret as the dialer.
+    std::size_t secret_ = 0;
+    std::uint64_t their_time_us_ = 0;
+    bool authenticates_frames_ = false;
+    /// False if one side has no secret. The proofs then use an empty key.
+    bool uses_secret_ = true;
+    session_peer peer_;
+    codec::admission_terms terms_;
+    std::vector<codec::data_format> formats_;
+    std::string mismatch_;
+    std::optional<bool> is_refused_by_cluster_;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,41 @@
+#include "transport/mesh.hpp"
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/with_scope.hpp>
+
+#include <fmt/format.h>
+
+#include <utility>
+
+namespace phoenix::replication {
+
+mesh::mesh(net::loop& owner, handshake_options who, session_options options, mesh_handler& handler)
+    : state_(owner, std::move(who), std::move(options), handler),
+      handshaker_(owner, state_.who, state_.options, handler, state_.counters, state_.credentials.get()),
+      host_(state_), acceptor_(state_, handshaker_, host_), opener_(state_, handshaker_, host_, acceptor_),
+      discovery_(owner, state_.sessions, opener_, state_.options), certificates_(state_, host_) {
+    announce_feature(codec::feature::throttling);
+}
+
+net::task<> mesh::run() {
+    co_await net::with_scope(&mesh::serve, this);
+}
+
+net::task<> mesh::serve(net::scope& children, mesh* self) {
+    self->host_.run_in(children);
+    self->acceptor_.run_in(children);
+    children.spawn(self->discovery_.run());
+    if (self->state_.credentials) {
+        children.spawn(self->certificates_.run());
+    }
+    co_await children.join();
+}
+
+void mesh::set_self(const crdt::replica_id& self) {
+    PHOENIX_ASSERT(self.node == state_.who.self.node, "a node keeps its id in all its incarnations",
+                   self.node, state_.who.self.node);
+    state_.who.self = self;
+    host_.close_all(close_reason::replaced, fmt::format("node {} began another incarnation", self.node));
+}
+
+} // namespace phoenix::replication

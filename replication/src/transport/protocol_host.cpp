@@ -1,0 +1,365 @@
+#include "transport/protocol_host.hpp"
+
+#include <phoenix/replication/error.hpp>
+
+#include "base/number_max.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <utility>
+#include <variant>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+/// Frame kinds below this value are handled by the session, not by protocols.
+constexpr auto first_kind = static_cast<std::uint8_t>(codec::frame_kind::ack);
+
+/// Kinds at or above this value are for protocols that are not part of Phoenix.
+constexpr std::uint8_t first_own_kind = 192;
+
+constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
+
+[[nodiscard]] bool is_acknowledgement(codec::frame_kind kind) noexcept {
+    using enum codec::frame_kind;
+    return kind == ack || kind == batch_ack || kind == transfer_ack;
+}
+
+[[nodiscard]] link_peer describe_peer(session& with) {
+    const session_peer& peer = with.peer();
+    return {peer.replica,
+            peer.window_bytes,
+            peer.features,
+            peer.capabilities,
+            [&with] { return with.queued_control_bytes(); },
+            [&with] { return with.round_trip(); },
+            [&with](codec::frame_kind kind) { return with.queued_bulk_bytes(kind); },
+            peer.formats};
+}
+
+[[nodiscard]] bool gets_link(const protocol& which, const link_peer& peer, bool is_held_back) noexcept {
+    return peer.is_admin_client() ? which.serves_admin_clients()
+                                  : !is_held_back || which.serves_non_members();
+}
+
+} // namespace
+
+protocol_host::~protocol_host() {
+    for (const hosted& each : protocols_) {
+        each.self->set_host({});
+        each.self->detach();
+    }
+}
+
+void protocol_host::add(protocol& added) {
+    for (const codec::frame_kind kind : added.kinds()) {
+        const auto number = static_cast<std::uint8_t>(kind);
+        const bool is_known = number >= first_own_kind || !codec::to_string(kind).empty();
+        if (number < first_kind || !is_known || by_kind_[number] != nullptr) {
+            throw_error(
+                errc::invalid_options,
+                fmt::format("adding a protocol: expected unused frame kinds of 192 or above, found {}",
+                            number));
+        }
+    }
+    protocols_.push_back({&added});
+    for (const codec::frame_kind kind : added.kinds()) {
+        by_kind_[static_cast<std::uint8_t>(kind)] = &added;
+    }
+    for (const auto& [id, link] : links_) {
+        set_windows(*link.to);
+        if (const link_peer peer = describe_peer(*link.to); gets_link(added, peer, link.is_held_back)) {
+            added.link_up(loop_.now(), id, peer);
+        }
+    }
+}
+
+void protocol_host::update_windows() noexcept {
+    for (const auto& [id, link] : links_) {
+        set_windows(*link.to);
+    }
+}
+
+void protocol_host::set_windows(session& of) const noexcept {
+    std::uint64_t control = 0;
+    std::uint64_t bulk = 0;
+    for (const hosted& each : protocols_) {
+        control += capped(each.self->control_window());
+        bulk += capped(each.self->bulk_window());
+    }
+    of.set_windows(control, bulk);
+}
+
+void protocol_host::link_up(net::monotonic_time now, session& added, bool is_held_back) {
+    const link_id link = link_of(added);
+    const link_peer peer = describe_peer(added);
+    set_windows(added);
+    try {
+        for (const hosted& each : protocols_) {
+            if (gets_link(*each.self, peer, is_held_back)) {
+                each.self->link_up(now, link, peer);
+            }
+        }
+        links_.emplace(link, hosted_link{&added, is_held_back});
+    } catch (...) {
+        for (const hosted& each : protocols_) {
+            each.self->link_down(now, link);
+        }
+        throw;
+    }
+}
+
+void protocol_host::open(net::monotonic_time now, session& held) {
+    const link_peer peer = describe_peer(held);
+    try {
+        for (const hosted& each : protocols_) {
+            if (!each.self->serves_non_members()) {
+                each.self->link_up(now, link_of(held), peer);
+            }
+        }
+        links_.at(link_of(held)).is_held_back = false;
+    } catch (...) {
+        for (const hosted& each : protocols_) {
+            if (!each.self->serves_non_members()) {
+                each.self->link_down(now, link_of(held));
+            }
+        }
+        throw;
+    }
+}
+
+void protocol_host::link_down(net::monotonic_time now, const session& gone) noexcept {
+    const link_id link = link_of(gone);
+    if (const auto found = links_.find(link); found != links_.end()) {
+        std::erase(written_, &found->second);
+        links_.erase(found);
+        for (const hosted& each : protocols_) {
+            each.self->link_down(now, link);
+        }
+    }
+}
+
+void protocol_host::receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
+                            bool is_held_back) {
+    protocol* const owner = by_kind_[static_cast<std::uint8_t>(frame.kind())];
+    if (owner != nullptr && from.peer().is_admin_client() && !owner->serves_admin_clients()) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected only requests from an admin client, found a frame of kind {}",
+                                static_cast<int>(frame.kind())));
+    }
+    if (is_held_back && owner != nullptr && !owner->serves_non_members()) {
+        throw_error(
+            errc::protocol_violation,
+            fmt::format(
+                "expected no data before both nodes have admitted each other, found a frame of kind {}",
+                static_cast<int>(frame.kind())));
+    }
+    if (owner != nullptr) {
+        received_by_kind_[static_cast<std::uint8_t>(frame.kind())].add(
+            {1, codec::frame_bytes(frame.payload().size())});
+        owner->receive(now, link_of(from), frame);
+    } else if (!codec::is_optional(frame.kind())) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected a frame of a protocol that this node has, found kind {}",
+                                static_cast<int>(frame.kind())));
+    }
+}
+
+template <class Work>
+void protocol_host::run_guarded(net::monotonic_time now, hosted& owner, Work work) {
+    try {
+        work();
+    } catch (const std::exception& e) {
+        owner.retry = net::later(now, retry_pause);
+        ++owner.failures;
+        loop_.log(net::log_level::error, node_component, "protocol_failed",
+                  std::string("a protocol failed, and is called again within a second: ") + e.what(),
+                  {{"node", node_}, {"reason", e.what()}});
+    }
+}
+
+bool protocol_host::tick(net::monotonic_time now, const closer& close) {
+    bool has_sent = false;
+    for (hosted& each : protocols_) {
+        each.retry = net::no_deadline;
+        run_guarded(now, each, [&] { each.self->tick(now, out_); });
+        if (out_.empty()) {
+            continue;
+        }
+        has_sent = has_sent || std::ranges::any_of(out_.frames, [](const protocol_output::outgoing& sent) {
+                       return !is_acknowledgement(sent.frame.kind());
+                   });
+        if (preamble_ && &each != &protocols_.front()) {
+            send_preambles(now);
+        }
+        flush(close, each.sent);
+        out_.clear();
+    }
+    return has_sent;
+}
+
+void protocol_host::send_preambles(net::monotonic_time now) {
+    protocol_output withheld;
+    run_guarded(now, protocols_.front(), [&] {
+        for (const protocol_output::outgoing& each : out_.frames) {
+            preamble_(each.link, withheld);
+        }
+    });
+    send(withheld, protocols_.front().sent);
+}
+
+void protocol_host::send(protocol_output& out, traffic& sent) {
+    for (protocol_output::outgoing& each : out.frames) {
+        const auto found = links_.find(each.link);
+        if (found == links_.end()) {
+            continue;
+        }
+        hosted_link& link = found->second;
+        session* const to = link.to;
+        const std::uint32_t bytes = each.frame.header().length;
+        const std::uint32_t bytes_max = to->peer().capabilities.frame_bytes_max;
+        if (bytes_max != 0 && bytes > bytes_max) {
+            // The peer would close the session on receiving this frame, and that would affect all protocols.
+            loop_.log(
+                net::log_level::error, node_component, "frame_too_large",
+                fmt::format("a frame of kind {} is not sent: node {} accepts at most {} bytes, found {}",
+                            static_cast<int>(each.frame.kind()), to->peer().replica.node, bytes_max, bytes),
+                {{"node", node_}, {"peer", to->peer().replica.node}, {"bytes", std::uint64_t{bytes}}});
+            continue;
+        }
+        sent.add({1, each.frame.bytes().size()});
+        to->send(std::move(each.frame));
+        if (!link.is_written) {
+            written_.push_back(&link);
+            link.is_written = true;
+        }
+    }
+}
+
+void protocol_host::flush(const closer& close, traffic& sent) {
+    send(out_, sent);
+    for (const protocol_output::log_record& each : out_.records) {
+        log(each);
+    }
+    for (const protocol_output::failed_link& each : out_.failed) {
+        if (session* const broken = find(each.link)) {
+            close(*broken, each);
+        }
+    }
+}
+
+void protocol_host::log(const protocol_output::log_record& record) {
+    if (!loop_.log_messages().enabled(record.level)) {
+        return;
+    }
+    std::vector<net::log_field> fields{{"node", node_}};
+    for (const protocol_output::log_field& each : record.fields) {
+        std::visit([&](const auto& value) { fields.push_back({each.name, value}); }, each.value);
+    }
+    loop_.log(record.level, node_component, record.key, record.text, fields);
+}
+
+net::monotonic_time protocol_host::next_tick() const noexcept {
+    net::monotonic_time next = net::no_deadline;
+    for (const hosted& each : protocols_) {
+        next = std::min(next, each.retry != net::no_deadline ? each.retry : each.self->next_tick());
+    }
+    return next;
+}
+
+bool protocol_host::delays_stop() const noexcept {
+    return std::ranges::any_of(protocols_, [](const hosted& each) { return each.self->delays_stop(); });
+}
+
+bool protocol_host::is_throttled() const noexcept {
+    return std::ranges::any_of(protocols_, [](const hosted& each) { return each.self->is_throttled(); });
+}
+
+void protocol_host::for_each_copy(const std::function<void(shard&)>& visit) const {
+    for (const hosted& each : protocols_) {
+        each.self->for_each_copy(visit);
+    }
+}
+
+void protocol_host::add_full_syncs(node_id peer,
+                                   std::vector<net::task<result<transfer_status>>>& syncs) const {
+    for (const hosted& each : protocols_) {
+        each.self->add_full_syncs(peer, syncs);
+    }
+}
+
+void protocol_host::add_status(node_status& status) const {
+    for (const hosted& each : protocols_) {
+        each.self->add_status(status);
+    }
+}
+
+void protocol_host::add_inventory(const inventory_query& query, inventory& found) const {
+    for (const hosted& each : protocols_) {
+        each.self->add_inventory(query, found);
+    }
+}
+
+void protocol_host::set_leaving(leaving_step step) {
+    for (const hosted& each : protocols_) {
+        each.self->set_leaving(step);
+    }
+}
+
+std::string protocol_host::leaving_obstacle() const {
+    for (const hosted& each : protocols_) {
+        if (std::string found = each.self->leaving_obstacle(); !found.empty()) {
+            return found;
+        }
+    }
+    return {};
+}
+
+bool protocol_host::has_unsent() const noexcept {
+    while (!written_.empty() && !written_.back()->to->has_unsent()) {
+        written_.back()->is_written = false;
+        written_.pop_back();
+    }
+    return !written_.empty();
+}
+
+void protocol_host::write_metrics(telemetry::metric_writer& out) const {
+    struct totals {
+        traffic sent;
+        traffic received;
+        std::uint64_t failures = 0;
+    };
+
+    std::map<std::string_view, totals> by_name;
+    for (const hosted& each : protocols_) {
+        totals& sum = by_name[each.self->name()];
+        sum.sent.add(each.sent);
+        sum.failures += each.failures;
+        for (const codec::frame_kind kind : each.self->kinds()) {
+            sum.received.add(received_by_kind_[static_cast<std::uint8_t>(kind)]);
+        }
+    }
+    auto frames = out.counter("phoenix_protocol_frames_total", "Frames of a protocol, on all links.");
+    auto bytes = out.counter("phoenix_protocol_bytes_total", "Size of these frames, without compression.");
+    auto failures =
+        out.counter("phoenix_protocol_failures_total", "Exceptions that a protocol's tick() threw.");
+    for (const auto& [name, sum] : by_name) {
+        const telemetry::label named{"protocol", std::string(name)};
+        frames.add({{"direction", "out"}, named}, sum.sent.frames);
+        frames.add({{"direction", "in"}, named}, sum.received.frames);
+        bytes.add({{"direction", "out"}, named}, sum.sent.bytes);
+        bytes.add({{"direction", "in"}, named}, sum.received.bytes);
+        failures.add({named}, sum.failures);
+    }
+}
+
+session* protocol_host::find(link_id link) const noexcept {
+    const auto found = links_.find(link);
+    return found != links_.end() ? found->second.to : nullptr;
+}
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,162 @@
+// Passes frames between the protocols of a node and its sessions.
+//
+//   protocol_host protocols(loop);
+//   protocols.add(delta);
+//   protocols.link_up(now, opened);                 // a session
+//   protocols.receive(now, session, frame);
+//   protocols.tick(now, close);
+//
+// Use it only on the loop's thread.
+#pragma once
+
+#include <phoenix/codec/frame.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/metric_writer.hpp>
+#include <phoenix/replication/protocol.hpp>
+
+#include "transport/session.hpp"
+
+#include <array>
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::detail {
+
+/// The component name in the log records of a node and its protocols.
+inline constexpr std::string_view node_component = "replication.node";
+
+class protocol_host {
+public:
+    /// Closes a session for which a protocol has called protocol_output::fail().
+    using closer = std::function<void(session& which, const protocol_output::failed_link& why)>;
+
+    /// `node` is the id of this node, for the log.
+    explicit protocol_host(net::loop& owner, node_id node = 0) noexcept : loop_(owner), node_(node) {}
+
+    protocol_host(const protocol_host&) = delete;
+    protocol_host& operator=(const protocol_host&) = delete;
+    ~protocol_host();
+
+    /// Adds a protocol, which must outlive the host. Throws errc::invalid_options if one of its frame kinds
+    /// is in use already, or would be refused by peers. The protocol gets the links that are up.
+    void add(protocol& added);
+
+    /// Applies the protocols' present windows to all links.
+    void update_windows() noexcept;
+
+    /// Lets the protocol that was added first withhold frames. Before a frame of another protocol is sent on a link,
+    /// `send_withheld` produces the frames that must precede it.
+    void set_preamble(std::function<void(link_id link, protocol_output& out)> send_withheld) noexcept {
+        preamble_ = std::move(send_withheld);
+    }
+
+    /// Adds a session to all protocols. If one of them throws, removes the session from every protocol and rethrows.
+    /// If `is_held_back` is true, only the protocols that serve non-members get the session until open() is called.
+    void link_up(net::monotonic_time now, session& added, bool is_held_back = false);
+
+    /// Adds a session that was held back to the remaining protocols. If one of them throws, removes the session from
+    /// these protocols and rethrows.
+    void open(net::monotonic_time now, session& held);
+
+    /// Removes a session from all protocols. Does nothing if the session is not up.
+    void link_down(net::monotonic_time now, const session& gone) noexcept;
+
+    /// Passes a frame to its protocol. Propagates the protocol's exceptions. Throws errc::protocol_violation if a
+    /// admin client (admin_client.hpp) or a session that is held back may not send this kind of frame, or if the kind
+    /// is unknown and not optional. Frames of unknown optional kinds are skipped.
+    void receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
+                 bool is_held_back = false);
+
+    /// Calls tick() of all protocols, and sends their output. Returns true if the output contained frames other than
+    /// reports and acknowledgements. An exception of one protocol does not affect the others.
+    bool tick(net::monotonic_time now, const closer& close);
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept;
+
+    /// True if delays_stop() is true for any protocol.
+    [[nodiscard]] bool delays_stop() const noexcept;
+
+    /// True if is_throttled() is true for any protocol.
+    [[nodiscard]] bool is_throttled() const noexcept;
+
+    void set_leaving(leaving_step step);
+    void for_each_copy(const std::function<void(shard&)>& visit) const;
+    void add_full_syncs(node_id peer, std::vector<net::task<result<transfer_status>>>& syncs) const;
+    void add_status(node_status& status) const;
+    void add_inventory(const inventory_query& query, inventory& found) const;
+
+    /// Returns the first protocol::leaving_obstacle() that is not empty, if any.
+    [[nodiscard]] std::string leaving_obstacle() const;
+
+    /// True if some frames of the protocols have not been handed to the kernel yet.
+    [[nodiscard]] bool has_unsent() const noexcept;
+
+    /// Returns null if the link is not up.
+    [[nodiscard]] session* find(link_id link) const noexcept;
+
+    [[nodiscard]] static link_id link_of(const session& which) noexcept {
+        return link_id{static_cast<std::uint64_t>(which.id())};
+    }
+
+    /// Writes the frames, bytes and failures of each protocol.
+    void write_metrics(telemetry::metric_writer& out) const;
+
+private:
+    struct traffic {
+        std::uint64_t frames = 0;
+        /// Including headers, before compression.
+        std::uint64_t bytes = 0;
+
+        void add(const traffic& more) noexcept {
+            frames += more.frames;
+            bytes += more.bytes;
+        }
+    };
+
+    struct hosted {
+        protocol* self;
+        /// The time to call tick() again after an exception; `no_deadline` if there was no exception.
+        net::monotonic_time retry = net::no_deadline;
+        traffic sent = {};
+        std::uint64_t failures = 0;
+    };
+
+    struct hosted_link {
+        session* to;
+        bool is_held_back = false;
+        /// True while `written_` contains this link.
+        bool is_written = false;
+    };
+
+    /// Calls `work`. If it throws, logs that as a failure of `owner`, and schedules a retry.
+    template <class Work>
+    void run_guarded(net::monotonic_time now, hosted& owner, Work work);
+    void set_windows(session& of) const noexcept;
+    void send_preambles(net::monotonic_time now);
+    void send(protocol_output& out, traffic& sent);
+    void flush(const closer& close, traffic& sent);
+    void log(const protocol_output::log_record& record);
+
+    net::loop& loop_;
+    const node_id node_;
+    /// A callback of one protocol may add another.
+    std::list<hosted> protocols_;
+    std::array<protocol*, 256> by_kind_{};
+    std::array<traffic, 256> received_by_kind_{};
+    std::map<link_id, hosted_link> links_;
+    /// The elements of `links_` that may have unsent frames.
+    mutable std::vector<hosted_link*> written_;
+    std::function<void(link_id, protocol_output&)> preamble_;
+    /// The output of one protocol in tick(). Kept between the calls only to reuse its memory.
+    protocol_output out_;
+};
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,209 @@
+// Requests and replies between nodes, as a pure state machine. The bodies are messages of codec.
+//
+//   constexpr wire_method commits{"phoenix.commits"};
+//   serving = calls.serve<commit_query>(commits, [&](const rpc_call& call, commit_query query) { ... });
+//   calls.reply(call.id, commit_reply{17});         // in the handler, or later
+//   calls.start<commit_reply>(link, commits, commit_query{17}, 1s, [&](result<commit_reply> reply) { ... });
+//
+// Each request has exactly one reply, unless its link closes. Nothing is sent twice. All frames of a call use the lane
+// of the request's body, and handlers and callbacks run in the order in which the frames arrive. The protocol has no
+// timers: a caller that runs out of time cancels its call. rpc_service.hpp adds timers and coroutines. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/detail/rpc_messages.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/result.hpp>
+#include <phoenix/replication/subscription.hpp>
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// Stands for this node as the caller or the receiver of a call. It is always up, and has no limit on calls.
+inline constexpr link_id own_link{~std::uint64_t{0}};
+
+struct wire_method {
+    std::string_view name;
+    /// Limit on the unanswered calls of this method on one link. The caller and the receiver each enforce their own.
+    std::size_t calls_max = 256;
+    /// If true, only admin clients may call the method; otherwise, only members.
+    bool is_for_admin = false;
+};
+
+struct call_id {
+    link_id link = {};
+    std::uint64_t number = 0;
+};
+
+/// A call, as its handler sees it.
+struct rpc_call {
+    call_id id;
+    node_id caller;
+    /// The time for which the caller waits, counted from sending.
+    net::nanoseconds timeout;
+};
+
+/// Returns the outcome, the error and the reason of a reply.
+[[nodiscard]] result<> status_of(const codec::rpc_reply& reply);
+
+class rpc_protocol : public protocol {
+public:
+    rpc_protocol(node_id self, const codec::limits& frames);
+
+    /// Returns the link to the latest process of a member; `own_link` for this node.
+    [[nodiscard]] std::optional<link_id> link_to(node_id node) const noexcept;
+
+    /// Return the peer of a link that is up, and the limits for frames to that peer.
+    [[nodiscard]] node_id node_at(link_id link) const { return links_.at(link).peer.node; }
+
+    [[nodiscard]] const codec::limits& limits_for(link_id link) const { return links_.at(link).frames; }
+
+    /// Sends a frame of another protocol that must keep its place among the requests and replies of its lane.
+    void send(link_id link, codec::frame frame);
+
+    // --- The caller. The link must be up, except for cancel().
+
+    /// Sends a request. Calls `callback(result<Reply>)` once, perhaps before it returns, unless the call is cancelled.
+    /// The callback must not throw. A malformed reply has the outcome `unknown`, and closes the link.
+    template <class Reply, class Request, class Callback>
+    call_id start(link_id link, const wire_method& method, const Request& request, net::nanoseconds timeout,
+                  Callback callback) {
+        const auto decode_reply = [this, link, callback](const result<>& status, const codec::frame& body) {
+            result<Reply> answer(status);
+            try {
+                if (!body.empty()) {
+                    answer.value = codec::decode_body<Reply>(body, limits_from(link));
+                }
+            } catch (const std::system_error& e) {
+                callback(result<Reply>(result<>::unknown(errc::protocol_violation, e.what())));
+                throw;
+            }
+            callback(std::move(answer));
+        };
+        return send_request(link, method, encoder_of(request), timeout, decode_reply);
+    }
+
+    /// Drops the callback of a call, and tells the receiver. Does nothing if the call has ended.
+    void cancel(call_id id) noexcept;
+
+    /// False if start() would fail with errc::overloaded.
+    [[nodiscard]] bool has_room(link_id link, const wire_method& method) const;
+
+    /// True if the peer has not answered a call that was cancelled.
+    [[nodiscard]] bool is_overdue(link_id link) const { return links_.at(link).cancelled > 0; }
+
+    // --- The receiver.
+
+    /// Calls `handler(const rpc_call&, Request)` for each request, until the subscription ends. If the request is
+    /// malformed or the handler throws, the link closes. Throws errc::invalid_options if the name is in use.
+    template <class Request, class Handler>
+    subscription serve(const wire_method& method, Handler handler) {
+        return add_method(method, [this, handler](const rpc_call& call, const codec::frame& body) {
+            handler(call, codec::decode_body<Request>(body, limits_from(call.id.link)));
+        });
+    }
+
+    /// Answers a call; does nothing if it has ended. The message is sent only with the outcomes `ok` and `unconfirmed`.
+    /// If it does not fit into a frame, the caller gets `unknown` and errc::limit_exceeded.
+    template <class Reply>
+    void reply(call_id id, const Reply& message, const result<>& status = {}) {
+        send_reply(id, status, encoder_of(message));
+    }
+
+    /// Like reply(), for the outcomes `rejected` and `unknown`.
+    void fail(call_id id, const result<>& status) { send_reply(id, status, nullptr); }
+
+    /// Sets the function that frees a call's resources if the call is cancelled or its link closes. The function must
+    /// not throw, and is dropped with the reply. If `replies_later`, a cancelled call stays open until the handler
+    /// answers it. So it keeps its id, and counts towards wire_method::calls_max. Does nothing if the call has ended.
+    void on_cancel(call_id id, std::function<void()> release, bool replies_later = false);
+
+    // --- protocol
+
+    [[nodiscard]] std::string_view name() const noexcept override { return "rpc"; }
+
+    [[nodiscard]] bool serves_admin_clients() const noexcept override { return true; }
+
+    [[nodiscard]] bool delays_stop() const noexcept override { return !outbox_.empty(); }
+
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
+    void link_down(net::monotonic_time now, link_id link) noexcept override;
+    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
+    void tick(net::monotonic_time now, protocol_output& out) override;
+
+private:
+    using encoder = std::function<codec::frame(const codec::limits&)>;
+    using reply_handler = std::function<void(const result<>&, const codec::frame&)>;
+    using request_handler = std::function<void(const rpc_call&, const codec::frame&)>;
+
+    struct served_method {
+        std::size_t calls_max;
+        bool is_for_admin;
+        request_handler handler;
+    };
+
+    /// The unanswered calls of one link in one direction.
+    template <class Callback>
+    struct call_table {
+        struct entry {
+            std::string method;
+            codec::lane lane;
+            Callback callback;
+            bool replies_later = false;
+        };
+
+        void add(std::uint64_t number, entry call);
+        [[nodiscard]] std::optional<entry> take(std::uint64_t number);
+        [[nodiscard]] std::size_t count(std::string_view method) const;
+
+        std::map<std::uint64_t, entry> calls = {};
+        /// The number of `calls` of each method; never 0.
+        std::map<std::string, std::size_t, std::less<>> counts = {};
+    };
+
+    struct link_state {
+        crdt::replica_id peer;
+        codec::limits frames;
+        /// A cancelled call has no callback, but stays until its reply arrives. So wire_method::calls_max also bounds
+        /// the frames that wait for a slow peer.
+        call_table<reply_handler> sent = {};
+        std::size_t cancelled = 0;
+        call_table<std::function<void()>> received = {};
+    };
+
+    template <class Message>
+    [[nodiscard]] static encoder encoder_of(const Message& message) {
+        return [&message](const codec::limits& bounds) {
+            return encode(message, bounds);
+        };
+    }
+
+    [[nodiscard]] const codec::limits& limits_from(link_id link) const {
+        return link == own_link ? limits_for(link) : frames_;
+    }
+
+    subscription add_method(const wire_method& method, request_handler handler);
+    call_id send_request(link_id link, const wire_method& method, const encoder& body,
+                         net::nanoseconds timeout, reply_handler callback);
+    void send_reply(call_id id, const result<>& status, const encoder& body);
+    void receive_request(link_id link, const codec::rpc_request& request);
+    void receive_reply(link_id link, const codec::rpc_reply& message);
+    void receive_cancel(call_id id);
+
+    const codec::limits frames_;
+    std::map<link_id, link_state> links_;
+    std::map<std::string, std::weak_ptr<served_method>> methods_;
+    std::vector<protocol_output::outgoing> outbox_;
+    std::uint64_t last_number_ = 0;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,135 @@
+// The sessions of a node, at most one per remote process, and the rules for a second connection to a process.
+//
+//   session_table sessions(self, clients_max);
+//   sessions.check(peer, side);                     // throws if a connection to `peer` must not become a session
+//   sessions.insert(opened);
+//   co_await sessions.until_missing(peer);           // until that session has ended
+//
+// If two nodes dial each other, both sides keep the connection that the node with the lower id dialled. A node that
+// dials the same process at two addresses refuses the second connection itself. So if a second handshake from the same
+// dialer succeeds, the dialer must have lost the first connection, and the acceptor keeps the new one. If several
+// processes have the same node id, each of them has a session of its own. Use only on the loop's thread.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/close_reason.hpp>
+#include <phoenix/replication/mesh_status.hpp>
+
+#include "transport/handshake.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication {
+
+class session;
+
+class session_table {
+public:
+    /// Maximum number of sessions with admin clients. Further admin clients are refused.
+    static constexpr std::size_t admin_clients_max = 32;
+
+    /// The ended sessions with a node.
+    struct history {
+        link_totals ended;
+        /// The reason that either side gave for closing the last session; empty if its connection failed.
+        std::optional<close_reason> last_reason;
+        /// The position of that session among all ended sessions, from 1; 0 if no session with the node has ended.
+        std::uint64_t last_rank = 0;
+    };
+
+    session_table(node_id self, std::size_t clients_max) noexcept : self_(self), clients_max_(clients_max) {}
+
+    /// The id of this node.
+    [[nodiscard]] node_id self() const noexcept { return self_; }
+
+    session_table(const session_table&) = delete;
+    session_table& operator=(const session_table&) = delete;
+
+    /// Returns a session with the node; null if there is none. If several processes with this node id have sessions,
+    /// returns the session of the latest process.
+    [[nodiscard]] session* find(node_id node) const noexcept;
+
+    /// Returns null if there is no session with the process.
+    [[nodiscard]] session* find(const crdt::replica_id& process) const noexcept;
+
+    [[nodiscard]] std::vector<session*> all() const;
+
+    /// The number of sessions, without those of clients and admin clients.
+    [[nodiscard]] std::size_t peers() const noexcept { return peers_; }
+
+    /// True if while_only_route() has recorded more than one address for the latest process of this node.
+    [[nodiscard]] bool has_several_addresses(node_id node) const noexcept;
+
+    /// Throws handshake_refused if a connection to `peer` must not become a session. `side` is this node's side.
+    void check(const crdt::replica_id& peer, handshake::side side) const;
+
+    /// Precondition: check() passes, and there is no session with that process.
+    void insert(session& added);
+
+    /// Removes a session, and keeps `why` for last_end(). Returns false if the session was not in the table.
+    bool erase(const session& gone, std::string why, std::optional<close_reason> reason = std::nullopt);
+
+    [[nodiscard]] history history_of(node_id node) const noexcept;
+
+    /// Returns the totals of all sessions with a node, both ended and current.
+    [[nodiscard]] link_totals totals_of(node_id node) const noexcept;
+
+    /// Returns the reason why the last session with a node ended; empty if no session has ended.
+    [[nodiscard]] std::string last_end(node_id node) const;
+
+    /// Cuts or restores the link to a node. While the link is cut, check() refuses connections and until_missing()
+    /// waits. Precondition for cutting: there is no session with the node.
+    void set_cut(node_id node, bool is_cut);
+    [[nodiscard]] bool is_cut(node_id node) const noexcept;
+
+    /// Returns how often set_cut() has restored the link to `node`.
+    [[nodiscard]] std::uint64_t heals(node_id node) const noexcept;
+
+    /// Waits until there is no session with the process and the link to its node is not cut.
+    [[nodiscard]] net::task<> until_missing(crdt::replica_id peer);
+
+    /// Records that `address` has led to `peer`. Then waits as long as the session with `peer` uses a connection that
+    /// was dialled to this address, and no other address has led to `peer`.
+    [[nodiscard]] net::task<> while_only_route(crdt::replica_id peer, std::string address);
+
+private:
+    struct known_node {
+        bool is_cut = false;
+        std::uint64_t heals = 0;
+        std::string last_end;
+        history past;
+        /// True if this node has dialled the present session, and a further address has led to the same peer.
+        bool has_second_route = false;
+        /// The arguments of the last call of while_only_route().
+        std::uint64_t incarnation = 0;
+        std::string address;
+        bool has_several_addresses = false;
+        net::event changed;
+
+        /// Wakes the waiting tasks. Call when a session has ended, or a flag has changed.
+        void notify() noexcept {
+            changed.set();
+            changed.reset();
+        }
+    };
+
+    [[nodiscard]] std::size_t count(node_id node) const noexcept;
+    void check_invariants() const;
+
+    const node_id self_;
+    const std::size_t clients_max_;
+    /// Contains no session with a node whose link is cut.
+    std::map<crdt::replica_id, session*> sessions_;
+    std::map<node_id, known_node> nodes_;
+    std::size_t peers_ = 0;
+    std::uint64_t ended_sessions_ = 0;
+};
+
+} // namespace phoenix::replication
