@@ -7,7 +7,7 @@ endif()
 
 phoenix_library(net_sim sim)
 target_link_libraries(phoenix_net_sim PUBLIC phoenix_net)
-# The HTML page of net/include/phoenix/net/sim/diagram.hpp is compiled into the library.
+# The HTML page of net/include/phoenix/net/sim/journal.hpp is compiled into the library.
 phoenix_embed_page(phoenix_net_sim sim/page page.css page.html model.js drawing.js controls.js)
 
 add_subdirectory(sim/runner ${without_threads})

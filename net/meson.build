@@ -15,7 +15,7 @@ sim_sources = []
 foreach source : fs.read('sim/sources.txt').split()
   sim_sources += 'sim' / source
 endforeach
-# The HTML page of net/include/phoenix/net/sim/diagram.hpp is compiled into the library.
+# The HTML page of net/include/phoenix/net/sim/journal.hpp is compiled into the library.
 page = {}
 foreach file : ['page.css', 'page.html', 'model.js', 'drawing.js', 'controls.js']
   page += {file.replace('.', '_'): fs.read('sim/page' / file)}

@@ -1,4 +1,4 @@
-#include <phoenix/crdt/shared_string.hpp>
+#include <phoenix/crdt/strings.hpp>
 
 #include <span>
 #include <vector>

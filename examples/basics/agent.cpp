@@ -1,8 +1,9 @@
 // An agent with one field of each kind, on three nodes, through a partition and a restart: agent [PORT PORT PORT]
 // All three nodes run in this process, on loopback. In a real program, each process has one `server`.
+#include <phoenix/replication/agents/agent.hpp>
+
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <cstdlib>

@@ -11,13 +11,12 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/net/line_reader.hpp>
+#include <phoenix/net/listener.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sim/scenario.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/net/until_free.hpp>
 #include <phoenix/net/when_any.hpp>
 
 #include <algorithm>

@@ -5,7 +5,7 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/parse_number.hpp>
-#include <phoenix/replication/client_writes.hpp>
+#include <phoenix/replication/client.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <exception>

@@ -6,13 +6,12 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/net/until_free.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/health.hpp>
-#include <phoenix/replication/json_log.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/status.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <peer/backup/restorers.hpp>
 #include <peer/commands/command.hpp>

@@ -2,7 +2,6 @@
 
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/service.hpp>
 
 #include "kernel/look_up.hpp"
 #include "kernel/op_awaiter.hpp"

@@ -1,10 +1,8 @@
-#include <phoenix/net/default_driver.hpp>
-
 #include <phoenix/config.hpp>
 #include <phoenix/net/detail/asio/reactor.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/loop.hpp>
 #if PHOENIX_HAS_URING
-#include <phoenix/net/uring_driver.hpp>
 #endif
 
 #include <string>

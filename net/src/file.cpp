@@ -1,8 +1,8 @@
 #include <phoenix/net/file.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/file_op.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/semaphore.hpp>
 

@@ -1,7 +1,6 @@
-#include <phoenix/net/file_system.hpp>
-
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/file_op.hpp>
+#include <phoenix/net/file.hpp>
 
 #include "kernel/op_awaiter.hpp"
 #include "kernel/path_argument.hpp"

@@ -1,7 +1,6 @@
 #include <phoenix/net/loop.hpp>
 
 #include <phoenix/net/cpu_set.hpp>
-#include <phoenix/net/default_driver.hpp>
 #include <phoenix/net/detail/remote_queue.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/metrics.hpp>

@@ -1,6 +1,5 @@
-#include <phoenix/net/loop_options.hpp>
-
 #include <phoenix/net/cpu_set.hpp>
+#include <phoenix/net/loop.hpp>
 
 #include "kernel/require_option.hpp"
 

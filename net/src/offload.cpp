@@ -1,7 +1,7 @@
 #include <phoenix/net/offload.hpp>
 
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/offload_op.hpp>
 
 #include "kernel/op_awaiter.hpp"
 

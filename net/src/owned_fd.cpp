@@ -1,4 +1,4 @@
-#include <phoenix/net/owned_fd.hpp>
+#include <phoenix/net/descriptor.hpp>
 
 #include <unistd.h>
 

@@ -1,5 +1,4 @@
-#include <phoenix/net/service.hpp>
-
+#include <phoenix/net/connect.hpp>
 #include <phoenix/net/loop.hpp>
 
 #include "kernel/look_up.hpp"

@@ -13,7 +13,7 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "keyspace/rendezvous.hpp"

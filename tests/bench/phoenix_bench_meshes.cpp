@@ -4,7 +4,6 @@
 //
 // Prints one line of JSON for each measurement. Everything runs in virtual time, so each run gives the same results.
 #include <phoenix/net/sim/world.hpp>
-#include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
 

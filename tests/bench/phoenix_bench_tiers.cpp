@@ -12,7 +12,7 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "agents/cache/cache_service.hpp"

@@ -1,8 +1,8 @@
 #include "round_trip.hpp"
 
 #include <phoenix/net/cpu_set.hpp>
+#include <phoenix/net/descriptor.hpp>
 #include <phoenix/net/endpoint.hpp>
-#include <phoenix/net/owned_fd.hpp>
 
 #include "far_process.hpp"
 #include "program_options.hpp"

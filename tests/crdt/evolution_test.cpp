@@ -1,9 +1,8 @@
 // Two releases of a program share states: appended members and fields, encoded messages, and conversions.
 #include <phoenix/crdt/append_log.hpp>
 #include <phoenix/crdt/composite.hpp>
-#include <phoenix/crdt/conflict/in_register.hpp>
+#include <phoenix/crdt/conflict/strategy.hpp>
 #include <phoenix/crdt/conflict/versioned.hpp>
-#include <phoenix/crdt/conflict/writer_order.hpp>
 #include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/detail/boxed_store.hpp>
 #include <phoenix/crdt/encoded.hpp>
@@ -15,7 +14,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/record.hpp>
 #include <phoenix/crdt/sequence.hpp>
-#include <phoenix/crdt/shared_string.hpp>
+#include <phoenix/crdt/strings.hpp>
 #include <phoenix/crdt/two_phase_set.hpp>
 
 #include "laws_hold.hpp"

@@ -1,4 +1,4 @@
-#include <phoenix/crdt/conflict/value.hpp>
+#include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 
 #include "colliding_values.hpp"

@@ -2,7 +2,7 @@
 #include <phoenix/crdt/detail/buffer_builder.hpp>
 #include <phoenix/crdt/detail/keyed_hash.hpp>
 #include <phoenix/crdt/register.hpp>
-#include <phoenix/crdt/shared_string.hpp>
+#include <phoenix/crdt/strings.hpp>
 
 #include <boost/test/unit_test.hpp>
 

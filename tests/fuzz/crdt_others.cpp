@@ -1,10 +1,8 @@
 // Decodes arbitrary bytes as clocks, containers, the values of conflict strategies, and the replicated types that do
 // not derive from `crdt::causal`.
 #include <phoenix/crdt/bounded_counter.hpp>
-#include <phoenix/crdt/conflict/metrics.hpp>
-#include <phoenix/crdt/conflict/resolution.hpp>
-#include <phoenix/crdt/conflict/resource_allocation.hpp>
-#include <phoenix/crdt/conflict/value.hpp>
+#include <phoenix/crdt/conflict/semantic.hpp>
+#include <phoenix/crdt/conflict/strategy.hpp>
 #include <phoenix/crdt/conflict/versioned.hpp>
 #include <phoenix/crdt/detail/causal_context.hpp>
 #include <phoenix/crdt/expiring.hpp>

@@ -4,7 +4,7 @@
 // parser must find the same requests in the pieces as in the whole stream. Except for WAIT, HTTP and empty requests,
 // each request must get one valid reply in the client's protocol version. In the end, all states must survive a round
 // trip, and the key count must be right. At exit, the target prints how often each command succeeded and failed.
-#include <phoenix/crdt/history.hpp>
+#include <phoenix/crdt/laws.hpp>
 
 #include <peer/commands/command.hpp>
 #include <peer/commands/executor.hpp>

@@ -14,13 +14,12 @@
 #include <phoenix/net/udp_socket.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/agents/version.hpp>
+#include <phoenix/replication/agents/agent.hpp>
+#include <phoenix/replication/causal.hpp>
 #include <phoenix/replication/client.hpp>
-#include <phoenix/replication/client_writes.hpp>
-#include <phoenix/replication/frame_printer.hpp>
+#include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_thread.hpp>
-#include <phoenix/replication/pure_store.hpp>
 
 #include <boost/test/unit_test.hpp>
 

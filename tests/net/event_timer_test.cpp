@@ -1,5 +1,4 @@
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 

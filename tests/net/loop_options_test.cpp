@@ -1,6 +1,5 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/loop_options.hpp>
 
 #include "on_each_driver.hpp"
 

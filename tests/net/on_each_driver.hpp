@@ -11,7 +11,6 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/log.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/loop_options.hpp>
 #include <phoenix/net/task.hpp>
 
 #include <boost/test/unit_test.hpp>

@@ -1,7 +1,6 @@
 // SRV records: the C library's resolver against a small name server on loopback, and the order of simulated records.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/service.hpp>
 #include <phoenix/net/sim/world.hpp>
 
 #include "kernel/look_up.hpp"

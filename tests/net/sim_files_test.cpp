@@ -1,7 +1,6 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>

@@ -1,6 +1,6 @@
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/sim/diagram.hpp>
+#include <phoenix/net/sim/journal.hpp>
 #include <phoenix/net/sim/world.hpp>
 
 #include "sim/disk.hpp"

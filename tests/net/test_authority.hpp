@@ -5,7 +5,7 @@
 #pragma once
 
 #include <phoenix/net/time.hpp>
-#include <phoenix/net/tls/credentials.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include "tls/openssl.hpp"
 

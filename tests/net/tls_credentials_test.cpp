@@ -1,6 +1,5 @@
 // The checks of TLS credentials that need no handshake.
 #include <phoenix/net/tls/context.hpp>
-#include <phoenix/net/tls/credentials.hpp>
 
 #include "test_authority.hpp"
 

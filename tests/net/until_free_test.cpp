@@ -2,7 +2,6 @@
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/net/until_free.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -2,7 +2,6 @@
 #include <phoenix/net/asio/asio_driver.hpp>
 #include <phoenix/net/channel.hpp>
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/loop.hpp>

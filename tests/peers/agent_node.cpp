@@ -11,7 +11,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <chrono>

@@ -1,6 +1,6 @@
 // Three peers write the same key and set its deadline, the time at which it expires. The tests run random sequences of
 // such steps, and compare the peers' states with a model that records every write.
-#include <phoenix/crdt/history.hpp>
+#include <phoenix/crdt/laws.hpp>
 
 #include <peer/keyspace/redis_value.hpp>
 

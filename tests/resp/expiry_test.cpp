@@ -1,5 +1,5 @@
 // Tests of key expiry as clients see it, with one peer and with two peers.
-#include <phoenix/crdt/history.hpp>
+#include <phoenix/crdt/laws.hpp>
 #include <phoenix/replication/detail/store/typed_object.hpp>
 
 #include "command_bench.hpp"

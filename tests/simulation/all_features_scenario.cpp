@@ -8,11 +8,11 @@
 // majority read of a placed set or of an agent's field must have all elements that a majority had confirmed before it.
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/or_set.hpp>
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/admin.hpp>
-#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 

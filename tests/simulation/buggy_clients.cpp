@@ -6,7 +6,7 @@
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/status.hpp>
-#include <phoenix/replication/trace_context.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "frame_bugs.hpp"
 

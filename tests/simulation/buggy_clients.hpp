@@ -6,9 +6,9 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/net/scope.hpp>
-#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/agent.hpp>
+#include <phoenix/replication/causal.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/pure_store.hpp>
 
 #include <cstdint>
 #include <map>

@@ -3,16 +3,15 @@
 // One sound node starts late, and links come and go, so that the buggy member also relays and serves transfers. Then
 // that member is removed. The others must serve, have all of their acknowledged writes, and do so again after a restart.
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/client.hpp>
-#include <phoenix/replication/client_writes.hpp>
-#include <phoenix/replication/conflict_client.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/raft/group.hpp>
 
 #include "buggy_clients.hpp"

@@ -13,7 +13,7 @@
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/session_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "transport/mac.hpp"
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <phoenix/crdt/pure_types.hpp>
-#include <phoenix/replication/pure_objects.hpp>
+#include <phoenix/replication/causal.hpp>
 
 #include <cstddef>
 #include <cstdint>

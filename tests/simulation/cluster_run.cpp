@@ -1,6 +1,6 @@
 #include "cluster_run.hpp"
 
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 
 #include <algorithm>
 #include <string>

@@ -10,7 +10,6 @@
 // guarantee this, but even then no record may be read that was never written.
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>

@@ -3,7 +3,7 @@
 // The calls are forced. So they also succeed in a minority, and the nodes' member lists can differ.
 #pragma once
 
-#include <phoenix/net/sim/node.hpp>
+#include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/node.hpp>
 

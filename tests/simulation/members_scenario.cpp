@@ -9,7 +9,7 @@
 // lost one, and the group often has only one or two voters. The scenario `raft` damages the disks of voters.
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>

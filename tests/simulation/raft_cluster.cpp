@@ -3,7 +3,6 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>

@@ -4,7 +4,7 @@
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/service_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "raft_clients.hpp"
 #include "raft_safety.hpp"

@@ -3,8 +3,6 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/replication/raft/lease_table.hpp>
-#include <phoenix/replication/raft/snapshot_map.hpp>
 #include <phoenix/replication/raft/state_machine.hpp>
 
 #include <array>

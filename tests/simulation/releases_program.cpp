@@ -6,9 +6,8 @@
 #include <phoenix/crdt/memberwise.hpp>
 #include <phoenix/crdt/record.hpp>
 #include <phoenix/replication/agents/agent.hpp>
-#include <phoenix/replication/agents/types.hpp>
-#include <phoenix/replication/agents/version.hpp>
-#include <phoenix/replication/raft/kv_store.hpp>
+#include <phoenix/replication/agents/field.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 
 #include <fmt/format.h>
 

@@ -1,7 +1,7 @@
 #include "seeded_tls.hpp"
 
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/replication/security_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include <algorithm>
 #include <vector>

@@ -9,7 +9,6 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 

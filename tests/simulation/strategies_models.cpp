@@ -1,10 +1,6 @@
 #include "strategies_models.hpp"
 
-#include <phoenix/crdt/conflict/configuration.hpp>
-#include <phoenix/crdt/conflict/metrics.hpp>
-#include <phoenix/crdt/conflict/resource_allocation.hpp>
 #include <phoenix/crdt/conflict/semantic.hpp>
-#include <phoenix/crdt/conflict/state_machine.hpp>
 
 #include "agents/fields/field_cell.hpp"
 #include "agents/fields/value_register.hpp"

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <cstddef>

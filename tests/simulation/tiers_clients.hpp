@@ -5,7 +5,7 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "../replication/raft/linearizable.hpp"

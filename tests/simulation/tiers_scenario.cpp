@@ -6,7 +6,7 @@
 // must succeed again, and all nodes must read the same. A third of the runs then end with another power failure, which
 // destroys all but one of the disks that acknowledged an update.
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>

@@ -2,7 +2,7 @@
 #include <phoenix/net/asio/bridge.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/service.hpp>
+#include <phoenix/replication/protocol.hpp>
 
 #include "lab.hpp"
 

@@ -1,5 +1,5 @@
 // Views of the fields of agents.
-#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 
 #include "../net/temporary_folder.hpp"
 #include "lab.hpp"

@@ -12,7 +12,7 @@
 // O(ND) Difference Algorithm and Its Variations (1986).
 #pragma once
 
-#include <phoenix/crdt/conflict/value.hpp>
+#include <phoenix/crdt/conflict/semantic.hpp>
 
 #include <cstddef>
 #include <span>

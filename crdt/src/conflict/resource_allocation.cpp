@@ -1,5 +1,3 @@
-#include <phoenix/crdt/conflict/resource_allocation.hpp>
-
 #include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/detail/conflict/merge_plan.hpp>
 #include <phoenix/crdt/error.hpp>

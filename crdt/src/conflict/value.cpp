@@ -1,5 +1,4 @@
-#include <phoenix/crdt/conflict/value.hpp>
-
+#include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/explain.hpp>
 

@@ -1,4 +1,4 @@
-#include <phoenix/crdt/history.hpp>
+#include <phoenix/crdt/laws.hpp>
 
 #include <fmt/format.h>
 

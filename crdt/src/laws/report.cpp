@@ -1,6 +1,5 @@
-#include <phoenix/crdt/report.hpp>
-
 #include <phoenix/crdt/error.hpp>
+#include <phoenix/crdt/laws.hpp>
 
 #include <fmt/format.h>
 

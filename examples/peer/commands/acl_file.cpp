@@ -2,7 +2,6 @@
 
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/net/shielded.hpp>
 
 #include <peer/protocol/failure_reply.hpp>

@@ -2,8 +2,8 @@
 
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/replication/close_reason.hpp>
-#include <phoenix/replication/conflict_client.hpp>
+#include <phoenix/replication/inspection.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <peer/commands/command.hpp>
 #include <peer/protocol/failure_reply.hpp>

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/security_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include <peer/commands/executor.hpp>
 

@@ -10,13 +10,11 @@
 #include <phoenix/net/metrics.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/causal_token.hpp>
-#include <phoenix/replication/cluster_lag.hpp>
+#include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/pubsub.hpp>
 #include <phoenix/replication/status.hpp>
-#include <phoenix/replication/update_log.hpp>
 
 #include <peer/commands/access_control.hpp>
 #include <peer/commands/command_stats.hpp>

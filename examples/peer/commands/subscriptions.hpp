@@ -1,7 +1,7 @@
 // The subscriptions of one client, and the messages that have arrived for it.
 #pragma once
 
-#include <phoenix/replication/subscription.hpp>
+#include <phoenix/replication/events.hpp>
 
 #include <peer/protocol/protocol.hpp>
 

@@ -6,7 +6,7 @@
 //   parse_command_line(app, argc, argv);
 #pragma once
 
-#include <phoenix/net/loop_options.hpp>
+#include <phoenix/net/loop.hpp>
 
 #include <cstddef>
 #include <map>

@@ -6,7 +6,7 @@
 //   options.security = links.read(!secret_file.empty(), "--secret-file");
 #pragma once
 
-#include <phoenix/replication/security_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include <string>
 

@@ -5,8 +5,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/service.hpp>
-#include <phoenix/replication/json_log.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <peer/config/access_flags.hpp>
 #include <peer/config/command_line.hpp>

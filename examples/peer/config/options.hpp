@@ -3,10 +3,10 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/endpoint.hpp>
-#include <phoenix/net/loop_options.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/replication/admin.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/service_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include <peer/server/client_ports.hpp>
 #include <peer/server/server.hpp>

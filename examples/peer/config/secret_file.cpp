@@ -1,6 +1,6 @@
 #include <peer/config/secret_file.hpp>
 
-#include <phoenix/replication/security_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include <fmt/format.h>
 

@@ -1,7 +1,6 @@
 #include <peer/consensus/prefix_change.hpp>
 
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
 

@@ -33,7 +33,6 @@
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/register.hpp>
-#include <phoenix/crdt/shared_string.hpp>
 #include <phoenix/crdt/strings.hpp>
 #include <phoenix/replication/type_registry.hpp>
 

@@ -5,7 +5,7 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/consistency.hpp>
 
 #include <peer/commands/executor.hpp>
 #include <peer/placed/placed_keys.hpp>

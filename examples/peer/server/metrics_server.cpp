@@ -3,9 +3,9 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/serve.hpp>
+#include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/net/without_signals.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 
 #include <peer/server/waiting_room.hpp>

@@ -3,7 +3,6 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sleep.hpp>

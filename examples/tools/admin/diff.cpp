@@ -5,8 +5,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/admin_client.hpp>
-#include <phoenix/replication/comparison.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "commands.hpp"
 #include <peer/config/link_flags.hpp>

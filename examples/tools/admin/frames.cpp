@@ -4,7 +4,7 @@
 // use replication::frame_printer in a program of your own.
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/replication/frame_printer.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "commands.hpp"
 #include <peer/config/number_options.hpp>

@@ -1,7 +1,7 @@
 // The command line of phoenix-bench.
 #pragma once
 
-#include <phoenix/net/loop_options.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/net/time.hpp>
 
 #include <tools/bench/runner/plan.hpp>

@@ -3,7 +3,6 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/signals.hpp>
-#include <phoenix/net/until_free.hpp>
 #include <phoenix/net/when_any.hpp>
 
 #include "options.hpp"

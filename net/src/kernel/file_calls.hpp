@@ -1,7 +1,7 @@
 // Blocking system calls for operations on files.
 #pragma once
 
-#include <phoenix/net/file_op.hpp>
+#include <phoenix/net/driver.hpp>
 
 namespace phoenix::net::detail {
 

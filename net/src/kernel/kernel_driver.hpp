@@ -4,9 +4,7 @@
 
 #include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/file_op.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/offload_op.hpp>
 
 #include "kernel/machine.hpp"
 #include "kernel/resolver.hpp"

@@ -1,8 +1,8 @@
 // Looks up host names with getaddrinfo, and SRV records with the resolver of the C library.
 #pragma once
 
+#include <phoenix/net/connect.hpp>
 #include <phoenix/net/endpoint.hpp>
-#include <phoenix/net/service.hpp>
 
 #include <cstdint>
 #include <optional>

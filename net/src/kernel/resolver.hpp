@@ -5,7 +5,7 @@
 // most 100 ms for the threads; a busy thread ends after its lookup. Only the loop's thread may use this class.
 #pragma once
 
-#include <phoenix/net/op.hpp>
+#include <phoenix/net/driver.hpp>
 
 #include "kernel/worker_pool.hpp"
 

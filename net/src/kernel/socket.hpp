@@ -8,8 +8,8 @@
 // names the failed action. Thread-safe.
 #pragma once
 
+#include <phoenix/net/descriptor.hpp>
 #include <phoenix/net/endpoint.hpp>
-#include <phoenix/net/owned_fd.hpp>
 #include <phoenix/net/socket_options.hpp>
 
 #include <cstddef>

@@ -1,10 +1,10 @@
 // System calls on UDP sockets. None of them waits. Functions that are not noexcept throw std::system_error.
 #pragma once
 
+#include <phoenix/net/descriptor.hpp>
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/endpoint.hpp>
-#include <phoenix/net/owned_fd.hpp>
 #include <phoenix/net/socket_options.hpp>
-#include <phoenix/net/udp_op.hpp>
 
 #include <string>
 

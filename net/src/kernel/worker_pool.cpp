@@ -2,7 +2,7 @@
 
 #include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/without_signals.hpp>
+#include <phoenix/net/signals.hpp>
 
 #include <atomic>
 #include <cerrno>

@@ -4,9 +4,9 @@
 // of its buffer size.
 #pragma once
 
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/endpoint.hpp>
-#include <phoenix/net/op.hpp>
-#include <phoenix/net/sim/node_number.hpp>
+#include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/socket_options.hpp>
 #include <phoenix/net/time.hpp>
 

@@ -1,4 +1,4 @@
-#include <phoenix/net/sim/diagram.hpp>
+#include <phoenix/net/sim/journal.hpp>
 
 #include "sim/page.hpp"
 

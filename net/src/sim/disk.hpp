@@ -12,9 +12,9 @@
 #pragma once
 
 #include <phoenix/net/file_options.hpp>
-#include <phoenix/net/sim/disk_plan.hpp>
-#include <phoenix/net/sim/disk_statistics.hpp>
+#include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/sim/random.hpp>
+#include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/time.hpp>
 
 #include "sim/disk_names.hpp"

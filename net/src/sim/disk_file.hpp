@@ -12,8 +12,8 @@
 // To bound memory, versions beyond a limit are forgotten, and the oldest truncations become durable early.
 #pragma once
 
-#include <phoenix/net/sim/disk_statistics.hpp>
 #include <phoenix/net/sim/random.hpp>
+#include <phoenix/net/sim/world.hpp>
 
 #include <array>
 #include <cstddef>

@@ -1,5 +1,4 @@
-#include <phoenix/net/sim/disk_plan.hpp>
-
+#include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/sim/random.hpp>
 
 #include "kernel/require_option.hpp"

@@ -1,4 +1,4 @@
-#include <phoenix/net/sim/disk_statistics.hpp>
+#include <phoenix/net/sim/world.hpp>
 
 #include <fmt/format.h>
 

@@ -1,8 +1,7 @@
 // Injects the random faults of a plan, and ends them again.
 #pragma once
 
-#include <phoenix/net/sim/fault_plan.hpp>
-#include <phoenix/net/sim/node_number.hpp>
+#include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/time.hpp>
 

@@ -1,5 +1,4 @@
-#include <phoenix/net/sim/fault_plan.hpp>
-
+#include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/sim/random.hpp>
 
 #include "kernel/require_option.hpp"

@@ -1,6 +1,5 @@
-#include <phoenix/net/sim/node.hpp>
-
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/sim/world.hpp>
 
 #include "sim/sim_driver.hpp"
 #include "sim/world_core.hpp"

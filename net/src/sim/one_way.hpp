@@ -9,7 +9,7 @@
 #pragma once
 
 #include <phoenix/net/sim/journal.hpp>
-#include <phoenix/net/sim/node_number.hpp>
+#include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/time.hpp>
 
 #include "sim/link.hpp"

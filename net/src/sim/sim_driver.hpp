@@ -6,7 +6,7 @@
 #pragma once
 
 #include <phoenix/net/driver.hpp>
-#include <phoenix/net/sim/node_number.hpp>
+#include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/socket_options.hpp>
 
 #include "signal_source.hpp"

@@ -9,9 +9,8 @@
 #pragma once
 
 #include <phoenix/net/detail/frame_pool.hpp>
-#include <phoenix/net/file_op.hpp>
-#include <phoenix/net/op.hpp>
-#include <phoenix/net/sim/node_number.hpp>
+#include <phoenix/net/driver.hpp>
+#include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/time.hpp>
 
 #include "sim/disk.hpp"

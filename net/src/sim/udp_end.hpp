@@ -5,11 +5,11 @@
 // Machines have no IPv6 address on that network, so an IPv6 multicast comes from the sender's IPv4 address.
 #pragma once
 
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/sim/journal.hpp>
-#include <phoenix/net/sim/node_number.hpp>
+#include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/socket_options.hpp>
-#include <phoenix/net/udp_op.hpp>
 
 #include "sim/port_table.hpp"
 

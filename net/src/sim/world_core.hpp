@@ -1,13 +1,12 @@
 // The state that all nodes of a simulated world share: time, scheduled events, machines and links.
 #pragma once
 
+#include <phoenix/net/connect.hpp>
 #include <phoenix/net/endpoint.hpp>
-#include <phoenix/net/service.hpp>
 #include <phoenix/net/sim/journal.hpp>
-#include <phoenix/net/sim/node_number.hpp>
 #include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/net/sim/statistics.hpp>
+#include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/time.hpp>
 
 #include "sim/disk.hpp"

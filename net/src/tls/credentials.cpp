@@ -1,8 +1,6 @@
-#include <phoenix/net/tls/credentials.hpp>
-
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/tls/error.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include "tls/defects.hpp"
 

@@ -1,7 +1,7 @@
 // Finds defects in well-formed credentials that would make handshakes fail.
 #pragma once
 
-#include <phoenix/net/tls/credentials.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include <chrono>
 #include <set>

@@ -2,7 +2,7 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/tls/error.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include "tls/openssl.hpp"
 

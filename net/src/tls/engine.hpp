@@ -9,8 +9,7 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/net/tls/error.hpp>
-#include <phoenix/net/tls/session.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include "tls/setup.hpp"
 

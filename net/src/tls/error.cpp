@@ -1,4 +1,4 @@
-#include <phoenix/net/tls/error.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include <string>
 

@@ -1,7 +1,7 @@
 // Owners of OpenSSL's objects, and conversions of its certificates and errors.
 #pragma once
 
-#include <phoenix/net/tls/session.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include <chrono>
 #include <memory>

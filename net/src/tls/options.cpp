@@ -1,4 +1,4 @@
-#include <phoenix/net/tls/options.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include "kernel/require_option.hpp"
 

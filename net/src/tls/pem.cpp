@@ -1,7 +1,7 @@
 #include "tls/pem.hpp"
 
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/tls/error.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include <fmt/format.h>
 

@@ -5,8 +5,7 @@
 #pragma once
 
 #include <phoenix/net/detail/tls/record_pool.hpp>
-#include <phoenix/net/tls/credentials.hpp>
-#include <phoenix/net/tls/options.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include "tls/openssl.hpp"
 

@@ -1,7 +1,7 @@
 #include "uring/ring.hpp"
 
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/uring_driver.hpp>
+#include <phoenix/net/loop.hpp>
 
 #include <fmt/format.h>
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <phoenix/net/detail/fork_mark.hpp>
-#include <phoenix/net/loop_options.hpp>
+#include <phoenix/net/loop.hpp>
 
 #include <liburing.h>
 

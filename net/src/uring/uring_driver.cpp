@@ -1,8 +1,7 @@
-#include <phoenix/net/uring_driver.hpp>
-
 #include <phoenix/net/detail/frame_pool.hpp>
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/file_op.hpp>
+#include <phoenix/net/loop.hpp>
 
 #include "kernel/file_calls.hpp"
 #include "kernel/kernel_driver.hpp"

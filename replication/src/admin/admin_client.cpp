@@ -1,9 +1,8 @@
-#include <phoenix/replication/admin_client.hpp>
-
 #include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "transport/handshaker.hpp"
 #include "transport/link_credentials.hpp"

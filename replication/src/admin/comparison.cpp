@@ -1,11 +1,10 @@
-#include <phoenix/replication/comparison.hpp>
-
 #include <phoenix/codec/detail/repair_messages.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/store/stored_object.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/merkle_tree.hpp>
 
 #include "keyspace/inspection.hpp"

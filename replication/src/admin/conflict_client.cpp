@@ -1,8 +1,7 @@
-#include <phoenix/replication/conflict_client.hpp>
-
 #include <phoenix/codec/detail/rpc_messages.hpp>
 #include <phoenix/codec/detail/state_messages.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include <fmt/format.h>
 

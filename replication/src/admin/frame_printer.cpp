@@ -1,6 +1,5 @@
-#include <phoenix/replication/frame_printer.hpp>
-
 #include <phoenix/net/log.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "admin/frame_rows.hpp"
 #include "admin/print_syntax.hpp"

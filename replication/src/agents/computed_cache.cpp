@@ -1,7 +1,6 @@
-#include <phoenix/replication/agents/computed_cache.hpp>
-
 #include <phoenix/config.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/replication/agents/field.hpp>
 
 #include "base/options_check.hpp"
 

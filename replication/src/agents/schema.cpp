@@ -1,5 +1,4 @@
-#include <phoenix/replication/agents/schema.hpp>
-
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include <fmt/format.h>

@@ -1,7 +1,7 @@
 // Callbacks, each of which is called until its subscription ends.
 #pragma once
 
-#include <phoenix/replication/subscription.hpp>
+#include <phoenix/replication/events.hpp>
 
 #include <algorithm>
 #include <cstddef>

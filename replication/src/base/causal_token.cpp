@@ -1,8 +1,7 @@
 // The text of a token is the base64url form (RFC 4648, without padding) of these bytes: the format number, the cluster,
 // the entries, the hashes of former entries, the id and the same fields for each shard, and a CRC-32C of all that.
-#include <phoenix/replication/causal_token.hpp>
-
 #include <phoenix/codec/crc32c.hpp>
+#include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include <fmt/format.h>

@@ -7,7 +7,7 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/departure.hpp>
+#include <phoenix/replication/admin.hpp>
 #include <phoenix/replication/result.hpp>
 
 #include <cstdint>

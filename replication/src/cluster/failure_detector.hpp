@@ -16,7 +16,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/failure_detector_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -4,7 +4,7 @@
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/shape.hpp>
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/type_id.hpp>
+#include <phoenix/replication/type_registry.hpp>
 
 #include "base/format_rules.hpp"
 

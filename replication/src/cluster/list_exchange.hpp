@@ -17,9 +17,9 @@
 
 #include <phoenix/codec/detail/list_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/departure.hpp>
-#include <phoenix/replication/metric_writer.hpp>
+#include <phoenix/replication/admin.hpp>
 #include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "cluster/member_source.hpp"
 

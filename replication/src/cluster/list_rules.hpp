@@ -9,7 +9,7 @@
 
 #include <phoenix/codec/detail/list_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/departure.hpp>
+#include <phoenix/replication/admin.hpp>
 
 #include "cluster/membership.hpp"
 

@@ -1,8 +1,7 @@
 // Delivers peer events to their subscribers, in the order in which they happened. Not thread-safe.
 #pragma once
 
-#include <phoenix/replication/peer_event.hpp>
-#include <phoenix/replication/subscription.hpp>
+#include <phoenix/replication/events.hpp>
 
 #include "base/callback_list.hpp"
 

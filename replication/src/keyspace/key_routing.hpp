@@ -1,7 +1,7 @@
 // Finds the shard of a key, and the shards in which keys with a prefix can be.
 #pragma once
 
-#include <phoenix/replication/placement_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "keyspace/rendezvous.hpp"
 

@@ -3,7 +3,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
-#include <phoenix/replication/placement_options.hpp>
+#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/rpc.hpp>
 
 #include "base/options_check.hpp"

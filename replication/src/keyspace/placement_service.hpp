@@ -5,8 +5,8 @@
 #pragma once
 
 #include <phoenix/replication/keyspace.hpp>
-#include <phoenix/replication/metric_writer.hpp>
 #include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <cstdint>
 #include <functional>

@@ -3,9 +3,9 @@
 
 #include <phoenix/codec/detail/placement_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/placement_options.hpp>
-#include <phoenix/replication/placement_status.hpp>
+#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "keyspace/domain_settings.hpp"
 #include "keyspace/large_bodies.hpp"

@@ -6,7 +6,7 @@
 // as a new link that loses and reorders nothing. Use a copy only on the loop's thread.
 #pragma once
 
-#include <phoenix/replication/departure.hpp>
+#include <phoenix/replication/admin.hpp>
 
 #include "keyspace/service_state.hpp"
 #include "keyspace/watch_server.hpp"

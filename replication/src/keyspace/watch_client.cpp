@@ -1,7 +1,7 @@
 #include "keyspace/watch_client.hpp"
 
 #include <phoenix/codec/detail/session_messages.hpp>
-#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 

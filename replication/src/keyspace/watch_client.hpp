@@ -7,7 +7,7 @@
 
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/consistency.hpp>
 
 #include "keyspace/request_client.hpp"
 #include "services/client/topic_set.hpp"

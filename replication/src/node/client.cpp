@@ -1,7 +1,6 @@
 #include <phoenix/replication/client.hpp>
 
 #include <phoenix/net/connect.hpp>
-#include <phoenix/net/service.hpp>
 
 #include "base/options_check.hpp"
 #include "node/client_impl.hpp"

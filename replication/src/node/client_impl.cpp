@@ -3,7 +3,7 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>

@@ -1,6 +1,5 @@
-#include <phoenix/replication/client_writes.hpp>
-
 #include <phoenix/codec/detail/session_messages.hpp>
+#include <phoenix/replication/client.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
 #include "node/node_impl.hpp"

@@ -1,4 +1,4 @@
-#include <phoenix/replication/cluster_lag.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <fmt/format.h>
 

@@ -8,7 +8,7 @@
 // least one learns of the other, and counts the shards of both. Use the class only on the loop's thread.
 #pragma once
 
-#include <phoenix/replication/subscription.hpp>
+#include <phoenix/replication/events.hpp>
 
 #include "cluster/departure_rules.hpp"
 #include "shard/placed_shards.hpp"

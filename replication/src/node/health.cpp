@@ -1,6 +1,5 @@
-#include <phoenix/replication/health.hpp>
-
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <string_view>
 #include <utility>

@@ -1,6 +1,5 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/admin.hpp>

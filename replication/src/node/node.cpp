@@ -3,8 +3,8 @@
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/detail/replica_totals.hpp>
 #include <phoenix/net/turn_budget.hpp>
-#include <phoenix/replication/raft/kv_store.hpp>
-#include <phoenix/replication/type_id.hpp>
+#include <phoenix/replication/raft/kv.hpp>
+#include <phoenix/replication/type_registry.hpp>
 
 #include "base/options_check.hpp"
 #include "node/backup/kv_restorer.hpp"

@@ -3,11 +3,9 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
 #include <phoenix/replication/telemetry.hpp>

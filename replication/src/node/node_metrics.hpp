@@ -2,8 +2,8 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/metric_writer.hpp>
 #include <phoenix/replication/status.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "shard/consistency/quorum.hpp"
 

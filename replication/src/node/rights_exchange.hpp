@@ -6,8 +6,8 @@
 // and forth for ever. Use the class only on the loop's thread.
 #pragma once
 
+#include <phoenix/replication/events.hpp>
 #include <phoenix/replication/result.hpp>
-#include <phoenix/replication/subscription.hpp>
 
 #include "shard/shard.hpp"
 #include "transport/rpc_service.hpp"

@@ -2,9 +2,6 @@
 #pragma once
 
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/cluster_lag.hpp>
-#include <phoenix/replication/convergence.hpp>
-#include <phoenix/replication/lag_status.hpp>
 #include <phoenix/replication/status.hpp>
 
 #include "cluster/failure_detector.hpp"

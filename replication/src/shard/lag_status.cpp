@@ -1,4 +1,4 @@
-#include <phoenix/replication/lag_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 namespace phoenix::replication {
 

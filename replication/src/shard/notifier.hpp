@@ -10,7 +10,6 @@
 #pragma once
 
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 

@@ -17,7 +17,6 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/replication/status.hpp>
-#include <phoenix/replication/update_log.hpp>
 
 #include "shard/consistency/read_tracker.hpp"
 #include "shard/consistency/token_tracker.hpp"

@@ -1,5 +1,4 @@
-#include <phoenix/replication/update_log.hpp>
-
+#include <phoenix/replication/status.hpp>
 #include <phoenix/replication/type_registry.hpp>
 
 #include <algorithm>

@@ -5,7 +5,7 @@
 
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
-#include <phoenix/replication/subscription.hpp>
+#include <phoenix/replication/events.hpp>
 
 #include "base/callback_list.hpp"
 #include "shard/delta/replicator.hpp"

@@ -1,7 +1,7 @@
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/replication/error.hpp>
 

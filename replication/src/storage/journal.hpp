@@ -21,12 +21,11 @@
 #pragma once
 
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/detail/storage/journal_reader.hpp>
-#include <phoenix/replication/journal_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "storage/segment_pool.hpp"
 #include "storage/segment_writer.hpp"

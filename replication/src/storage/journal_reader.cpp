@@ -1,6 +1,6 @@
 #include <phoenix/replication/detail/storage/journal_reader.hpp>
 
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
 
 #include "storage/file_io.hpp"

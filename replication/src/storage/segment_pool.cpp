@@ -1,6 +1,6 @@
 #include "storage/segment_pool.hpp"
 
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/error.hpp>
 

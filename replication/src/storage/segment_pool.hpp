@@ -12,7 +12,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/detail/storage/journal_reader.hpp>
-#include <phoenix/replication/journal_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "storage/segment_writer.hpp"
 

@@ -13,7 +13,7 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/recording_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "telemetry/recording_file.hpp"
 

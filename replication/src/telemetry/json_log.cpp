@@ -1,6 +1,5 @@
-#include <phoenix/replication/json_log.hpp>
-
 #include <phoenix/config.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "telemetry/utf8.hpp"
 

@@ -1,4 +1,4 @@
-#include <phoenix/replication/metric_family.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <array>
 #include <charconv>

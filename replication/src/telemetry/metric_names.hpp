@@ -2,7 +2,7 @@
 // scrape, so invalid names and help texts are refused. Label values may come from the network, and are escaped instead.
 #pragma once
 
-#include <phoenix/replication/metric_family.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <cstddef>
 #include <string>

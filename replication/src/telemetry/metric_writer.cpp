@@ -1,6 +1,5 @@
-#include <phoenix/replication/metric_writer.hpp>
-
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "telemetry/metric_names.hpp"
 

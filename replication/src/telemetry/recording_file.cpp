@@ -1,8 +1,8 @@
 #include "telemetry/recording_file.hpp"
 
 #include <phoenix/codec/detail/recording.hpp>
-#include <phoenix/net/file_system.hpp>
-#include <phoenix/replication/recording_options.hpp>
+#include <phoenix/net/file.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "base/options_check.hpp"
 

@@ -1,8 +1,7 @@
-#include <phoenix/replication/trace_context.hpp>
-
 #include <phoenix/codec/detail/trace_messages.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -3,8 +3,8 @@
 // Events are queued, because they arise in the middle of a tick, where a hook must not change objects. Not thread-safe.
 #pragma once
 
-#include <phoenix/replication/trace_event.hpp>
-#include <phoenix/replication/trace_options.hpp>
+#include <phoenix/replication/options.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <cstdint>
 #include <functional>

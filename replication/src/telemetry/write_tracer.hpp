@@ -15,8 +15,7 @@
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/protocol.hpp>
-#include <phoenix/replication/trace_context.hpp>
-#include <phoenix/replication/trace_event.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "telemetry/batch_progress.hpp"
 #include "telemetry/trace_hub.hpp"

@@ -1,10 +1,10 @@
 #include "threads/thread_host.hpp"
 
-#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/net/without_signals.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 

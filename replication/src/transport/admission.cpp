@@ -1,6 +1,6 @@
 #include "transport/admission.hpp"
 
-#include <phoenix/replication/type_id.hpp>
+#include <phoenix/replication/type_registry.hpp>
 
 #include <fmt/format.h>
 

@@ -2,7 +2,7 @@
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/turn_budget.hpp>
-#include <phoenix/replication/close_reason.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <fmt/format.h>
 

@@ -13,7 +13,7 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/net/tls/credentials.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include "transport/mesh_state.hpp"
 #include "transport/session_host.hpp"

@@ -1,6 +1,5 @@
-#include <phoenix/replication/close_reason.hpp>
-
 #include <phoenix/codec/limits.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <fmt/format.h>
 

@@ -19,7 +19,7 @@
 
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/link_compression.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "transport/transport.hpp"
 

@@ -14,8 +14,8 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/mesh_status.hpp>
-#include <phoenix/replication/session_options.hpp>
+#include <phoenix/replication/options.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "transport/session_table.hpp"
 

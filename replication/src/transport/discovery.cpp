@@ -2,7 +2,6 @@
 
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/service.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>

@@ -7,7 +7,7 @@
 // One name can stand for all nodes of a cluster, including the local one. If a name no longer resolves to an address,
 // that address is dropped as soon as no peer answers there. If a lookup fails, the last addresses stay.
 //
-// A service name (net/service.hpp) stands for the targets of its SRV records. All targets are dialled, whatever their
+// A service name (net/connect.hpp) stands for the targets of its SRV records. All targets are dialled, whatever their
 // priority and weight, since a node needs a link to each peer. Each target is resolved separately, so one that fails
 // does not affect the others. Use only on the loop's thread.
 #pragma once
@@ -17,8 +17,8 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/mesh_status.hpp>
-#include <phoenix/replication/session_options.hpp>
+#include <phoenix/replication/options.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "transport/dialer.hpp"
 #include "transport/session_table.hpp"

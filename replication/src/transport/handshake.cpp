@@ -1,7 +1,7 @@
 #include "transport/handshake.hpp"
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/type_id.hpp>
+#include <phoenix/replication/type_registry.hpp>
 
 #include "base/format_rules.hpp"
 #include "base/options_check.hpp"

@@ -3,7 +3,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/tls/error.hpp>
+#include <phoenix/net/tls/context.hpp>
 #include <phoenix/net/when_any.hpp>
 
 #include "transport/tls_transport.hpp"

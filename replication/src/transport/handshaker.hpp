@@ -13,9 +13,8 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/close_reason.hpp>
-#include <phoenix/replication/mesh_status.hpp>
-#include <phoenix/replication/session_options.hpp>
+#include <phoenix/replication/options.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "transport/connection_storm.hpp"
 #include "transport/frame_stream.hpp"

@@ -1,7 +1,7 @@
 #include "transport/link_credentials.hpp"
 
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/tls/error.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include "transport/handshake.hpp"
 

@@ -8,7 +8,6 @@
 
 #include <phoenix/net/time.hpp>
 #include <phoenix/net/tls/context.hpp>
-#include <phoenix/net/tls/credentials.hpp>
 
 #include <cstdint>
 #include <memory>

@@ -2,9 +2,8 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/close_reason.hpp>
-#include <phoenix/replication/mesh_status.hpp>
-#include <phoenix/replication/session_options.hpp>
+#include <phoenix/replication/options.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "transport/handshake.hpp"
 #include "transport/link_credentials.hpp"

@@ -13,8 +13,8 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/metric_writer.hpp>
 #include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "transport/session.hpp"
 
@@ -70,7 +70,7 @@ public:
     void link_down(net::monotonic_time now, const session& gone) noexcept;
 
     /// Passes a frame to its protocol. Propagates the protocol's exceptions. Throws errc::protocol_violation if a
-    /// admin client (admin_client.hpp) or a session that is held back may not send this kind of frame, or if the kind
+    /// admin client (inspection.hpp) or a session that is held back may not send this kind of frame, or if the kind
     /// is unknown and not optional. Frames of unknown optional kinds are skipped.
     void receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
                  bool is_held_back = false);

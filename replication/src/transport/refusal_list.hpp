@@ -4,8 +4,7 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/close_reason.hpp>
-#include <phoenix/replication/mesh_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -12,9 +12,9 @@
 
 #include <phoenix/codec/detail/rpc_messages.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/events.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/result.hpp>
-#include <phoenix/replication/subscription.hpp>
 
 #include <functional>
 #include <map>

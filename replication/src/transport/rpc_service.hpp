@@ -6,7 +6,6 @@
 #pragma once
 
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>

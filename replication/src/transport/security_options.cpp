@@ -1,6 +1,5 @@
-#include <phoenix/replication/security_options.hpp>
-
 #include <phoenix/codec/detail/session_messages.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "base/options_check.hpp"
 

@@ -2,7 +2,7 @@
 
 #include <phoenix/codec/detail/frame_compression.hpp>
 #include <phoenix/codec/detail/session_messages.hpp>
-#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>

@@ -21,8 +21,7 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/link_compression.hpp>
-#include <phoenix/replication/session_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "transport/bulk_throttle.hpp"
 #include "transport/compression_choice.hpp"

@@ -3,7 +3,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/tls/error.hpp>
+#include <phoenix/net/tls/context.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
 #include <fmt/format.h>

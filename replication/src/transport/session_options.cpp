@@ -1,6 +1,5 @@
-#include <phoenix/replication/session_options.hpp>
-
 #include <phoenix/codec/detail/compressor.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "base/options_check.hpp"
 

@@ -14,8 +14,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/close_reason.hpp>
-#include <phoenix/replication/mesh_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "transport/handshake.hpp"
 

@@ -11,7 +11,7 @@
 
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/security_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include <array>
 #include <cstddef>

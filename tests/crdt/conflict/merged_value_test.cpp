@@ -1,6 +1,3 @@
-#include <phoenix/crdt/conflict/configuration.hpp>
-#include <phoenix/crdt/conflict/metrics.hpp>
-#include <phoenix/crdt/conflict/resource_allocation.hpp>
 #include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/detail/conflict/merge_plan.hpp>
 #include <phoenix/crdt/detail/conflict/merged_value.hpp>

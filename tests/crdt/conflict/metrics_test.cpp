@@ -1,6 +1,5 @@
-#include <phoenix/crdt/conflict/metrics.hpp>
-#include <phoenix/crdt/conflict/resource_allocation.hpp>
-#include <phoenix/crdt/history.hpp>
+#include <phoenix/crdt/conflict/semantic.hpp>
+#include <phoenix/crdt/laws.hpp>
 
 #include "../laws_hold.hpp"
 #include "any_order.hpp"

@@ -1,6 +1,6 @@
 #include <phoenix/crdt/conflict/manual.hpp>
 #include <phoenix/crdt/conflict/semantic.hpp>
-#include <phoenix/crdt/history.hpp>
+#include <phoenix/crdt/laws.hpp>
 
 #include "../laws_hold.hpp"
 #include "any_order.hpp"

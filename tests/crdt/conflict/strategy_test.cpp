@@ -1,6 +1,4 @@
-#include <phoenix/crdt/conflict/configuration.hpp>
-#include <phoenix/crdt/conflict/registry.hpp>
-#include <phoenix/crdt/conflict/state_machine.hpp>
+#include <phoenix/crdt/conflict/semantic.hpp>
 
 #include "any_order.hpp"
 

@@ -1,5 +1,5 @@
-#include <phoenix/crdt/conflict/sibling.hpp>
-#include <phoenix/crdt/conflict/value.hpp>
+#include <phoenix/crdt/conflict/semantic.hpp>
+#include <phoenix/crdt/conflict/strategy.hpp>
 
 #include <boost/test/unit_test.hpp>
 

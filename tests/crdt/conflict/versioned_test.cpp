@@ -1,10 +1,8 @@
-#include <phoenix/crdt/conflict/configuration.hpp>
-#include <phoenix/crdt/conflict/in_register.hpp>
 #include <phoenix/crdt/conflict/manual.hpp>
-#include <phoenix/crdt/conflict/vector_clock.hpp>
+#include <phoenix/crdt/conflict/semantic.hpp>
+#include <phoenix/crdt/conflict/strategy.hpp>
 #include <phoenix/crdt/conflict/versioned.hpp>
-#include <phoenix/crdt/conflict/writer_order.hpp>
-#include <phoenix/crdt/history.hpp>
+#include <phoenix/crdt/laws.hpp>
 #include <phoenix/crdt/mv_register.hpp>
 
 #include "../laws_hold.hpp"

@@ -7,7 +7,7 @@
 #include <phoenix/crdt/memberwise.hpp>
 #include <phoenix/crdt/operation_batch.hpp>
 #include <phoenix/crdt/or_set.hpp>
-#include <phoenix/replication/raft/snapshot_map.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include <map>
 #include <set>

@@ -2,8 +2,7 @@
 // A compiler reports a failed assertion once for each type, so similar mistakes use different types.
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/replication/agents/agent.hpp>
-#include <phoenix/replication/agents/schema.hpp>
-#include <phoenix/replication/agents/types.hpp>
+#include <phoenix/replication/agents/field.hpp>
 
 using namespace phoenix::replication::agents;
 using namespace std::chrono_literals;

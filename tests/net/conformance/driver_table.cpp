@@ -9,7 +9,7 @@
 #include "machine.hpp"
 
 #if PHOENIX_HAS_URING
-#include <phoenix/net/uring_driver.hpp>
+#include <phoenix/net/loop.hpp>
 #endif
 
 #include <asio/io_context.hpp>

@@ -3,7 +3,7 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/shielded.hpp>

@@ -1,5 +1,4 @@
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>

@@ -1,6 +1,6 @@
 #include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/deadline.hpp>
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/offload.hpp>
 #include <phoenix/net/when_any.hpp>
 

@@ -1,7 +1,6 @@
 // Tests known pitfalls of io_uring and of fork(), and checks which driver is in use.
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/with_scope.hpp>

@@ -2,8 +2,8 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/conflict_client.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"

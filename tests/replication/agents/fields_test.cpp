@@ -1,13 +1,9 @@
 // Fields with policies. The suites `policies`, `tiers` and `strategies` have one test for each row of the
 // specification.
-#include <phoenix/crdt/conflict/configuration.hpp>
-#include <phoenix/crdt/conflict/metrics.hpp>
-#include <phoenix/crdt/conflict/resource_allocation.hpp>
-#include <phoenix/crdt/conflict/state_machine.hpp>
-#include <phoenix/crdt/conflict/value.hpp>
+#include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/agents/cache_status.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 
 #include "../telemetry/scrape.hpp"
 #include "agents/exchange/schema_exchange.hpp"

@@ -4,14 +4,13 @@
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/memberwise.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
-#include <phoenix/replication/agents/version.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/backup.hpp>
-#include <phoenix/replication/client_writes.hpp>
+#include <phoenix/replication/client.hpp>
 #include <phoenix/replication/keyspace.hpp>
-#include <phoenix/replication/raft/kv_store.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/rpc.hpp>
-#include <phoenix/replication/type_id.hpp>
+#include <phoenix/replication/type_registry.hpp>
 
 #include "../node/sim_client.hpp"
 #include "cluster/format_catalog.hpp"

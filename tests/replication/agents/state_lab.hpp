@@ -8,7 +8,7 @@
 
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group.hpp>
 

@@ -1,6 +1,6 @@
 // Pure operation-based types on causal delivery.
 #include <phoenix/crdt/pure_types.hpp>
-#include <phoenix/replication/pure_store.hpp>
+#include <phoenix/replication/causal.hpp>
 
 #include "causal_lab.hpp"
 

@@ -1,6 +1,6 @@
 // Large values are encoded, sent, hashed and freed in steps, and reach other nodes in the order of their batches.
 #include <phoenix/codec/detail/messages.hpp>
-#include <phoenix/crdt/shared_string.hpp>
+#include <phoenix/crdt/strings.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
 #include "lab.hpp"

@@ -3,7 +3,7 @@
 // The history does not depend on the objects' types, and runs for all of them at once. It uses the keys "a" and "b".
 #pragma once
 
-#include <phoenix/crdt/history.hpp>
+#include <phoenix/crdt/laws.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <cstdint>

@@ -14,7 +14,7 @@
 #include <phoenix/crdt/flag.hpp>
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/grow_set.hpp>
-#include <phoenix/crdt/history.hpp>
+#include <phoenix/crdt/laws.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/pure_types.hpp>

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <phoenix/net/sim/world.hpp>
-#include <phoenix/replication/client_writes.hpp>
+#include <phoenix/replication/client.hpp>
 #include <phoenix/replication/keyspace.hpp>
 #include <phoenix/replication/node.hpp>
 

@@ -1,6 +1,5 @@
 // The shards of a keyspace share their node's journal, and survive restarts and disk trouble.
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/inspection.hpp>
 
 #include "../node/sim_lab.hpp"

@@ -1,6 +1,5 @@
 // A node with fewer types or lower limits neither stops a cluster nor makes it confirm writes that can be lost.
 #include <phoenix/net/scope.hpp>
-#include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/consistency.hpp>
 
 #include "../store/tally.hpp"

@@ -4,8 +4,8 @@
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/crdt/sequence.hpp>
-#include <phoenix/replication/admin_client.hpp>
-#include <phoenix/replication/client_writes.hpp>
+#include <phoenix/replication/client.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "../store/tally.hpp"
 #include "member_lab.hpp"

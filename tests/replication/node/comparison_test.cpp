@@ -1,7 +1,6 @@
 // A visitor (a program that is not a member) finds out which objects differ between two running nodes. The visit does
 // not disturb the nodes.
-#include <phoenix/replication/admin_client.hpp>
-#include <phoenix/replication/comparison.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "../delta/lab.hpp"
 #include "keyspace/placement_service.hpp"

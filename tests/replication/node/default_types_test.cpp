@@ -3,7 +3,6 @@
 #include <phoenix/crdt/laws.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/replication/client.hpp>
-#include <phoenix/replication/client_writes.hpp>
 
 #include "sim_lab.hpp"
 

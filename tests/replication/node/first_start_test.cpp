@@ -1,6 +1,6 @@
 // A node without data of its own opens only on evidence: a loaded peer's data, or the word of all peers that they are
 // empty, too.
-#include <phoenix/replication/health.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "sim_lab.hpp"
 

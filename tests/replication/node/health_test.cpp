@@ -1,6 +1,6 @@
 // The readiness of a node through its life, and the liveness of a loop.
 #include <phoenix/net/event.hpp>
-#include <phoenix/replication/health.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "member_lab.hpp"
 #include "sim_lab.hpp"

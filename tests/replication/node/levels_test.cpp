@@ -1,6 +1,5 @@
 // Writes and reads with a consistency level, and causal tokens, on simulated machines.
 #include <phoenix/net/error.hpp>
-#include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/error.hpp>
 

@@ -1,5 +1,5 @@
 // node::mark() identifies all of a node's writes so far. until_acknowledged() finds the nodes that have them.
-#include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include "node_lab.hpp"

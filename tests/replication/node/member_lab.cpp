@@ -1,6 +1,6 @@
 #include "member_lab.hpp"
 
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>

@@ -1,7 +1,6 @@
 // Nodes that reach each other only through other nodes; how far they are behind; and the log of their writes.
-#include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/consistency.hpp>
-#include <phoenix/replication/update_log.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "sim_lab.hpp"
 

@@ -1,7 +1,7 @@
 // Nodes with disks and a keyspace, which a test switches off, empties and removes.
 #pragma once
 
-#include <phoenix/replication/health.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "member_lab.hpp"
 #include "sim_lab.hpp"

@@ -11,10 +11,10 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/json_log.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/status.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <algorithm>
 #include <chrono>

@@ -1,5 +1,5 @@
 // Nodes with a directory keep their objects through crashes and power failures.
-#include <phoenix/net/sim/disk_plan.hpp>
+#include <phoenix/net/sim/plan.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include "../node/sim_lab.hpp"

@@ -1,5 +1,5 @@
 // A Raft configuration computes quorums. These tests compare its results with a simple count of the voters.
-#include <phoenix/replication/raft/configuration.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include "raft/consensus/consensus.hpp"
 

@@ -1,5 +1,5 @@
 // Raft groups with a peer that has a bug, a disk that was rolled back, or an entry that cannot be applied.
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/replication/backup.hpp>
 
 #include "../from_environment.hpp"

@@ -1,5 +1,5 @@
 // Raft groups that are opened while their node runs, and nodes that open none.
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include "raft/consensus/consensus.hpp"

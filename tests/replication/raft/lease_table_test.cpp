@@ -1,4 +1,4 @@
-#include <phoenix/replication/raft/lease_table.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -2,9 +2,8 @@
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
-#include <phoenix/replication/json_log.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "../node/sim_lab.hpp"
 

@@ -1,7 +1,6 @@
 // A journal keeps its records through crashes, power failures, full disks and damaged files.
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
-#include <phoenix/net/sim/disk_plan.hpp>
+#include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>

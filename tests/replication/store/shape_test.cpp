@@ -3,7 +3,7 @@
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/record.hpp>
-#include <phoenix/crdt/shared_string.hpp>
+#include <phoenix/crdt/strings.hpp>
 #include <phoenix/replication/detail/shape.hpp>
 #include <phoenix/replication/flatbuffer.hpp>
 #include <phoenix/replication/types.hpp>

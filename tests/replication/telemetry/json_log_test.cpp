@@ -1,5 +1,5 @@
 // Log records as JSON lines. tests/peers/operation.py reads such lines with an independent parser.
-#include <phoenix/replication/json_log.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,6 +1,6 @@
 // The rules of W3C Trace Context, Level 2, for the values of `traceparent` and `tracestate`.
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/trace_context.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,5 +1,5 @@
 // Traced writes and log events of whole nodes, on simulated machines.
-#include <phoenix/replication/trace_event.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "../node/sim_lab.hpp"
 

@@ -5,7 +5,7 @@
 #include <phoenix/codec/detail/reflection.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/replication/frame_printer.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "../node/sim_lab.hpp"
 

@@ -3,8 +3,7 @@
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/admin_client.hpp>
-#include <phoenix/replication/frame_printer.hpp>
+#include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/rpc.hpp>
 
 #include "../node/sim_lab.hpp"

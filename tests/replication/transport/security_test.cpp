@@ -6,8 +6,8 @@
 #include <phoenix/net/tls/stream.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/admin_client.hpp>
 #include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "../../net/test_authority.hpp"
 #include "../node/sim_client.hpp"

@@ -1,7 +1,7 @@
 // A shared library with hidden symbols, which uses the Phoenix of the test program.
 #pragma once
 
-#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/node_thread.hpp>
 
 namespace phoenix::replication::testing {

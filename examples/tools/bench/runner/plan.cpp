@@ -1,7 +1,7 @@
 #include <tools/bench/runner/plan.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/link_compression.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include <tools/bench/report/text.hpp>
 

@@ -1,7 +1,7 @@
 // The settings of a test, which the client sends to the server.
 #pragma once
 
-#include <phoenix/net/tls/credentials.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include <tools/resp_client/client.hpp>
 

@@ -10,7 +10,7 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/stream.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/net/tls/credentials.hpp>
+#include <phoenix/net/tls/context.hpp>
 
 #include <boost/json/object.hpp>
 #include <boost/json/value.hpp>

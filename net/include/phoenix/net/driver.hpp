@@ -11,17 +11,365 @@
 // is_host_thread().
 #pragma once
 
-#include <phoenix/net/op.hpp>
-#include <phoenix/net/owned_fd.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/net/datagram.hpp>
+#include <phoenix/net/descriptor.hpp>
+#include <phoenix/net/detail/run_queue.hpp>
+#include <phoenix/net/detail/worker_job.hpp>
+#include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/file_options.hpp>
 #include <phoenix/net/time.hpp>
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <span>
+#include <stop_token>
 #include <string>
 #include <string_view>
+#include <vector>
+
+#include <sys/socket.h>
+#include <sys/uio.h>
 
 namespace phoenix::net {
+
+// Operations, which coroutines submit to drivers.
+//
+// An operation never moves. It lives in the frame of the awaiting coroutine or, if it must outlive that coroutine, in
+// the object that owns the socket. The driver completes each submitted operation exactly once, with a `result`.
+//
+// States: idle -> in_flight -> completed (in the loop's ready queue) -> done. An operation is `queued` while it
+// waits for a simulated disk, and while a worker thread is responsible for it. A cancelled operation may be
+// `cancelling` before it completes. If submit() returns true, the operation has gone directly from idle to done.
+// Buffers belong to the driver until the operation has completed.
+
+struct service_record;
+
+/// Add new kinds at the end, since the numbers are part of a simulation's trace hash.
+enum class op_kind : std::uint8_t {
+    accept,
+    connect,
+    recv,
+    send,
+    recv_stream,
+    poll,
+    resolve,
+    open_file,
+    read_at,
+    write_at,
+    sync_data,
+    file_size,
+    resize_file,
+    preallocate,
+    rename,
+    remove_file,
+    create_directory,
+    sync_directory,
+    list_directory,
+    offload,
+    recv_from,
+    send_to
+};
+
+[[nodiscard]] constexpr bool is_file_kind(op_kind kind) noexcept {
+    return kind >= op_kind::open_file && kind <= op_kind::list_directory;
+}
+
+enum class op_state : std::uint8_t { idle, queued, in_flight, cancelling, completed, done };
+
+class handle;
+
+class op : public runnable {
+public:
+    op(op_kind kind, function completed) noexcept : runnable(&settle), kind(kind), completed_(completed) {}
+
+    ~op() {
+        PHOENIX_ASSERT(is_settled(), "an operation was destroyed while its driver still had it", kind, state);
+    }
+
+    /// True if neither a driver nor the ready queue refers to the operation, so that it can be submitted or destroyed.
+    [[nodiscard]] bool is_settled() const noexcept {
+        return state == op_state::idle || state == op_state::done;
+    }
+
+    /// True if the operation was submitted, and has neither completed nor been cancelled.
+    [[nodiscard]] bool is_cancellable() const noexcept {
+        return state == op_state::queued || state == op_state::in_flight;
+    }
+
+    const op_kind kind;
+    op_state state = op_state::idle;
+    /// Non-negative on success, such as a number of bytes; otherwise a negated errno or errc. See also resolve_op.
+    int result = 0;
+    handle* target = nullptr;
+
+private:
+    static void settle(runnable& self) noexcept {
+        auto& here = static_cast<op&>(self);
+        here.state = op_state::done;
+        here.completed_(here);
+    }
+
+    const function completed_;
+};
+
+/// Receives once, into `buffer`. A `result` of 0 means the end of the stream.
+class recv_op : public op {
+public:
+    explicit recv_op(function completed) noexcept : op(op_kind::recv, completed) {}
+
+    std::span<std::byte> buffer;
+};
+
+/// A buffer of received data, lent by the driver. The buffer must be returned with driver::give_back.
+struct lent_buffer {
+    lent_buffer* next = nullptr;
+    std::byte* data = nullptr;
+    std::uint32_t size = 0;
+    std::uint32_t id = 0;
+};
+
+/// Receives until the stream ends, an error occurs, no buffer is left (-ENOBUFS), or the operation is
+/// cancelled. The driver calls `arrived` for each filled buffer; that function must not submit operations.
+class recv_stream_op : public op {
+public:
+    using arrival = void (*)(recv_stream_op&, lent_buffer&) noexcept;
+
+    recv_stream_op(function completed, arrival arrived) noexcept
+        : op(op_kind::recv_stream, completed), arrived(arrived) {}
+
+    const arrival arrived;
+};
+
+/// Sends the pieces. `result` is the number of sent bytes, which may be less than `total_bytes`.
+class send_op : public op {
+public:
+    explicit send_op(function completed) noexcept : op(op_kind::send, completed) {}
+
+    std::span<iovec> pieces;
+    /// If the kernel's send buffer is full, an eager send ends with a short result or -EAGAIN instead of waiting. The
+    /// driver may report this result as late as the end of its next turn, so use eager sends only if no coroutine waits
+    /// for the result.
+    bool eager = false;
+    /// For sendmsg. Set by drivers.
+    msghdr header{};
+    /// True if the kernel has reported the result of an eager send. Set by drivers.
+    bool reported = false;
+    std::size_t total_bytes = 0;
+};
+
+/// Accepts one connection. May end with -EAGAIN if the connection was lost, or another process has accepted it.
+class accept_op : public op {
+public:
+    explicit accept_op(function completed) noexcept : op(op_kind::accept, completed) {}
+
+    /// The accepted connection if `result` is not negative. The submitter must release it.
+    handle* accepted = nullptr;
+};
+
+class connect_op : public op {
+public:
+    connect_op(function completed, const endpoint& peer) noexcept
+        : op(op_kind::connect, completed), peer(peer) {}
+
+    const endpoint peer;
+};
+
+/// Waits until a descriptor has one of the `events` of poll(2), an error or a hang-up. The driver sets `target`.
+class poll_op : public op {
+public:
+    poll_op(function completed, int descriptor, short events) noexcept
+        : op(op_kind::poll, completed), descriptor(descriptor), events(events) {}
+
+    const int descriptor;
+    /// POLLIN or POLLOUT.
+    const short events;
+};
+
+/// Resolves a host name. `result` is usually a return code of getaddrinfo(). It can also be -ECANCELED or, if no
+/// descriptor was free, -EMFILE or -ENFILE. getaddrinfo() never returns these three values.
+class resolve_op : public op {
+public:
+    resolve_op(function completed, std::string_view host, std::uint16_t port) noexcept
+        : op(op_kind::resolve, completed), host(host), port(port) {}
+
+    const std::string_view host;
+    const std::uint16_t port;
+    std::vector<endpoint> endpoints;
+    /// If not null, the SRV records of `host` are looked up instead of its addresses, and stored here.
+    std::vector<service_record>* services = nullptr;
+    /// Set by the resolver.
+    void* request = nullptr;
+};
+
+/// A driver's socket or file.
+class handle {
+public:
+    handle(const handle&) = delete;
+    handle& operator=(const handle&) = delete;
+
+    /// Number of operations that the driver has not completed yet.
+    std::uint32_t in_flight = 0;
+    /// True if the owner has released the handle. The driver closes it after the last completion.
+    bool released = false;
+
+protected:
+    handle() = default;
+    ~handle() = default;
+};
+
+// The file operations that file.hpp and file.hpp submit to drivers.
+//
+// Unlike operations on sockets (driver.hpp), file operations cannot be cancelled once they have begun. Operations on paths,
+// such as a rename, do not use the member `target`. Paths must outlive the operation.
+
+class file_op : public op, public detail::worker_job {
+public:
+    file_op(op_kind kind, function completed) noexcept : op(kind, completed) {}
+
+    /// The kernel's descriptor of the target. Set by drivers.
+    int descriptor = -1;
+};
+
+class open_file_op : public file_op {
+public:
+    open_file_op(function completed, const char* path, const file_options& options) noexcept
+        : file_op(op_kind::open_file, completed), path(path), options(options) {}
+
+    const char* const path;
+    const file_options options;
+    /// The open file if `result` is not negative. The submitter must release it.
+    handle* opened = nullptr;
+};
+
+/// Reads once. `result` is the number of bytes, which may be less than the buffer's size; 0 means the end of
+/// the file. The buffer has at most `file_bytes_at_once` bytes.
+class read_at_op : public file_op {
+public:
+    read_at_op(function completed, std::uint64_t offset, std::span<std::byte> buffer) noexcept
+        : file_op(op_kind::read_at, completed), offset(offset), buffer(buffer) {}
+
+    const std::uint64_t offset;
+    const std::span<std::byte> buffer;
+};
+
+/// Writes once, possibly only a part of the data. `result` is the number of bytes written. If `is_durable` is set,
+/// these bytes are durable when the operation completes; drivers without native descriptors do not support this.
+class write_at_op : public file_op {
+public:
+    write_at_op(function completed, std::uint64_t offset, std::span<const std::byte> data,
+                bool is_durable = false) noexcept
+        : file_op(op_kind::write_at, completed), offset(offset), data(data), is_durable(is_durable) {}
+
+    const std::uint64_t offset;
+    const std::span<const std::byte> data;
+    const bool is_durable;
+};
+
+/// Maximum size of one read or write. `result` is an int, so it cannot count more than 2 GiB.
+inline constexpr std::size_t file_bytes_at_once = std::size_t{1} << 30;
+
+/// Makes earlier writes durable, together with the metadata that is needed to read them.
+class sync_data_op : public file_op {
+public:
+    explicit sync_data_op(function completed) noexcept : file_op(op_kind::sync_data, completed) {}
+};
+
+class file_size_op : public file_op {
+public:
+    explicit file_size_op(function completed) noexcept : file_op(op_kind::file_size, completed) {}
+
+    std::uint64_t bytes = 0;
+};
+
+class resize_file_op : public file_op {
+public:
+    resize_file_op(function completed, std::uint64_t bytes) noexcept
+        : file_op(op_kind::resize_file, completed), bytes(bytes) {}
+
+    const std::uint64_t bytes;
+};
+
+class preallocate_op : public file_op {
+public:
+    preallocate_op(function completed, std::uint64_t offset, std::uint64_t bytes) noexcept
+        : file_op(op_kind::preallocate, completed), offset(offset), bytes(bytes) {}
+
+    const std::uint64_t offset;
+    const std::uint64_t bytes;
+};
+
+class rename_op : public file_op {
+public:
+    rename_op(function completed, const char* from, const char* to) noexcept
+        : file_op(op_kind::rename, completed), from(from), to(to) {}
+
+    const char* const from;
+    const char* const to;
+};
+
+/// An operation of kind `remove_file`, `create_directory` or `sync_directory`.
+class path_op : public file_op {
+public:
+    path_op(function completed, op_kind kind, const char* path) noexcept
+        : file_op(kind, completed), path(path) {}
+
+    const char* const path;
+};
+
+class list_directory_op : public file_op {
+public:
+    list_directory_op(function completed, const char* path) noexcept
+        : file_op(op_kind::list_directory, completed), path(path) {}
+
+    const char* const path;
+    std::vector<std::string> names;
+};
+
+// The operations that udp_socket submits to drivers.
+
+/// The most datagrams that one operation receives or sends.
+inline constexpr std::size_t datagram_batch = 32;
+
+/// Waits for datagrams, and receives as many as there are, up to `datagram_batch`. `result` is their number. May end
+/// with -EAGAIN if a datagram was damaged, or another process has taken it.
+class recv_from_op : public op {
+public:
+    explicit recv_from_op(function completed) noexcept : op(op_kind::recv_from, completed) {}
+
+    /// The payload of `received[i]` goes to `buffers[i]`.
+    std::array<std::span<std::byte>, datagram_batch> buffers;
+    std::array<datagram, datagram_batch> received;
+};
+
+/// Sends the first of `datagrams`, and as many further ones as it can. `result` is their number, or the error of the
+/// first. Never waits: if the kernel's send buffer is full, the result is -EAGAIN.
+class send_to_op : public op {
+public:
+    send_to_op(function completed, std::span<const datagram> datagrams) noexcept
+        : op(op_kind::send_to, completed), datagrams(datagrams) {}
+
+    const std::span<const datagram> datagrams;
+};
+
+// The operation that offload.hpp submits to drivers.
+
+/// Calls `work` on a worker thread. `result` is 0 if the call was made. A cancellation after the call has begun only
+/// triggers `stop_source`.
+class offload_op : public op, public detail::worker_job {
+public:
+    offload_op(function completed, const std::function<void(std::stop_token)>& work) noexcept
+        : op(op_kind::offload, completed), work_(work) {}
+
+    void call() const noexcept { work_(stop_source.get_token()); }
+
+    std::stop_source stop_source{std::nostopstate};
+
+private:
+    const std::function<void(std::stop_token)>& work_;
+};
 
 namespace detail {
 struct signal_source;
@@ -34,7 +382,7 @@ struct udp_options;
 
 struct driver_capabilities {
     std::string_view name;
-    /// True if the driver supports recv_stream_op (op.hpp).
+    /// True if the driver supports recv_stream_op (driver.hpp).
     bool recv_stream = false;
     /// True if the driver runs inside another event loop (the host, such as Asio's), and calls loop::poll() there.
     bool hosted = false;

@@ -7,16 +7,46 @@
 // loses no connection. A listener must not outlive its loop, and is used only on the loop's thread.
 #pragma once
 
+#include <phoenix/net/descriptor.hpp>
 #include <phoenix/net/detail/listener_core.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/owned_fd.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/socket_options.hpp>
 #include <phoenix/net/stream.hpp>
 
+#include <chrono>
+#include <system_error>
 #include <utility>
 
 namespace phoenix::net {
+
+// Opens listeners whose addresses may still be in use.
+//
+//   std::optional<listener> door;
+//   const auto open = [&] { door.emplace(here, endpoint::any_v4(7000)); };
+//   co_await until_free(open);
+//
+// `kill` returns before the process has ended, and a process with much memory takes a while to end. A program that is
+// started without waiting for that end finds its address in use.
+
+/// Calls `open` every 20 ms until it succeeds. Retries only on `address_in_use`, and for at most `patience`.
+template <class Open>
+task<> until_free(Open open, nanoseconds patience = std::chrono::seconds(2)) {
+    loop& here = co_await this_loop();
+    const monotonic_time until = later(here.now(), patience);
+    for (;;) {
+        try {
+            open();
+            co_return;
+        } catch (const std::system_error& e) {
+            if (e.code() != std::errc::address_in_use || here.now() >= until) {
+                throw;
+            }
+        }
+        co_await sleep_for(std::chrono::milliseconds(20));
+    }
+}
 
 /// A listening socket that belongs to no loop, and may move to another thread. New connections wait in its backlog.
 struct released_listener {
@@ -29,7 +59,7 @@ class listener {
 public:
     class accept_awaiter;
 
-    /// Binds and listens. Throws std::system_error if the address is in use (see until_free.hpp) or not available, or
+    /// Binds and listens. Throws std::system_error if the address is in use (see listener.hpp) or not available, or
     /// if an option is invalid.
     listener(loop& owner, const endpoint& local, const listener_options& options = {});
 

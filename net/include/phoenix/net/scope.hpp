@@ -19,7 +19,7 @@
 // Children start in the order of spawning, but not before spawn() returns. Use a scope only on the loop's thread.
 #pragma once
 
-#include <phoenix/net/op.hpp>
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/task.hpp>
 
 #include <concepts>

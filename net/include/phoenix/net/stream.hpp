@@ -13,9 +13,9 @@
 // stream must not outlive its loop, and may be used only on the loop's thread.
 #pragma once
 
+#include <phoenix/net/descriptor.hpp>
 #include <phoenix/net/detail/stream_core.hpp>
 #include <phoenix/net/endpoint.hpp>
-#include <phoenix/net/owned_fd.hpp>
 #include <phoenix/net/socket_options.hpp>
 #include <phoenix/net/task.hpp>
 

@@ -1,6 +1,6 @@
 #include "sim/runner/journal_files.hpp"
 
-#include <phoenix/net/sim/diagram.hpp>
+#include <phoenix/net/sim/journal.hpp>
 
 #include <fmt/format.h>
 

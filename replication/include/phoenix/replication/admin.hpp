@@ -1,3 +1,44 @@
+// The administration of a cluster's members.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/result.hpp>
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication {
+
+// The ways to take a node off the member list. docs/operating/membership.md describes the checks that precede them.
+
+/// Says whether a removed node may return. docs/internals/garbage-collection.md explains the folding of counters.
+enum class departure : std::uint8_t {
+    /// If the node returns, none of its changes are lost. Counters are not folded while it is away, and
+    /// rights of bounded counters are not taken over.
+    for_now,
+    /// The node is *banned*: all others refuse it until it starts with an empty directory, so changes that only it has
+    /// are lost. Folding resumes. Another member takes over its rights, so the node must have stopped. Refused if a
+    /// shard would lose its last copy, or a write that a majority of its replicas has confirmed.
+    for_good,
+    /// Like `for_good`, but accepts such a loss. The reason of the result and a warning in the log name the shards.
+    with_loss,
+};
+
+enum class removal_mode : std::uint8_t {
+    checked,
+    /// Skips the checks that the other members have enough memory, and that a majority of them answers. It never
+    /// accepts a loss, and a Raft-managed list still needs a majority of its voters.
+    forced,
+};
+
 // A member list on which the nodes agree. Nodes join through any member, leave, and can be removed.
 //
 //   options.raft_members = {.address = "10.0.0.1:7001"};    // options.peers: the address of any member
@@ -9,24 +50,6 @@
 // A running node that is not in the list joins by itself, and is loading until it has joined.
 // docs/operating/membership.md describes the rules. Use the service only on the loop's thread, and only while its node
 // runs.
-#pragma once
-
-#include <phoenix/crdt/replica.hpp>
-#include <phoenix/net/task.hpp>
-#include <phoenix/net/time.hpp>
-#include <phoenix/replication/departure.hpp>
-#include <phoenix/replication/result.hpp>
-#include <phoenix/replication/service.hpp>
-
-#include <chrono>
-#include <cstdint>
-#include <functional>
-#include <memory>
-#include <optional>
-#include <string>
-#include <vector>
-
-namespace phoenix::replication {
 
 namespace raft {
 class raft_service;

@@ -1,3 +1,134 @@
+// Causal broadcast, and the pure operation-based types that it replicates.
+#pragma once
+
+#include <phoenix/crdt/operation_batch.hpp>
+#include <phoenix/crdt/operation_log.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/options.hpp>
+#include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/result.hpp>
+#include <phoenix/replication/telemetry.hpp>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <tuple>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::causal {
+
+// The condition of causal delivery on one node.
+//
+//   const causal::causal_status now = ordered.status();
+//   if (now.stability_blocker != 0) { ... }         // the log grows until this node has reported its progress
+
+/// Numbers of events since the service was created.
+struct causal_counters {
+    /// Delivered operations of this node.
+    std::uint64_t published = 0;
+    /// Delivered operations of all nodes.
+    std::uint64_t delivered = 0;
+    /// Received operations that this node had already.
+    std::uint64_t duplicate = 0;
+    /// Received operations that were discarded because the pending queue was full.
+    std::uint64_t overflowed = 0;
+    /// Queued operations of this node that were given up.
+    std::uint64_t dropped = 0;
+    /// Operations that left the full log before they were stable.
+    std::uint64_t evicted = 0;
+    /// Delivered operations that are concurrent with one that was announced as stable.
+    std::uint64_t late = 0;
+    std::uint64_t fetches = 0;
+    std::uint64_t states_sent = 0;
+    std::uint64_t states_merged = 0;
+    /// States that this node needed, and could not get or merge.
+    std::uint64_t states_failed = 0;
+    /// Exceptions from handler::deliver(), stabilize() and dropped().
+    std::uint64_t handler_failures = 0;
+};
+
+struct buffer_usage {
+    std::size_t operations = 0;
+    std::size_t bytes = 0;
+};
+
+struct causal_status {
+    bool is_loading = true;
+    /// A member that keeps operations from becoming stable; 0 if there is none.
+    node_id stability_blocker = 0;
+    /// The reason why this node cannot get a state that it needs; otherwise empty.
+    std::string failure;
+    /// The buffers that causal_options describes.
+    buffer_usage queue;
+    buffer_usage pending;
+    buffer_usage log;
+    causal_counters counters;
+};
+
+// An operation, and the interface through which a program receives operations in causal order.
+//
+//   class timeline final : public causal::handler {
+//       void deliver(const causal::operation& post) override { posts_.emplace(post.id(), post.payload); }
+//       std::vector<std::byte> save_state() const override { ... }           // for a node that has just started
+//       void merge_state(std::span<const std::byte> state, const crdt::version_vector& covered) override { ... }
+//   };
+//
+// All functions are called on the loop's thread, one at a time. They may call causal_service::publish(), which then
+// queues the operation. They must not block.
+
+struct operation {
+    /// The replica that published the operation.
+    crdt::replica_id origin;
+    /// The dependencies: all operations that the origin had delivered before this one, including its own.
+    crdt::version_vector past;
+    std::vector<std::byte> payload;
+
+    /// Each origin numbers its operations from 1.
+    [[nodiscard]] crdt::dot id() const noexcept { return {origin, past.at(origin) + 1}; }
+};
+
+class handler {
+public:
+    virtual ~handler() = default;
+
+    /// Checks or completes an operation of this node, `self`, immediately before it is delivered. An exception refuses
+    /// the operation.
+    virtual void prepare(const crdt::replica_id& /*self*/, std::vector<std::byte>& /*payload*/) {}
+
+    /// Applies an operation of any node. All operations in its past have been delivered, or were covered by
+    /// merge_state(). An exception is logged as an error, and the operation still counts as delivered.
+    virtual void deliver(const operation& delivered) = 0;
+
+    /// Announces that the operations in `stable` are causally stable: they are in the past of all operations that will
+    /// be delivered from now on. docs/guides/causal.md lists the exceptions. The vector only grows.
+    virtual void stabilize(const crdt::version_vector& /*stable*/) {}
+
+    /// Returns the effects of all operations so far, for a peer that lacks operations that are no longer in the log.
+    /// An exception is reported to that peer.
+    [[nodiscard]] virtual std::vector<std::byte> save_state() const = 0;
+
+    /// Merges the result of a peer's save_state(), which contains the effects of the operations in `covered`. These
+    /// operations are not delivered afterwards. This node may already have delivered some of them. It may also have
+    /// delivered other operations, whose effects must be kept. If the state cannot be merged, throw and change nothing:
+    /// the node then reports the error, and tries again later.
+    virtual void merge_state(std::span<const std::byte> state, const crdt::version_vector& covered) = 0;
+
+    /// Announces that a queued operation of this node will never be delivered, here or elsewhere.
+    virtual void dropped(std::span<const std::byte> /*payload*/, const std::system_error& /*why*/) {}
+};
+
 // Causal broadcast: every node delivers each operation once, and only after all operations that it depends on.
 //
 //   const auto posts = std::make_shared<timeline>();                // a causal::handler
@@ -7,25 +138,8 @@
 //   const result<> replied = elsewhere.publish(answer, seen);    // queued until that node has the question
 //
 // docs/guides/causal.md describes restarts, stability and the bounds. For sets, registers and counters, see
-// pure_store.hpp. Use the service only on the loop's thread. Source: K. Birman, A. Schiper, P. Stephenson, Lightweight
+// causal.hpp. Use the service only on the loop's thread. Source: K. Birman, A. Schiper, P. Stephenson, Lightweight
 // Causal and Atomic Group Multicast (1991).
-#pragma once
-
-#include <phoenix/replication/causal_options.hpp>
-#include <phoenix/replication/causal_status.hpp>
-#include <phoenix/replication/handler.hpp>
-#include <phoenix/replication/metric_writer.hpp>
-#include <phoenix/replication/protocol.hpp>
-#include <phoenix/replication/result.hpp>
-
-#include <cstddef>
-#include <cstdint>
-#include <memory>
-#include <span>
-#include <string>
-#include <vector>
-
-namespace phoenix::replication::causal {
 
 class causal_service final : public protocol {
 public:
@@ -104,6 +218,259 @@ private:
     bool is_leaving_ = false;
     /// True during each call that can reach the handler.
     bool is_busy_ = false;
+};
+
+// The handler behind a pure_store: named objects of pure operation-based types (crdt/operation_log.hpp).
+//
+//   const auto objects = std::make_shared<causal::pure_objects<crdt::pure_counter>>();
+//   causal::causal_service& ordered = node.open_causal(objects);
+//   auto payload = objects->payload_of<crdt::pure_counter>("visits", crdt::counter_operations::increment{});
+//   const result<> counted = ordered.publish(std::move(payload));
+//   objects->find<crdt::pure_counter>("visits").value();
+//
+// Most programs use causal.hpp. This class is for handlers that have further operations of their own.
+
+/// Optional callbacks, with the rules of a handler. `key` is valid during the call.
+struct pure_callbacks {
+    /// Called after an operation or a peer's state was applied to an object.
+    std::function<void(std::string_view key)> changed = {};
+    /// Called if a queued operation of this node was dropped.
+    std::function<void(std::string_view key, const std::system_error& why)> dropped = {};
+};
+
+/// Returns the ids of the operations in a vector.
+[[nodiscard]] crdt::causal_context dots_of(const crdt::version_vector& operations);
+
+/// A type is identified by its position in `Types`, so all nodes must list the same types in the same order. A later
+/// release of a program may append types, but must not use them until all nodes run that release.
+template <class... Types>
+class pure_objects final : public handler {
+public:
+    explicit pure_objects(pure_callbacks callbacks = {}) : callbacks_(std::move(callbacks)) {}
+
+    /// Returns an empty log if the object has had no operation. Valid until the next call of a handler's function.
+    template <class Type>
+    [[nodiscard]] const Type& find(std::string_view key) const {
+        const auto& of = std::get<table<Type>>(tables_);
+        const auto found = of.objects.find(key);
+        return found != of.objects.end() ? found->second : of.empty;
+    }
+
+    /// Encodes an operation for causal_service::publish().
+    template <class Type>
+    [[nodiscard]] static std::vector<std::byte> payload_of(std::string_view key,
+                                                           const typename Type::operation& what) {
+        static_assert((std::is_same_v<Type, Types> || ...), "expected one of the listed types");
+        constexpr std::array is_type{std::is_same_v<Type, Types>...};
+        crdt::byte_writer out;
+        out.write_varint(static_cast<std::uint64_t>(std::ranges::find(is_type, true) - is_type.begin()));
+        out.write_string(key);
+        crdt::write_value(out, what);
+        crdt::write_value(out, false); // replaced by prepare()
+        return out.take();
+    }
+
+    void prepare(const crdt::replica_id& self, std::vector<std::byte>& payload) override {
+        decode(payload, [&]<class Type>(table<Type>&, std::string_view key, const auto& what, bool) {
+            payload.back() = find<Type>(key).prepare(self, what) ? std::byte{1} : std::byte{0};
+        });
+    }
+
+    void deliver(const operation& delivered) override {
+        decode(delivered.payload, [&](auto& of, std::string_view key, const auto& what, bool is_kept) {
+            of.edit(key).effect(delivered.id(), dots_of(delivered.past), what, is_kept);
+            if (callbacks_.changed) {
+                callbacks_.changed(key);
+            }
+        });
+    }
+
+    void stabilize(const crdt::version_vector& stable) override {
+        const crdt::causal_context dots = dots_of(stable);
+        std::apply([&](auto&... of) { (of.compact(dots), ...); }, tables_);
+    }
+
+    [[nodiscard]] std::vector<std::byte> save_state() const override {
+        crdt::byte_writer out;
+        out.write_varint(sizeof...(Types));
+        std::apply([&](const auto&... of) { (of.write(out), ...); }, tables_);
+        return out.take();
+    }
+
+    void merge_state(std::span<const std::byte> state, const crdt::version_vector& /*covered*/) override {
+        crdt::byte_reader in(state);
+        const std::size_t count = in.read_count(1, "types");
+        std::size_t position = 0;
+        const auto has_next = [&] {
+            return position++ < count;
+        };
+        // Everything is decoded before anything changes. Braces evaluate their elements in order.
+        const std::tuple<table<Types>...> theirs{(has_next() ? table<Types>::read(in) : table<Types>())...};
+        for (; position < count; ++position) {
+            if (in.read_varint() != 0) {
+                in.fail("objects of only the first " + std::to_string(sizeof...(Types)) + " types");
+            }
+        }
+        in.expect_end();
+        (std::get<table<Types>>(tables_).join(std::get<table<Types>>(theirs)), ...);
+        if (callbacks_.changed) {
+            std::apply([&](const auto&... of) { (of.for_each_key(callbacks_.changed), ...); }, theirs);
+        }
+    }
+
+    void dropped(std::span<const std::byte> payload, const std::system_error& why) override {
+        if (callbacks_.dropped) {
+            decode(payload,
+                   [&](auto&, std::string_view key, const auto&, bool) { callbacks_.dropped(key, why); });
+        }
+    }
+
+private:
+    template <class Type>
+    struct table {
+        [[nodiscard]] Type& edit(std::string_view key) {
+            unstable.emplace(key);
+            return objects[std::string(key)];
+        }
+
+        void compact(const crdt::causal_context& stable) {
+            for (auto key = unstable.begin(); key != unstable.end();) {
+                Type& object = objects.at(*key);
+                object.compact(stable);
+                key = stable.includes(object.context()) ? unstable.erase(key) : std::next(key);
+            }
+        }
+
+        void join(const table& theirs) {
+            for (const auto& [key, object] : theirs.objects) {
+                edit(key).join(object);
+            }
+        }
+
+        void for_each_key(const std::function<void(std::string_view)>& visit) const {
+            for (const auto& [key, object] : objects) {
+                visit(key);
+            }
+        }
+
+        void write(crdt::byte_writer& out) const {
+            out.write_varint(objects.size());
+            for (const auto& [key, object] : objects) {
+                out.write_string(key);
+                object.write(out);
+            }
+        }
+
+        [[nodiscard]] static table read(crdt::byte_reader& in) {
+            table made;
+            for (std::size_t left = in.read_count(2, "objects"); left > 0; --left) {
+                const std::size_t at = in.position();
+                std::string key(in.read_string());
+                if (!made.objects.empty() && key <= made.objects.rbegin()->first) {
+                    crdt::byte_reader::fail_at(at, "keys in ascending order, each once");
+                }
+                made.objects.emplace(std::move(key), Type::read_with_gaps(in));
+            }
+            return made;
+        }
+
+        std::map<std::string, Type, std::less<>> objects;
+        /// The keys of all objects with operations that are not stable yet.
+        std::set<std::string> unstable;
+        Type empty;
+    };
+
+    /// Calls visit(table, key, operation, is_kept). Throws crdt::decode_error.
+    template <class Visit>
+    void decode(std::span<const std::byte> payload, const Visit& visit) {
+        crdt::byte_reader in(payload);
+        const std::uint64_t type = in.read_varint(sizeof...(Types) - 1, "the position of a type");
+        const std::string_view key = in.read_string();
+        const auto decode_as = [&]<class Type>(table<Type>& of) {
+            const auto what = crdt::read_value<typename Type::operation>(in);
+            const bool is_kept = crdt::read_value<bool>(in);
+            in.expect_end();
+            visit(of, key, what, is_kept);
+        };
+        std::uint64_t position = 0;
+        std::apply([&](auto&... of) { ((position++ == type ? decode_as(of) : void()), ...); }, tables_);
+    }
+
+    pure_callbacks callbacks_;
+    std::tuple<table<Types>...> tables_;
+};
+
+// Pure operation-based sets, registers and counters (crdt/pure_types.hpp), replicated by causal delivery.
+//
+//   using names = crdt::pure_set<std::string>;
+//   using shop = causal::pure_store<names, crdt::pure_counter>;    // the same types, in the same order, on all nodes
+//   shop& store = node.open_causal<shop>();
+//   auto shelf = store.open<names>("shelf");
+//   const result<> added = shelf.publish(crdt::set_operations<std::string>::add{"tea"});
+//   shelf.value().contains("tea");                            // true once the operation is delivered
+//
+// Only operations travel; causal delivery provides their timestamps. Each object is compacted as its operations become
+// stable. The store lives as long as its node. Use it only on the loop's thread.
+
+template <class... Types>
+class pure_store {
+public:
+    using batch = crdt::operation_batch<std::string, Types...>;
+
+    /// A handle on one object. Copies refer to the same object.
+    template <class Type>
+    class object {
+    public:
+        /// See causal_service::publish(). Also propagates the exceptions of the policy's check().
+        result<> publish(const typename Type::operation& what, const crdt::version_vector& after = {}) {
+            return store_->service_.publish(pure_objects<Types...>::template payload_of<Type>(key_, what),
+                                            after);
+        }
+
+        [[nodiscard]] auto value() const { return log().value(); }
+
+        /// Valid until the next operation is published, or until control returns to the loop.
+        [[nodiscard]] const Type& log() const { return store_->objects_.template find<Type>(key_); }
+
+    private:
+        friend class pure_store;
+
+        object(pure_store& store, std::string key) noexcept : store_(&store), key_(std::move(key)) {}
+
+        pure_store* store_;
+        std::string key_;
+    };
+
+    /// Programs use node::open_causal(). Throws errc::invalid_options.
+    explicit pure_store(const causal_options& options = {}, pure_callbacks callbacks = {})
+        : objects_(std::move(callbacks)), service_(objects_, options) {}
+
+    /// The service, for its status and its vectors. Publish only through the store.
+    [[nodiscard]] causal_service& service() noexcept { return service_; }
+
+    /// Objects of different types may have the same key.
+    template <class Type>
+    [[nodiscard]] object<Type> open(std::string key) noexcept {
+        return {*this, std::move(key)};
+    }
+
+    /// Publishes the operations of a batch one by one, and empties it. Appends those for which publish() throws to
+    /// `refused`. The error is errc::queued if any operation was queued.
+    result<> publish(batch& operations, std::vector<typename batch::refusal>& refused) {
+        result<> all;
+        operations.drain(
+            [&]<class Type>(const std::string& key, const typename Type::operation& what) {
+                if (result<> published = open<Type>(key).publish(what); !published) {
+                    all = std::move(published);
+                }
+            },
+            refused);
+        return all;
+    }
+
+private:
+    pure_objects<Types...> objects_;
+    causal_service service_;
 };
 
 } // namespace phoenix::replication::causal

@@ -1,3 +1,39 @@
+// Notifications about objects and peers, and the subscriptions that deliver them.
+#pragma once
+
+#include <phoenix/crdt/diff.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/detail/store/typed_object.hpp>
+#include <phoenix/replication/type_registry.hpp>
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+
+namespace phoenix::replication {
+
+// The handle of a callback, which is called until the handle is destroyed.
+
+/// A registered callback. Destruction ends the subscription. May outlive the callback_list.
+class [[nodiscard]] subscription {
+public:
+    subscription() = default;
+
+    /// Owns `callback`. The source of the notifications must keep only weak references to it.
+    explicit subscription(std::shared_ptr<void> callback) noexcept : callback_(std::move(callback)) {}
+
+    [[nodiscard]] bool is_active() const noexcept { return callback_ != nullptr; }
+
+    void end() noexcept { callback_.reset(); }
+
+private:
+    std::shared_ptr<void> callback_;
+};
+
 // Notifications that an object has changed.
 //
 //   subscription one = guests.on_change([](const set<std::string>& all, const auto& event) {
@@ -7,19 +43,6 @@
 //   subscription any = node.on_change([](const change& seen) { ... seen.state<counter>() ... });
 //
 // docs/guides/events.md describes when callbacks run.
-#pragma once
-
-#include <phoenix/crdt/diff.hpp>
-#include <phoenix/replication/detail/store/typed_object.hpp>
-#include <phoenix/replication/subscription.hpp>
-#include <phoenix/replication/type_registry.hpp>
-
-#include <cstdint>
-#include <functional>
-#include <string_view>
-#include <type_traits>
-
-namespace phoenix::replication {
 
 /// The effect of a change on an object as a whole.
 enum class change_kind : std::uint8_t {
@@ -73,5 +96,20 @@ struct change {
 };
 
 using change_callback = std::function<void(const change&)>;
+
+// Notifications when a link to a peer starts or ends.
+//
+//   subscription watching = self.on_peer([](const peer_event& seen) { ... seen.peer.node, seen.is_up ... });
+//
+// Events are delivered in the order in which they happened. There is no event if a new connection to the same process
+// replaces the previous one.
+
+/// The start or the end of a link to a process.
+struct peer_event {
+    crdt::replica_id peer;
+    bool is_up = false;
+    /// Human-readable reason for the end of the link; empty if `is_up` is set.
+    std::string reason;
+};
 
 } // namespace phoenix::replication

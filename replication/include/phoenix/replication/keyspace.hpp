@@ -18,13 +18,12 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/object.hpp>
-#include <phoenix/replication/placement_options.hpp>
-#include <phoenix/replication/placement_status.hpp>
+#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/result.hpp>
-#include <phoenix/replication/trace_context.hpp>
+#include <phoenix/replication/status.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <chrono>
 #include <cstddef>

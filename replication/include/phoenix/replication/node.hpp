@@ -34,42 +34,23 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/admin.hpp>
-#include <phoenix/replication/cache_options.hpp>
-#include <phoenix/replication/causal_options.hpp>
-#include <phoenix/replication/causal_token.hpp>
-#include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/consistency.hpp>
-#include <phoenix/replication/delta_status.hpp>
-#include <phoenix/replication/departure.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
-#include <phoenix/replication/durability_options.hpp>
 #include <phoenix/replication/events.hpp>
-#include <phoenix/replication/failure_detector_options.hpp>
-#include <phoenix/replication/gc_options.hpp>
 #include <phoenix/replication/keyspace.hpp>
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/options.hpp>
-#include <phoenix/replication/peer_event.hpp>
 #include <phoenix/replication/presence.hpp>
-#include <phoenix/replication/progress_options.hpp>
 #include <phoenix/replication/pubsub.hpp>
 #include <phoenix/replication/raft/group.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/raft/state_machine.hpp>
-#include <phoenix/replication/recording_options.hpp>
-#include <phoenix/replication/repair_options.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/rpc.hpp>
-#include <phoenix/replication/security_options.hpp>
-#include <phoenix/replication/service_options.hpp>
-#include <phoenix/replication/session_options.hpp>
 #include <phoenix/replication/status.hpp>
 #include <phoenix/replication/telemetry.hpp>
-#include <phoenix/replication/trace_event.hpp>
-#include <phoenix/replication/trace_options.hpp>
 #include <phoenix/replication/type_registry.hpp>
-#include <phoenix/replication/update_log.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -239,7 +220,7 @@ public:
     node& operator=(const node&) = delete;
     ~node();
 
-    /// Adds a service (service.hpp) or a protocol (protocol.hpp) of your own, which uses the authenticated
+    /// Adds a service (protocol.hpp) or a protocol (protocol.hpp) of your own, which uses the authenticated
     /// links of this node. Nodes without a protocol skip its frames. Throws errc::invalid_options if run() has begun,
     /// or if one of the frame kinds is in use already, or would be refused by peers. The node releases `added` last, so
     /// its destructor must not use the node. The same holds for state machines and handlers.
@@ -251,7 +232,7 @@ public:
     /// Remote procedure calls between this node and the other members.
     [[nodiscard]] replication::rpc& rpc() noexcept;
 
-    /// Lets clients (docs/guides/clients.md) change objects of a type; client_writes.hpp does this with the usual
+    /// Lets clients (docs/guides/clients.md) change objects of a type; client.hpp does this with the usual
     /// handler. `handler` makes the write, or rejects it by throwing std::system_error before any change. Another
     /// exception closes the client's link. An empty handler makes the type read-only again.
     void set_client_handler(const object_type& type, std::function<void(const codec::client_write&)> handler);
@@ -447,7 +428,7 @@ public:
         }
     }
 
-    /// Calls `hook` for each step of a traced write on this node (trace_event.hpp). Calls come from traced(),
+    /// Calls `hook` for each step of a traced write on this node (telemetry.hpp). Calls come from traced(),
     /// at the end of a turn, and when the node stops. The hook may use the node. If it throws, the exception is logged.
     [[nodiscard]] subscription on_trace(std::function<void(const trace_event&)> hook);
 
@@ -598,7 +579,7 @@ public:
     /// Returns the last `count` writes of this node, newest first.
     [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
 
-    /// The log behind recent_updates(). Pass it to an operation_label (update_log.hpp) to name writes.
+    /// The log behind recent_updates(). Pass it to an operation_label (status.hpp) to name writes.
     [[nodiscard]] update_log& updates() noexcept;
 
     /// The metrics of this node (docs/reference/metrics.md), to which you can add your own.

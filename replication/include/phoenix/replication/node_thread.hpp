@@ -18,7 +18,7 @@
 // net::errc::loop_after_fork. The child may destroy the object, which does not affect the parent.
 #pragma once
 
-#include <phoenix/net/loop_options.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/replication/detail/job.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/view.hpp>

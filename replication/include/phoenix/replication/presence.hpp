@@ -17,7 +17,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/detail/presence_registry.hpp>
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/subscription.hpp>
+#include <phoenix/replication/events.hpp>
 
 #include <cstddef>
 #include <cstdint>

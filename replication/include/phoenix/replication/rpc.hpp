@@ -15,8 +15,8 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/events.hpp>
 #include <phoenix/replication/result.hpp>
-#include <phoenix/replication/subscription.hpp>
 
 #include <cstddef>
 #include <functional>

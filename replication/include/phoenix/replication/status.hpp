@@ -1,28 +1,430 @@
-// The status of a node: its links, how far its peers are behind, and its buffers.
+// The condition of a node and of its parts, as node::status() reports it, and the probes for readiness and liveness.
 #pragma once
 
 #include <phoenix/codec/detail/delta_messages.hpp>
+#include <phoenix/codec/detail/session_messages.hpp>
+#include <phoenix/codec/frame.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/convergence.hpp>
-#include <phoenix/replication/delta_status.hpp>
-#include <phoenix/replication/durability_status.hpp>
-#include <phoenix/replication/gc_status.hpp>
-#include <phoenix/replication/lag_status.hpp>
-#include <phoenix/replication/link_compression.hpp>
-#include <phoenix/replication/mesh_status.hpp>
-#include <phoenix/replication/placement_status.hpp>
-#include <phoenix/replication/security_options.hpp>
+#include <phoenix/replication/detail/sha256.hpp>
+#include <phoenix/replication/detail/store/stored_object.hpp>
+#include <phoenix/replication/error.hpp>
+#include <phoenix/replication/options.hpp>
 
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <exception>
+#include <map>
+#include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
+
+// How much garbage a node has collected, and which node keeps it from collecting more.
+
+/// The estimated memory of the objects of one type, including removed ones and the entries in the node's indexes.
+struct type_memory {
+    std::string type;
+    std::size_t objects = 0;
+    std::size_t bytes = 0;
+};
+
+struct gc_status {
+    /// The batches whose removals may have been forgotten. A node that lacks any of them may have to reload its data.
+    crdt::version_vector watermark;
+    /// The number of objects that are removed but not yet collected. `pinned_bytes` is a lower bound on the memory used
+    /// by these objects and by the states that the current collection has copied. While a member is absent, it also
+    /// includes expired objects, and the records of removals inside other objects.
+    std::size_t removed_objects = 0;
+    std::size_t pinned_bytes = 0;
+    /// The node for which the present collection waits; 0 if there is none. This is the local node's own id in three
+    /// cases: the node is sending or receiving a state transfer, its disk lags behind, or changes are too large for the
+    /// node to send or receive. If objects are pinned (tombstone_collector.hpp) and no collection is overdue, this is
+    /// one of the former members that may return.
+    node_id blocked_by = 0;
+    /// The time since the present collection began, or since objects were pinned. A collection usually takes some
+    /// milliseconds.
+    net::nanoseconds waiting{0};
+    /// The node that delays the folding of counters, or the takeover of their rights; 0 if there is none. This may be
+    /// a former member that has not been removed permanently with node::remove_member.
+    node_id fold_blocked_by = 0;
+    /// Ids of the members that cannot be reached, ascending. Expiry and garbage collection wait for those in `absent`,
+    /// and go on without those in `excluded` (absence_monitor.hpp).
+    std::vector<node_id> absent;
+    std::vector<node_id> excluded;
+    /// The number of objects of which this node keeps a second copy, with the changes that a majority may lack
+    /// (shard/rejoin/unsent_changes.hpp).
+    std::size_t unsent_deltas = 0;
+    /// Counters since the start of the process.
+    std::uint64_t collected_objects = 0;
+    std::uint64_t folded_objects = 0;
+    std::uint64_t reloads = 0;
+    /// Objects that this node has removed after their deadlines. One member does this on behalf of all.
+    std::uint64_t expired_objects = 0;
+};
+
+// The result of comparing this node's objects with those of its peers.
+//
+// The status of a node covers its ordinary objects and all shards of the keyspaces that it has opened, including those
+// of the agents' fields. For a shard of which this node has no copy, each replica reports the result of its own
+// comparisons. Raft groups, and so consensus fields, are not covered: their logs keep them equal, and
+// raft::group::status() shows their progress.
+
+enum class agreement : std::uint8_t {
+    unknown, ///< not compared yet, or not comparable while members use different secrets, methods or type versions
+    equal,     ///< equal, except for changes in flight
+    different, ///< differences were found, and are not repaired yet
+};
+
+struct peer_convergence {
+    crdt::replica_id peer;
+    /// `different` if this node has found a difference in any shard. Otherwise `unknown` unless the ordinary objects
+    /// and all shards that the peer should have were found equal.
+    agreement state = agreement::unknown;
+    /// Number of differing objects that the last comparison has found.
+    std::uint64_t differing_objects = 0;
+    /// `differing_objects` divided by convergence_status::objects.
+    double differing_ratio = 0;
+    /// The cluster time of the comparison that last changed `state`, in microseconds since 1970; 0 if unknown.
+    std::uint64_t since_us = 0;
+
+    /// Adds the result for one more shard.
+    void add(const peer_convergence& shard) noexcept {
+        differing_objects += shard.differing_objects;
+        if (shard.state == state) {
+            // The peer has been equal since its last shard was, or different since its first shard was.
+            since_us = state == agreement::equal ? std::max(since_us, shard.since_us)
+                                                 : std::min(since_us, shard.since_us);
+        } else if (state == agreement::equal || shard.state == agreement::different) {
+            state = shard.state;
+            since_us = shard.since_us;
+        }
+    }
+};
+
+struct convergence_status {
+    /// One row for each linked peer that supports comparisons.
+    std::vector<peer_convergence> peers;
+    /// Number of objects with content on this node, as of the last comparison of each shard.
+    std::uint64_t objects = 0;
+    /// The root of the Merkle tree of the ordinary objects (see to_hex()); zero before the first comparison.
+    digest256 root{};
+    /// The cluster time of the last comparison of the ordinary objects; 0 before the first.
+    std::uint64_t compared_us = 0;
+    /// Number of repairs since the start. An object that is repaired with the copies of two peers counts twice.
+    std::uint64_t repaired = 0;
+    /// The time that the node's thread has spent on hashing, comparing and repairing ordinary objects.
+    net::nanoseconds busy{0};
+    /// Number of members apart from this node, including absent and excluded ones.
+    std::uint64_t other_members = 0;
+    /// Number of these members that are linked, and whose row in `peers` is `equal`.
+    std::uint64_t converged_members = 0;
+    /// Number of shards in all keyspaces, including those of which this node has no copy.
+    std::uint64_t shards = 0;
+    /// Number of these shards whose replicas are all linked, and were equal at their last comparison.
+    std::uint64_t converged_shards = 0;
+
+    /// Returns the share of the other members that have converged, from 0 to 1. A node without any has the only
+    /// copy of all data, and returns 1.
+    [[nodiscard]] double converged_ratio() const noexcept {
+        return other_members == 0
+                   ? 1
+                   : static_cast<double>(converged_members) / static_cast<double>(other_members);
+    }
+};
+
+} // namespace phoenix::replication
+
+namespace phoenix::replication::placement {
+
+// The condition of a keyspace on one node.
+//
+//   const placement::space_status now = carts.status();
+//   if (now.is_settled()) { ... }                   // the next node may be restarted
+
+/// A node's relation to a shard.
+enum class shard_role : std::uint8_t {
+    none,    ///< the node is not a replica, and has no copy
+    loading, ///< the node is a replica, but does not count towards levels yet
+    holding, ///< the node is a replica, has caught up, and counts towards levels
+    leaving, ///< the node is no longer a replica, and keeps its copy until the replicas have acknowledged it
+};
+
+/// A shard whose data this node is receiving.
+struct shard_move {
+    std::uint32_t shard = 0;
+    node_id source = 0;
+    /// The size of the frames and the number of objects that have arrived.
+    std::uint64_t bytes = 0;
+    std::uint64_t objects = 0;
+    /// The number of objects at the source; 0 while it is unknown.
+    std::uint64_t objects_expected = 0;
+};
+
+struct shard_status {
+    shard_role role = shard_role::none;
+    /// The ids of the replicas according to this node's member list, ascending.
+    std::vector<node_id> replicas;
+    /// The number of objects in this node's copy, including removed ones.
+    std::size_t objects = 0;
+    /// True if the copy has stopped its periodic acks and comparisons.
+    bool is_idle = false;
+    /// Collection, expiry and repair in this node's copy. The counters begin at the creation of the copy.
+    gc_status gc = {};
+    convergence_status convergence = {};
+    /// The nodes that may store data of the shard, ascending.
+    std::vector<node_id> holders = {};
+    /// The nodes that should have an open copy, but lack one or are not linked to this node; ascending.
+    std::vector<node_id> missing = {};
+};
+
+/// Numbers of events since the keyspace was added.
+struct space_counters {
+    /// The outcomes of this node's calls.
+    std::uint64_t writes_applied = 0;
+    std::uint64_t writes_rejected = 0;
+    std::uint64_t writes_unknown = 0;
+    std::uint64_t reads_answered = 0;
+    std::uint64_t reads_failed = 0;
+    /// Requests that were sent to other nodes, including retries.
+    std::uint64_t forwarded = 0;
+    /// Copies that have caught up, and copies that were freed.
+    std::uint64_t loaded = 0;
+    std::uint64_t dropped = 0;
+    /// Bytes of the frames that this node has received for copies that were still waiting for their first data.
+    std::uint64_t moved_bytes = 0;
+    /// The sums of the counters in shard_status, over the present and former copies of this node.
+    std::uint64_t collected_objects = 0;
+    std::uint64_t expired_objects = 0;
+    std::uint64_t repaired_objects = 0;
+    std::uint64_t reloads = 0;
+    /// Copies of a cache (space_options::is_cache) that have opened although an absent holder may have more data.
+    std::uint64_t opened_without_evidence = 0;
+};
+
+struct space_status {
+    std::string name;
+    /// False until the node has caught up with its peers, and thus knows the members.
+    bool has_started = false;
+    /// The number of shards in each role.
+    std::size_t loading = 0;
+    std::size_t holding = 0;
+    std::size_t leaving = 0;
+    /// The number of objects in all copies of this node.
+    std::size_t objects = 0;
+    /// Ids of the members that are not linked, lack this keyspace, or have a different member list; ascending.
+    std::vector<node_id> awaited;
+    space_counters counters;
+    /// The loading shards that are receiving data. The others wait for their turn, or for other members.
+    std::vector<shard_move> moves = {};
+    /// The number of idle copies, and of those that differed from another copy at their last comparison.
+    std::size_t idle = 0;
+    std::size_t differing = 0;
+    /// The sums of these fields of gc_status over all copies.
+    std::size_t removed_objects = 0;
+    std::size_t pinned_bytes = 0;
+    /// For each node that holds up collection, expiry or the folding of counters, the number of affected copies.
+    std::map<node_id, std::size_t> blocked_by = {};
+    /// Among all shards of the keyspace, the number with missing copies (shard_status::missing), and the number of
+    /// which neither this node nor a linked one serves a copy.
+    std::size_t degraded = 0;
+    std::size_t unavailable = 0;
+    /// The absent holders for which this node's loading copies wait, ascending.
+    std::vector<node_id> awaited_holders = {};
+
+    /// True if this node has exactly the shards that it should have, no shard lacks a copy, and all members agree on
+    /// the member list.
+    [[nodiscard]] bool is_settled() const noexcept {
+        return has_started && loading == 0 && leaving == 0 && degraded == 0 && awaited.empty();
+    }
+};
+
+} // namespace phoenix::replication::placement
+
+namespace phoenix::replication {
+
+// How far a peer is behind this node, and why.
+
+/// The reason why a node is sending no batches to a peer at this moment. If several apply, the last in this list wins.
+enum class lag_reason : std::uint8_t {
+    idle,         ///< the peer has acknowledged everything
+    awaiting_ack, ///< everything was sent, but not yet acknowledged
+    other_source, ///< the peer gets the batches from another node, and has not reported them yet
+    pacing,       ///< local changes are being collected into a batch (delta_options::batch_interval_min)
+    receiving_transfer, ///< nothing holds this node up, but it is receiving a state transfer from the peer
+    change_too_large,   ///< a local change is held back, because it is larger than a member accepts
+    window_full,        ///< the peer acknowledges too slowly (delta_options::window_bytes)
+    socket_full,        ///< the network is too slow, or the peer does not read
+    needs_transfer, ///< the peer lacks batches that cannot be sent, and has not requested a transfer from this node
+    sending_transfer, ///< the peer is receiving a state transfer from this node
+    awaiting_report,  ///< the link is new, and the peer has not said yet which batches it has
+    peer_silent, ///< nothing has arrived for two ping intervals: the peer hangs, or the network drops packets
+
+    // --- There is no link.
+
+    never_linked,       ///< the peer is known only from other nodes, or from the disk
+    connection_lost,    ///< the connection failed, or was closed without a reason
+    peer_left,          ///< the peer was stopped
+    timed_out,          ///< one side closed the link, because the other was silent or too slow
+    protocol_violation, ///< one side closed the link, because the other sent an invalid frame
+    refused,            ///< a handshake failed; node_status::refusals has the reason
+    cut,                ///< one side called node::cut()
+};
+
+/// Returns the enumerator's name.
+[[nodiscard]] std::string_view to_string(lag_reason reason) noexcept;
+
+/// The backlog of a peer: all batches at this node that the peer has not acknowledged, whether or not they were sent.
+/// If there is no link to the peer, only the batches that this process has made are counted.
+struct lag_status {
+    lag_reason reason = lag_reason::idle;
+    std::uint64_t batches = 0;
+    /// The size of the backlog, and the time since its oldest batch was made or arrived here. The size leaves out
+    /// batches that were evicted from the log. If there are any, the age may be too low: by a second or so at first,
+    /// and by more in an outage of hours.
+    std::uint64_t bytes = 0;
+    net::nanoseconds age{0};
+    /// The deltas in these batches: one for each object that a batch changes. Writes to the same object in quick
+    /// succession share a delta. A lower bound if some of the batches are not in the log.
+    std::uint64_t changes = 0;
+};
+
+// The status of delta synchronization.
+
+/// Counters of delta synchronization since the start of the node.
+struct delta_counters {
+    std::uint64_t batches_made = 0;
+    std::uint64_t batches_joined = 0;
+    std::uint64_t batches_redundant = 0;
+    std::uint64_t batches_sent = 0;
+    std::uint64_t bytes_sent = 0;
+    /// Times that this node has replaced a linked source of batches, because it was late (source_selector.hpp).
+    std::uint64_t source_switches = 0;
+    std::uint64_t transfers_sent = 0;
+    std::uint64_t transfers_joined = 0;
+    /// Objects whose whole state was sent in a batch of this node (see uncovered_objects.hpp).
+    std::uint64_t objects_published = 0;
+    /// Transfers and whole objects that this node has sent or accepted while it was stale
+    /// (shard/progress/watermarks.hpp).
+    std::uint64_t stale_handovers = 0;
+    /// Received timestamps that were ignored because they were too far ahead of this node's time.
+    std::uint64_t stamps_refused = 0;
+};
+
+/// The progress of a state transfer, at its sender or at its receiver.
+struct transfer_status {
+    /// The number of objects sent or received so far, and the total size of their frames.
+    std::uint64_t objects = 0;
+    std::uint64_t bytes = 0;
+    /// The number of objects that the sender had at the start; at the receiver, 0 until this number has arrived. The
+    /// transfer has fewer objects if the receiver needs only those that have changed.
+    std::uint64_t objects_expected = 0;
+    /// The time since the transfer was requested.
+    net::nanoseconds elapsed{0};
+};
+
+// The state of a node's data on disk.
+
+struct durability_status {
+    /// Size of the journal and of the last snapshots of all shards, in bytes.
+    std::uint64_t journal_bytes = 0;
+    std::uint64_t snapshot_bytes = 0;
+    std::uint64_t snapshots = 0;
+    /// Number of times that the journal was interrupted (journal.hpp): by a disk error, or because too many changes
+    /// were waiting for a full or slow disk.
+    std::uint64_t interruptions = 0;
+    /// False while the disk is full or has failed. The node then refuses changes that must be durable.
+    bool accepts_changes = false;
+    /// True if a part of the data could not be read when the node started, and no peer has replaced it yet.
+    bool is_damaged = false;
+    /// True while changes are made faster than the disk can write them (node::is_disk_behind).
+    bool is_behind = false;
+    /// True if the node has loaded its data again, and has not regained all changes that are on its disk, because the
+    /// peers that had them are gone. A restart restores these changes.
+    bool needs_restart = false;
+};
+
+// The status and the counters of the connections of a node.
+
+/// The state of an address that a node dials.
+struct target_status {
+    /// The name or address that was given to mesh::dial(). A name can stand for several addresses. For a
+    /// service name, this is the target of one of its SRV records, with the port.
+    std::string name;
+    /// Empty if no address of the name is known.
+    std::string address;
+    /// The node that last answered at this address; 0 if none has answered, or if the dialling node itself did.
+    node_id node = 0;
+    /// True if the address leads to the dialling node itself.
+    bool is_self = false;
+    /// True if the process that answered the last attempt has a session with this node, whichever side dialled.
+    bool is_linked = false;
+    /// True if there is no link to this address, but its node is presumably reached over the other IP version. Two
+    /// conditions must hold: the name has at least as many addresses of the other version as of this one, and each
+    /// address of the other version is linked or leads to the dialling node.
+    bool is_spare = false;
+    /// True if `is_self` is set, and the address belongs to this node's machine. Otherwise, the connection came back
+    /// through the network: by address translation, or because it was misdirected.
+    bool is_local = false;
+    /// Reason why there is no link; empty if there is one, and before the first failure.
+    std::string failure;
+
+    [[nodiscard]] std::string text() const {
+        return address.empty() || address == name ? name : name + " (" + address + ")";
+    }
+
+    /// True if a peer is expected at this address but not linked.
+    [[nodiscard]] bool is_missing() const noexcept { return !is_linked && !is_self && !is_spare; }
+};
+
+/// A connection from another node that did not become a session, because one side refused the other.
+struct refusal_status {
+    /// The id that the node claimed; 0 if TLS failed before that.
+    node_id node = 0;
+    std::string address;
+    std::string reason;
+    net::wall_time at{};
+};
+
+/// Counters of all sessions with one node since this process started. They never decrease, even if that node restarts.
+struct link_totals {
+    std::uint64_t sessions = 0;
+    std::uint64_t received_bytes = 0;
+    std::uint64_t sent_bytes = 0;
+    /// For the frames that this node has compressed: their size before and after, and the time spent compressing.
+    std::uint64_t raw_bytes = 0;
+    std::uint64_t compressed_bytes = 0;
+    net::nanoseconds compression_time{0};
+};
+
+/// Counters of connections and sessions since the start of the node.
+struct mesh_counters {
+    std::uint64_t accepted = 0;
+    std::uint64_t dialled = 0;
+    std::uint64_t sessions = 0;
+    /// Connections that did not become sessions, except for harmless ones, such as a second connection to a peer.
+    std::uint64_t refused = 0;
+    /// Connections that were closed during their handshake, to make room for others.
+    std::uint64_t evicted = 0;
+    /// Total traffic of the sessions that have ended, in bytes. If a new session with the same peer continues the
+    /// counters of an ended one, the bytes of the ended session are subtracted from these totals.
+    std::uint64_t ended_received_bytes = 0;
+    std::uint64_t ended_sent_bytes = 0;
+};
+
+// The status of a node: its links, how far its peers are behind, and its buffers.
 
 struct link_status {
     crdt::replica_id peer;
@@ -172,6 +574,360 @@ struct node_status {
     std::vector<upgrade_status> upgrades;
     /// The keyspaces of this node, by name. Of the fields above, only `memory` and `convergence` cover them.
     std::vector<placement::space_status> keyspaces;
+};
+
+// How far each member is behind a node, in changes and in seconds.
+//
+//   const cluster_lag lag = self.lag();
+//   std::cout << to_string(lag);
+//   // 2 of 3 other members have everything that node 1 has
+//   // node 2 is up to date
+//   // node 3 is up to date (no direct link)
+//   // node 4 is 12 changes and 3.4 s behind (unreachable)
+//
+// The figures come from the reports that nodes exchange anyway, so a member looks behind until its report has arrived:
+// about 20 ms for each hop. An idle cluster has no lag, and no clock of another machine is used.
+
+enum class member_route : std::uint8_t {
+    linked,
+    relayed, ///< a peer is linked to the member, or may lead to it and has relayed news of it in the last 30 s
+    unreachable, ///< neither of these
+};
+
+struct member_lag {
+    node_id node = 0;
+    member_route reached = member_route::unreachable;
+    /// The number of changes at this node that the member has not acknowledged, as in lag_status::changes. For an
+    /// unreachable member, this may be only the changes that were made here.
+    std::uint64_t changes = 0;
+    /// The time since the oldest of these changes was made or arrived here.
+    net::nanoseconds age{0};
+    /// Objects that differed at the last comparison (status.hpp). Only linked members are compared.
+    std::uint64_t differing_objects = 0;
+
+    /// False for an unreachable member, since this node may not know which changes that member has.
+    [[nodiscard]] bool is_up_to_date() const noexcept {
+        return changes == 0 && differing_objects == 0 && reached != member_route::unreachable;
+    }
+};
+
+struct cluster_lag {
+    /// The id of the node from which the cluster is seen.
+    node_id self = 0;
+    /// All other members, sorted by id.
+    std::vector<member_lag> members = {};
+    /// Batches that members have reported and this node lacks. This node cannot know how many changes they contain.
+    std::uint64_t missing_batches = 0;
+    /// True until this node has caught up, and while the first report of a peer is missing.
+    bool is_incomplete = false;
+
+    /// The number of other members that are up to date.
+    [[nodiscard]] std::size_t up_to_date() const noexcept;
+
+    /// True if all members are known to have the same changes. An unreachable member may have made further ones, so the
+    /// result is false while there is such a member. In a partial mesh, a dead member may count as relayed for 30 s.
+    [[nodiscard]] bool has_converged() const noexcept;
+};
+
+/// Returns the enumerator's name.
+[[nodiscard]] std::string_view to_string(member_route route) noexcept;
+
+/// Returns one line, without a line break.
+[[nodiscard]] std::string to_string(const member_lag& lag);
+
+/// Returns a summary and a line for each member. Each line ends with a line break.
+[[nodiscard]] std::string to_string(const cluster_lag& lag);
+
+// The reasons for which one node closes its connection to another, and the exceptions that carry them.
+//
+//   session_closed         a running session was closed
+//     handshake_refused    the connection was closed before a session began
+//
+// The side that closes a connection sends the reason in a `bye` frame, if it can, and the other side throws an
+// exception with that reason.
+
+/// The values are part of the wire format.
+enum class close_reason : std::uint16_t {
+    leaving = 0,        ///< the node shuts down
+    protocol_violation, ///< the peer sent an invalid frame, or exceeds a limit
+    wire_version,       ///< the two sides have no version of the protocol in common
+    other_cluster,      ///< the clusters have different names
+    wrong_proof,        ///< the secrets differ, or a proof was replayed
+    own_node,           ///< both sides have the same node id
+    fenced = 7,         ///< the peer has just started, but a later process with its node id is known
+    replaced = 9,       ///< another connection to the same peer is used instead
+    too_slow,           ///< the peer missed a deadline, or left too many frames unread
+    cut,                ///< an operator has cut the link to this peer
+    not_member,         ///< a Raft-managed member list does not contain one of the two nodes
+    unprotected, ///< one side requires TLS, a secret or authenticated frames, and the other side does not use that
+    tls_failed,             ///< the TLS handshake has failed, or a certificate is no longer accepted
+    wrong_certificate,      ///< a certificate is not for the cluster and the node id that its holder claims
+    altered,                ///< bytes were changed, dropped, repeated or reordered on their way
+    too_many_admin_clients, ///< the node has reached its limit on sessions with admin clients
+    restrictive,  ///< one side lacks a type of the other's cluster, or would lower one of its limits
+    incompatible, ///< the two sides have incompatible shapes or versions of some data
+    banned,       ///< one of the two nodes was removed for good, and still has its old data
+};
+
+/// Returns a short text; "unknown reason" for values that later releases have added.
+[[nodiscard]] std::string to_string(close_reason reason);
+
+/// Thrown when one side has closed a session. what() contains the reason, preceded by "the peer reports" if the peer
+/// closed the session.
+class session_closed : public std::system_error {
+public:
+    /// Closed by this node. `highest_incarnation` is needed only for close_reason::fenced and own_node.
+    session_closed(close_reason reason, const std::string& text, std::uint64_t highest_incarnation = 0)
+        : session_closed(errc::closed, reason, text, highest_incarnation, false) {}
+
+    /// Closed by the peer, which sent `received`.
+    explicit session_closed(const codec::bye& received) : session_closed(errc::closed, received) {}
+
+    [[nodiscard]] close_reason reason() const noexcept { return reason_; }
+
+    /// True if the peer closed the connection. The peer then needs no `bye`.
+    [[nodiscard]] bool is_by_peer() const noexcept { return is_by_peer_; }
+
+    /// For close_reason::fenced, this is the highest known incarnation of the refused node. That node must move to a
+    /// higher incarnation or stop writing. If this node closed the connection with close_reason::own_node, this is the
+    /// peer's incarnation (the node's own, if it dialled itself). In all other cases, it is 0.
+    [[nodiscard]] std::uint64_t highest_incarnation() const noexcept { return highest_incarnation_; }
+
+    /// Returns the frame that tells the peer the reason.
+    [[nodiscard]] codec::frame bye() const;
+
+protected:
+    session_closed(errc code, const codec::bye& received)
+        : session_closed(code, static_cast<close_reason>(received.code), received.text,
+                         received.highest_incarnation, true) {}
+
+    session_closed(errc code, close_reason reason, const std::string& text, std::uint64_t highest_incarnation,
+                   bool is_by_peer);
+
+private:
+    close_reason reason_;
+    std::string text_;
+    std::uint64_t highest_incarnation_;
+    bool is_by_peer_;
+};
+
+/// Thrown when one side has refused the other during the handshake.
+class handshake_refused : public session_closed {
+public:
+    handshake_refused(close_reason reason, const std::string& text, std::uint64_t highest_incarnation = 0)
+        : session_closed(errc::refused, reason, text, highest_incarnation, false) {}
+
+    explicit handshake_refused(const codec::bye& received) : session_closed(errc::refused, received) {}
+};
+
+/// Returns the exception if it is an `Expected`; nothing if it has another type, or if `failure` is null.
+template <class Expected>
+[[nodiscard]] std::optional<Expected> failure_as(const std::exception_ptr& failure) {
+    try {
+        if (failure) {
+            std::rethrow_exception(failure);
+        }
+    } catch (const Expected& e) {
+        return e;
+    } catch (...) {
+    }
+    return std::nullopt;
+}
+
+// The last writes of a node, each with its operation, its time and its logical clock.
+//
+//   {
+//       const operation_label label(self.updates(), "checkout");      // optional
+//       basket.update(...);
+//   }
+//   for (const logged_update& each : self.recent_updates(10)) {
+//       std::cout << each.operation << ' ' << each.key << ' ' << each.time_us << ' ' << each.batch << '\n';
+//   }
+//
+// The log is a ring of node_options::updates_kept entries in memory. Adding an entry allocates nothing. Each node logs
+// only its own edits, including those that threw, and keeps no values. Use the log only on the loop's thread.
+
+struct logged_update {
+    /// Counts the writes of this process, from 1.
+    std::uint64_t number = 0;
+    /// The text of the operation_label. Without a label, "remove" if the write left the object empty, otherwise
+    /// "change".
+    std::string operation;
+    /// The name under which the object's type is registered.
+    std::string type;
+    /// The first update_log::key_bytes_max bytes of the object's key, and the size of the whole key.
+    std::string key;
+    std::size_t key_bytes = 0;
+    /// The cluster time of the turn in which the write was made, in microseconds since 1970.
+    std::uint64_t time_us = 0;
+    /// The logical clock: a node has this write once the entry for `origin` in its version vector has reached `batch`.
+    /// Together, `origin` and `batch` form a write_mark. `batch` is 0 as long as the write is in no batch. The clock
+    /// does not cover a change that is too large to be sent.
+    crdt::replica_id origin;
+    std::uint64_t batch = 0;
+};
+
+class update_log {
+public:
+    static constexpr std::size_t key_bytes_max = 72;
+
+    /// A capacity of 0 turns the log off.
+    explicit update_log(std::size_t capacity) : entries_(capacity) {}
+
+    update_log(const update_log&) = delete;
+    update_log& operator=(const update_log&) = delete;
+
+    [[nodiscard]] bool is_enabled() const noexcept { return !entries_.empty(); }
+
+    /// Records a write to `object`, and overwrites the oldest entry if the log is full. `last_batch` is the last batch
+    /// that the incarnation made before the write. Precondition: is_enabled().
+    void add(const stored_object& object, net::monotonic_time now, std::uint64_t incarnation,
+             std::uint64_t last_batch) noexcept {
+        entry& added = *next_;
+        if (++next_ == entries_.end()) {
+            next_ = entries_.begin();
+        }
+        ++count_;
+        const std::string_view key = object.key();
+        added.operation = operation_;
+        added.type = &object.type();
+        added.time = now;
+        added.incarnation = incarnation;
+        added.last_batch = last_batch;
+        added.key_bytes = static_cast<std::uint32_t>(key.size());
+        added.is_removal = object.is_removed();
+        key.copy(added.key.data(), key_bytes_max);
+    }
+
+    /// Returns the last `count` writes, newest first. `node` and `joined` are the id and the version vector of the
+    /// node. `now` and `cluster_time` are the same moment on two clocks.
+    [[nodiscard]] std::vector<logged_update> last(std::size_t count, node_id node,
+                                                  const crdt::version_vector& joined, net::monotonic_time now,
+                                                  std::uint64_t cluster_time) const;
+
+private:
+    friend class operation_label;
+
+    struct entry {
+        std::string_view operation;
+        const object_type* type = nullptr;
+        net::monotonic_time time;
+        std::uint64_t incarnation = 0;
+        std::uint64_t last_batch = 0;
+        std::uint32_t key_bytes = 0;
+        bool is_removal = false;
+        std::array<char, key_bytes_max> key{};
+    };
+
+    /// Never resized. Write number n is at the index (n - 1) modulo the size.
+    std::vector<entry> entries_;
+    std::vector<entry>::iterator next_ = entries_.begin();
+    std::uint64_t count_ = 0;
+    std::string_view operation_;
+};
+
+/// Names the operation of all writes that are made while the label exists. Labels can be nested. A label must not live
+/// across a co_await, since it would also name the writes of other tasks.
+class operation_label {
+public:
+    /// `operation` is not copied, and must live as long as the node: use a string literal.
+    operation_label(update_log& log, std::string_view operation) noexcept
+        : log_(log), outer_(std::exchange(log.operation_, operation)) {}
+
+    operation_label(const operation_label&) = delete;
+    operation_label& operator=(const operation_label&) = delete;
+
+    ~operation_label() { log_.operation_ = outer_; }
+
+private:
+    update_log& log_;
+    std::string_view outer_;
+};
+
+// The readiness and the liveness of a node, for a load balancer or a supervisor.
+//
+//   replication::readiness_probe probe(loop, node);          // once, when the node starts
+//   const replication::readiness now = probe.check();        // on the loop's thread
+//   reply(now.is_ready() ? 200 : 503, to_string(now));
+//
+//   replication::liveness_probe watch(loop, 2s);
+//   reply(watch.check(time_since_start()) ? 200 : 503);      // on another thread
+//
+// Readiness must decide only where clients go. Nodes need each other in order to become ready, so they must be able to
+// find and dial each other before that.
+
+class node;
+struct node_status;
+
+/// A reason why a node should get no clients.
+enum class unready_reason : std::uint8_t {
+    loading,          ///< see node::is_loading()
+    receiving_shards, ///< the node has not loaded its shards of keyspaces since it started
+    fenced,           ///< see node::is_fenced()
+    not_member,       ///< the node is leaving the Raft-managed member list, or is not in it
+    stopping,
+    banned, ///< see node::is_banned()
+};
+
+struct readiness {
+    std::vector<unready_reason> reasons = {};
+    /// See node::loading_obstacle().
+    std::string loading_obstacle = {};
+
+    [[nodiscard]] bool is_ready() const noexcept { return reasons.empty(); }
+};
+
+/// Returns "ready", or the names of the reasons, as in "loading, not_member". A colon and the obstacle may follow.
+[[nodiscard]] std::string to_string(const readiness& state);
+
+/// Use a probe only on the loop's thread. The loop and the node must outlive it.
+///
+/// Shards count only until a check has found them loaded. Later moves can affect all nodes at once, as when a member
+/// leaves, and the nodes forward requests meanwhile. Once the node has caught up, missing peers and Raft groups without
+/// a leader never count.
+class readiness_probe {
+public:
+    /// The probe stops waiting for shards that make no progress for `stall_max` while a member is missing. Otherwise,
+    /// a supervisor that starts one node after the other could wait for ever.
+    readiness_probe(net::loop& owner, node& watched,
+                    net::nanoseconds stall_max = std::chrono::seconds(30)) noexcept
+        : loop_(owner), node_(watched), stall_max_(stall_max) {}
+
+    /// Costs about as much as node::brief_status().
+    [[nodiscard]] readiness check();
+
+private:
+    [[nodiscard]] bool awaits_shards(const node_status& status);
+
+    net::loop& loop_;
+    node& node_;
+    net::nanoseconds stall_max_;
+    /// False until awaits_shards() has returned false for a node that has caught up.
+    bool has_shards_ = false;
+    /// A number that grows while shards arrive, and the time at which a check first saw its present value.
+    std::optional<std::uint64_t> progress_;
+    net::monotonic_time progress_time_;
+};
+
+/// Tells other threads whether a loop is stuck. A node that is loading, fenced or cut off is alive, since a restart
+/// would not help it. The loop must outlive the probe.
+class liveness_probe {
+public:
+    liveness_probe(net::loop& watched, net::nanoseconds timeout) : loop_(watched), timeout_(timeout) {}
+
+    /// Posts a call to the loop, unless one is waiting there. Returns false if that call has waited for the timeout, or
+    /// if the loop's queue is full. So the first check of a stuck loop still passes. `now` is the time on a monotonic
+    /// clock of your choice. Thread-safe, and never blocks.
+    [[nodiscard]] bool check(net::nanoseconds now);
+
+private:
+    static constexpr net::nanoseconds no_call = net::nanoseconds::min();
+
+    net::loop& loop_;
+    net::nanoseconds timeout_;
+    /// The time at which the waiting call was posted. That call may run after the probe is gone.
+    std::shared_ptr<std::atomic<net::nanoseconds>> posted_ =
+        std::make_shared<std::atomic<net::nanoseconds>>(no_call);
 };
 
 } // namespace phoenix::replication

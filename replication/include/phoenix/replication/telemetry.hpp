@@ -1,3 +1,151 @@
+// Metrics, structured logs and traces.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/log.hpp>
+#include <phoenix/net/metrics.hpp>
+#include <phoenix/net/time.hpp>
+
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <initializer_list>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+#include <variant>
+#include <vector>
+
+namespace phoenix::replication::telemetry {
+
+// Collected metrics, in the data model of Prometheus. They are plain values, so they may be passed to another thread.
+//
+//   const std::vector<telemetry::metric_family> all = self.metrics().collect();
+//   std::cout << telemetry::to_string(all);           // the body of a reply to GET /metrics
+
+enum class metric_type : std::uint8_t { counter, gauge, histogram };
+
+[[nodiscard]] std::string_view to_string(metric_type type) noexcept;
+
+struct label {
+    std::string name;
+    std::string value;
+
+    friend auto operator<=>(const label&, const label&) = default;
+};
+
+using label_set = std::vector<label>;
+
+struct bucket {
+    double upper_bound = 0;
+    /// The number of values up to `upper_bound`, including those of lower buckets.
+    std::uint64_t count = 0;
+};
+
+/// The value of a metric for one set of labels.
+struct series {
+    /// Sorted by name. The values are valid UTF-8 without control characters.
+    label_set labels;
+    /// For a histogram, the sum of the recorded values.
+    double value = 0;
+    /// Empty except for a histogram. The last upper bound is infinity.
+    std::vector<bucket> buckets;
+};
+
+struct metric_family {
+    std::string name;
+    std::string help;
+    metric_type type = metric_type::gauge;
+    /// Sorted by labels. No two have the same labels.
+    std::vector<telemetry::series> series;
+};
+
+/// Returns the metrics in the text format 0.0.4 of Prometheus. The result does not depend on the locale.
+[[nodiscard]] std::string to_string(std::span<const metric_family> families);
+
+// The output of a collector: turns numbers that a program keeps anyway into metrics.
+//
+//   out.gauge("tea_pots", "Pots on the stove.").add(pots.size());
+//   auto steeped = out.counter("tea_steep_seconds_total", "Time spent steeping.");
+//   steeped.add({{"sort", "green"}}, green_time);   // a std::chrono::duration
+//
+// Not thread-safe.
+
+/// A number, a bool (0 or 1), or a duration (in seconds).
+struct metric_value {
+    template <class Number>
+        requires std::is_convertible_v<Number, double>
+    metric_value(Number value) noexcept : number(static_cast<double>(value)) {}
+
+    template <class Rep, class Period>
+    metric_value(std::chrono::duration<Rep, Period> value) noexcept
+        : number(std::chrono::duration<double>(value).count()) {}
+
+    double number;
+};
+
+/// The buckets in which a net::histogram is exported.
+struct histogram_scale {
+    /// The upper bounds of the buckets, in the metric's unit. They must be positive, finite and ascending. Values are
+    /// recorded with limited precision, so a value just below a bound (within about 3 %) may count as above it.
+    std::vector<double> bounds;
+    /// Recorded units per unit of the metric: 1e9 if nanoseconds are recorded for a metric in seconds.
+    double divisor = 1;
+
+    /// Throws errc::invalid_options with the name of the invalid field.
+    void validate() const;
+};
+
+/// Adds series to one counter or gauge. Valid until metric_writer::finish().
+class family_writer {
+public:
+    void add(metric_value value) { add({}, value); }
+
+    /// Label values may be any bytes. Throws errc::invalid_options for an invalid label name (metric_names.hpp).
+    void add(label_set labels, metric_value value);
+
+private:
+    friend class metric_writer;
+
+    explicit family_writer(metric_family& family) noexcept : family_(&family) {}
+
+    metric_family* family_;
+};
+
+/// counter(), gauge() and histogram() may be called repeatedly for one name; the first help text is kept. They throw
+/// errc::invalid_options if the name breaks the conventions (metric_names.hpp), or is in use with another type.
+class metric_writer {
+public:
+    /// The values of a counter must never decrease while the process runs.
+    [[nodiscard]] family_writer counter(std::string_view name, std::string_view help) {
+        return family_writer(family(metric_type::counter, name, help));
+    }
+
+    [[nodiscard]] family_writer gauge(std::string_view name, std::string_view help) {
+        return family_writer(family(metric_type::gauge, name, help));
+    }
+
+    void histogram(std::string_view name, std::string_view help, label_set labels,
+                   const net::histogram_snapshot& values, const histogram_scale& scale);
+
+    /// Returns the families that have a series, sorted by name, and empties the writer. Of several series with the same
+    /// name and labels, only one is kept, and `on_duplicate` is called with the name.
+    [[nodiscard]] std::vector<metric_family>
+    finish(const std::function<void(const std::string& name)>& on_duplicate = {});
+
+private:
+    [[nodiscard]] metric_family& family(metric_type type, std::string_view name, std::string_view help);
+
+    std::map<std::string, metric_family, std::less<>> families_;
+};
+
 // The metrics of a node and of the program around it, with names, help texts and labels.
 //
 //   telemetry::registry& metrics = self.metrics();
@@ -10,22 +158,6 @@
 //
 // A registry does nothing between two calls of collect(). Use it only on the loop's thread: an HTTP server on another
 // thread calls collect() through loop::post(). Each added instrument may be written by a single thread of your choice.
-#pragma once
-
-#include <phoenix/net/metrics.hpp>
-#include <phoenix/replication/metric_family.hpp>
-#include <phoenix/replication/metric_writer.hpp>
-
-#include <cstdint>
-#include <functional>
-#include <map>
-#include <memory>
-#include <string>
-#include <utility>
-#include <variant>
-#include <vector>
-
-namespace phoenix::replication::telemetry {
 
 using collector = std::function<void(metric_writer& out)>;
 
@@ -92,3 +224,153 @@ private:
 };
 
 } // namespace phoenix::replication::telemetry
+
+namespace phoenix::replication {
+
+// A log sink that writes one JSON object per line.
+//
+//   net::loop_options options;
+//   options.log.sink = replication::json_log_sink({{"service", "shop"}});
+//   net::loop loop(options);
+//
+// docs/guides/tracing.md describes the format, and lists the events.
+
+/// Returns the record as a JSON object and a line feed. The result is valid JSON in UTF-8 for any input, and has at
+/// most net::log_line_bytes_max bytes. `common` is added to the record's fields; of several fields with one name, only
+/// the first is written. `dropped` is the number of earlier lines that could not be written.
+[[nodiscard]] std::string to_json_line(const net::log_record& record,
+                                       std::span<const net::log_field> common = {},
+                                       std::uint64_t dropped = 0);
+
+/// Writes JSON lines to standard error. Like net::log_to_stderr, it drops a line instead of blocking; the next line
+/// reports the loss. Not thread-safe: give each loop a copy.
+class json_log_sink {
+public:
+    json_log_sink() = default;
+
+    /// Adds these fields to each record. Their names and texts are not copied, and must outlive the sink.
+    explicit json_log_sink(std::initializer_list<net::log_field> common) : common_(common) {}
+
+    void operator()(const net::log_record& record) noexcept;
+
+private:
+    std::vector<net::log_field> common_;
+    std::uint64_t dropped_ = 0;
+};
+
+// A W3C trace context: the values of the headers `traceparent` and `tracestate`.
+//
+//   const std::optional<trace_context> context = trace_context::parse(
+//       "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", "congo=t61rcWkgMzE");
+//   if (context)
+//       self.traced(*context, [&] { hits.update(...); });       // `self` is a node; see docs/guides/tracing.md
+//
+// Follows Trace Context Level 2 (https://www.w3.org/TR/trace-context-2/). Level 2 accepts all headers of Level 1, and
+// adds the flag `random` and a few more forms of keys.
+
+/// An immutable value that is always valid.
+class trace_context {
+public:
+    using trace_id_bytes = std::array<std::byte, 16>;
+    using parent_id_bytes = std::array<std::byte, 8>;
+
+    /// The caller may be recording this trace.
+    static constexpr std::uint8_t sampled = 1;
+    /// The last seven bytes of the trace id are random.
+    static constexpr std::uint8_t random = 2;
+
+    /// Clears unknown flags. An invalid `tracestate` is dropped as a whole. Otherwise, whitespace, empty members and
+    /// repeated keys are removed. If the rest exceeds 512 bytes, whole members are removed, starting with those over
+    /// 128 bytes. Throws errc::invalid_options if an id is all zeros.
+    trace_context(const trace_id_bytes& trace_id, const parent_id_bytes& parent_id,
+                  std::uint8_t flags = sampled, std::string_view tracestate = {});
+
+    /// Returns nothing if `traceparent` is invalid; the caller should then start a new trace. Later versions are read
+    /// as version 00. If a request has several `tracestate` headers, join them with commas first.
+    [[nodiscard]] static std::optional<trace_context> parse(std::string_view traceparent,
+                                                            std::string_view tracestate = {});
+
+    [[nodiscard]] const trace_id_bytes& trace_id() const noexcept { return trace_id_; }
+
+    /// The id of the caller's span.
+    [[nodiscard]] const parent_id_bytes& parent_id() const noexcept { return parent_id_; }
+
+    [[nodiscard]] std::uint8_t flags() const noexcept { return flags_; }
+
+    [[nodiscard]] bool is_sampled() const noexcept { return (flags_ & sampled) != 0; }
+
+    /// Returns the header's value in version 00.
+    [[nodiscard]] std::string traceparent() const;
+
+    /// The header's value. If it is empty, send no header.
+    [[nodiscard]] const std::string& tracestate() const noexcept { return state_; }
+
+    friend bool operator==(const trace_context&, const trace_context&) = default;
+
+private:
+    trace_id_bytes trace_id_;
+    parent_id_bytes parent_id_;
+    std::uint8_t flags_;
+    std::string state_;
+};
+
+/// The context of a write that is made later; null if the write is not traced.
+using shared_trace = std::shared_ptr<const trace_context>;
+
+// The steps of a traced write, as the trace hook of a node sees them.
+//
+//   const subscription tracing = self.on_trace([](const trace_event& event) {
+//       std::cout << event.context.traceparent() << ' ' << to_string(event.step) << ' ' << event.peer << '\n';
+//   });
+//
+// The events of one write on one node form a span. A span begins with `changed`, `joined` or `forwarded`, and has
+// exactly one `ended`. Before that, it has one `acknowledged` or `abandoned` for each peer whose ack it waited for. See
+// docs/guides/tracing.md.
+
+enum class trace_step : std::uint8_t {
+    changed,      ///< the write was made on this node
+    batched,      ///< the write was put into `batch`, or into this batch and the ones just before it
+    joined,       ///< this node has joined the write, which came from `peer`
+    sent,         ///< the batch was queued on the link to `peer`
+    acknowledged, ///< `peer` has the batch; if another node delivered the batch, there is no `sent`
+    abandoned,    ///< the span no longer waits for `peer`, for the reason in `outcome`
+    ended,        ///< the last event of the span
+    forwarded,    ///< this node has asked `peer`, a replica of a keyspace or a field, to make the write
+};
+
+/// The outcome of a trace, not of its write: replication continues in any case, unless the write is too large.
+enum class trace_outcome : std::uint8_t {
+    ok,        ///< all peers that were linked have acknowledged the write, or a forwarded write was made
+    no_peer,   ///< no peer was linked when the batch was made
+    link_lost, ///< a link went down before the acknowledgement arrived
+    transfer,  ///< a peer gets a state transfer instead of the batch
+    too_large, ///< a change is larger than a member accepts, and is held back
+    limit,     ///< trace_options::writes_max writes are being traced already
+    timeout,   ///< trace_options::timeout has passed
+    stopped,   ///< the node has stopped
+    refused,   ///< the replica has not made a forwarded write
+    unknown,   ///< the replica may have made a forwarded write, but has not confirmed it
+};
+
+/// Returns the enumerator's name.
+[[nodiscard]] std::string_view to_string(trace_step step) noexcept;
+[[nodiscard]] std::string_view to_string(trace_outcome outcome) noexcept;
+
+struct trace_event {
+    /// The context that was passed to node::traced(), unchanged on all nodes. Valid only during the call of the hook.
+    const trace_context& context;
+    /// Identifies the span; unique within one instance of `node`. Several writes may have the same context.
+    std::uint64_t span = 0;
+    trace_step step = trace_step::changed;
+    /// This machine's wall time. Within a span it advances with the steady clock, so it never runs backwards.
+    net::wall_time time{};
+    /// The process that made the write, and the number of its batch; both are zero before `batched`.
+    crdt::replica_id origin{};
+    std::uint64_t batch = 0;
+    /// The id of the other node for `joined`, `forwarded`, `sent`, `acknowledged` and `abandoned`; otherwise 0.
+    node_id peer = 0;
+    /// Set for `abandoned` and `ended`. A span that has abandoned several peers ends with the first reason.
+    trace_outcome outcome = trace_outcome::ok;
+};
+
+} // namespace phoenix::replication

@@ -18,6 +18,7 @@
 // registry share the same `object_type` instances.
 #pragma once
 
+#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/replication/detail/reflection.hpp>
@@ -33,9 +34,27 @@
 #include <string>
 #include <string_view>
 #include <type_traits>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
+
+// Numeric ids of object types, as sent on the wire.
+
+/// Returns the hash of a name and a version, by which a `welcome` states the version of each named type.
+[[nodiscard]] inline std::uint64_t type_fingerprint(const std::string& name, std::uint32_t version) {
+    return crdt::bytes_hash(std::pair(name, version));
+}
+
+/// Returns the number that identifies a type in batches and state transfers.
+[[nodiscard]] inline std::uint64_t type_id(const std::string& name, std::uint32_t version) {
+    return version == 1 ? crdt::bytes_hash(name) : type_fingerprint(name, version);
+}
+
+/// Returns the type_id() of a type, given its type_fingerprint().
+[[nodiscard]] inline std::uint64_t type_id_of(const std::string& name, std::uint64_t fingerprint) {
+    return fingerprint == type_fingerprint(name, 1) ? crdt::bytes_hash(name) : fingerprint;
+}
 
 /// The durability of a type's changes on nodes that keep their objects on disk.
 enum class durability : std::uint8_t {
@@ -97,13 +116,13 @@ public:
 
     [[nodiscard]] bool is_restore_idempotent() const noexcept { return traits_.is_restore_idempotent; }
 
-    /// The type's number on the wire (type_id.hpp).
+    /// The type's number on the wire (type_registry.hpp).
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
 
     /// The id of the previous version; 0 if this version cannot read the previous one.
     [[nodiscard]] std::uint64_t previous_id() const noexcept { return previous_id_; }
 
-    /// The hash of the name and the version (type_id.hpp).
+    /// The hash of the name and the version (type_registry.hpp).
     [[nodiscard]] std::uint64_t fingerprint() const noexcept { return fingerprint_; }
 
     /// A description of the encoding (detail/shape.hpp).

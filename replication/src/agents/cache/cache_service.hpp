@@ -14,11 +14,11 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/agents/cache_status.hpp>
-#include <phoenix/replication/cache_options.hpp>
-#include <phoenix/replication/metric_writer.hpp>
+#include <phoenix/replication/agents/agent.hpp>
+#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/result.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "agents/cache/cache_entry.hpp"
 #include "agents/cache/cache_observer.hpp"

@@ -6,8 +6,8 @@
 
 #include <phoenix/crdt/detail/keyed_hash.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/agents/cache_status.hpp>
-#include <phoenix/replication/cache_options.hpp>
+#include <phoenix/replication/agents/agent.hpp>
+#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
 
 #include "agents/cache/cache_entry.hpp"

@@ -18,7 +18,7 @@
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/raft/group.hpp>
-#include <phoenix/replication/raft/ids.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include "base/change_signal.hpp"
 #include "cluster/membership.hpp"

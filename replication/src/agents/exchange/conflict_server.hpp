@@ -1,4 +1,4 @@
-// Lets admin clients list and resolve the conflicts of a node's fields. conflict_client.hpp is the other side.
+// Lets admin clients list and resolve the conflicts of a node's fields. inspection.hpp is the other side.
 //
 //   conflict_server server(source);                 // `source` implements conflict_source
 //   server.serve(node.rpc());
@@ -12,7 +12,7 @@
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/field_conflict.hpp>
+#include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/rpc.hpp>
 

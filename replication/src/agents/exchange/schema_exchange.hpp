@@ -11,9 +11,9 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/field_conflict.hpp>
-#include <phoenix/replication/metric_writer.hpp>
+#include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "cluster/membership.hpp"
 

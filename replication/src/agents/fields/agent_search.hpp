@@ -4,7 +4,7 @@
 // ones, which makes it independent of the order of the offers, and of duplicates among them.
 #pragma once
 
-#include <phoenix/replication/agents/agent_service.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 
 #include "agents/fields/cell_home.hpp"
 #include "agents/fields/field_context.hpp"

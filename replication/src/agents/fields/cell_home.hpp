@@ -4,7 +4,7 @@
 // outlive its tasks.
 #pragma once
 
-#include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/consistency.hpp>
 
 #include "agents/fields/cell_server.hpp"
 #include "agents/fields/field_context.hpp"

@@ -7,7 +7,7 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/keyspace.hpp>
 
 #include "agents/fields/cell_messages.hpp"

@@ -1,8 +1,8 @@
 // The open conflicts in this node's copies of cells, whether or not their agents are open.
 #pragma once
 
-#include <phoenix/replication/agents/schema.hpp>
-#include <phoenix/replication/field_conflict.hpp>
+#include <phoenix/replication/agents/agent.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include "agents/fields/cell_home.hpp"
 #include "base/callback_list.hpp"

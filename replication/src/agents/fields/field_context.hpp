@@ -3,7 +3,6 @@
 
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
-#include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/raft/group.hpp>

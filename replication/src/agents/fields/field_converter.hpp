@@ -5,7 +5,7 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/detail/agents/field_slot.hpp>
 
 #include "agents/fields/cell_home.hpp"

@@ -1,9 +1,8 @@
 // The parts of a node that serve fields, and the background work that they need.
 #pragma once
 
-#include <phoenix/replication/agents/agent_service.hpp>
-#include <phoenix/replication/agents/schema.hpp>
-#include <phoenix/replication/metric_writer.hpp>
+#include <phoenix/replication/agents/agent.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "agents/exchange/conflict_server.hpp"
 #include "agents/fields/cell_home.hpp"

@@ -1,6 +1,6 @@
 #include "agents/fields/kept_fields.hpp"
 
-#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 
 #include "agents/fields/local_backend.hpp"

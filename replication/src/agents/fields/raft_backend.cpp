@@ -1,7 +1,7 @@
 #include "agents/fields/raft_backend.hpp"
 
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/error.hpp>
 

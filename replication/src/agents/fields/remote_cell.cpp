@@ -1,6 +1,6 @@
 #include "agents/fields/remote_cell.hpp"
 
-#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 

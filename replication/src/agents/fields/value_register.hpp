@@ -19,7 +19,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/detail/agents/field_slot.hpp>
-#include <phoenix/replication/field_conflict.hpp>
+#include <phoenix/replication/inspection.hpp>
 
 #include <cstddef>
 #include <cstdint>

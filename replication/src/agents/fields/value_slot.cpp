@@ -1,7 +1,7 @@
 #include <phoenix/replication/detail/agents/value_slot.hpp>
 
 #include <phoenix/crdt/conflict/semantic.hpp>
-#include <phoenix/replication/type_id.hpp>
+#include <phoenix/replication/type_registry.hpp>
 
 #include "agents/fields/value_register.hpp"
 

@@ -1,6 +1,6 @@
 #include "agents/fields/watch_list.hpp"
 
-#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 
 #include "agents/fields/field_watch.hpp"

@@ -1,5 +1,4 @@
-#include <phoenix/replication/agents/agent_service.hpp>
-
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
 

@@ -2,7 +2,7 @@
 // tier or the replication factor of a field.
 #pragma once
 
-#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 
 #include "agents/fields/field_context.hpp"
 #include "node/backup/backup_catalog.hpp"

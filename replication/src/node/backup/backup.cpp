@@ -1,9 +1,9 @@
 #include <phoenix/replication/backup.hpp>
 
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
-#include <phoenix/replication/client_writes.hpp>
+#include <phoenix/replication/client.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 

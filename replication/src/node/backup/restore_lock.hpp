@@ -9,9 +9,9 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/events.hpp>
+#include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/result.hpp>
-#include <phoenix/replication/service.hpp>
-#include <phoenix/replication/subscription.hpp>
 
 #include <cstdint>
 #include <functional>

@@ -1,5 +1,5 @@
 // Defined here, so that only programs with keyspaces link this folder.
-#include <phoenix/replication/client_writes.hpp>
+#include <phoenix/replication/client.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "keyspace/keyspace_clients.hpp"

@@ -1,6 +1,5 @@
-#include <phoenix/replication/raft/configuration.hpp>
-
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include <fmt/format.h>
 

@@ -16,7 +16,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/raft_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "raft/consensus/election_timer.hpp"
 #include "raft/consensus/entry_log.hpp"

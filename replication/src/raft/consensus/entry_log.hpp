@@ -11,8 +11,8 @@
 #pragma once
 
 #include <phoenix/replication/detail/raft/entry.hpp>
-#include <phoenix/replication/raft/configuration.hpp>
-#include <phoenix/replication/raft/ids.hpp>
+#include <phoenix/replication/raft/group.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include <algorithm>
 #include <cstddef>

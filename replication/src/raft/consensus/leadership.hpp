@@ -6,8 +6,8 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/raft/configuration.hpp>
-#include <phoenix/replication/raft_options.hpp>
+#include <phoenix/replication/options.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include "raft/consensus/entry_log.hpp"
 #include "raft/consensus/message.hpp"

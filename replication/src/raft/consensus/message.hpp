@@ -3,8 +3,8 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/detail/raft/entry.hpp>
-#include <phoenix/replication/raft/ids.hpp>
-#include <phoenix/replication/raft/states.hpp>
+#include <phoenix/replication/raft/group.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include <cstdint>
 #include <string_view>

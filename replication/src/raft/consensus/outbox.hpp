@@ -1,7 +1,7 @@
 // The outgoing messages of one member. If a message relies on a vote or on entries, it waits until they are durable.
 #pragma once
 
-#include <phoenix/replication/raft/ids.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include "raft/consensus/message.hpp"
 #include "raft/consensus/output.hpp"

@@ -1,7 +1,7 @@
 // The work that a Raft group asks its host to do.
 #pragma once
 
-#include <phoenix/replication/raft/ids.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include "raft/consensus/entry_log.hpp"
 #include "raft/consensus/message.hpp"

@@ -7,7 +7,7 @@
 #pragma once
 
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/raft/ids.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include <cstdint>
 #include <deque>

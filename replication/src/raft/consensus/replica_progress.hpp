@@ -2,8 +2,8 @@
 #pragma once
 
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/raft/ids.hpp>
-#include <phoenix/replication/raft_options.hpp>
+#include <phoenix/replication/options.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include "raft/consensus/message.hpp"
 

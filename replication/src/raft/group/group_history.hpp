@@ -1,7 +1,7 @@
 // The most recent leader and membership changes in a log, as readable events.
 #pragma once
 
-#include <phoenix/replication/raft/group_status.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include "raft/consensus/entry_log.hpp"
 

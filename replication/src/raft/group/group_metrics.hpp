@@ -7,8 +7,8 @@
 // Totals cover all groups. Series with the label `group` are limited, since a node may have thousands of groups.
 #pragma once
 
-#include <phoenix/replication/metric_writer.hpp>
-#include <phoenix/replication/raft/group_status.hpp>
+#include <phoenix/replication/raft/group.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "raft/group/hosted_group.hpp"
 

@@ -2,7 +2,7 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>

@@ -9,7 +9,7 @@
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/raft/group_status.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include "raft/consensus/consensus.hpp"
 #include "raft/group/applied_state.hpp"

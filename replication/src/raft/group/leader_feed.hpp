@@ -1,8 +1,8 @@
 // The subscribers of group::on_leader(). They are called in the rounds of the node's change_feed.
 #pragma once
 
+#include <phoenix/replication/events.hpp>
 #include <phoenix/replication/raft/group.hpp>
-#include <phoenix/replication/subscription.hpp>
 
 #include "raft/group/service_context.hpp"
 

@@ -13,7 +13,6 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/raft/group.hpp>
-#include <phoenix/replication/raft/group_status.hpp>
 
 #include "raft/group/member_watch.hpp"
 

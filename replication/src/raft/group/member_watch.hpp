@@ -10,7 +10,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/raft/group_status.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include <chrono>
 #include <map>

@@ -14,7 +14,7 @@
 #include <phoenix/codec/detail/raft_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/protocol.hpp>
-#include <phoenix/replication/raft/configuration.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include "raft/consensus/message.hpp"
 

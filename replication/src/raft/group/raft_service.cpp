@@ -5,12 +5,12 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/service_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "base/options_check.hpp"
 #include "cluster/member_source.hpp"

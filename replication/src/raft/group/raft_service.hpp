@@ -13,10 +13,10 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/metric_writer.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/raft/group.hpp>
 #include <phoenix/replication/raft/state_machine.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "cluster/format_catalog.hpp"
 #include "raft/group/member_plan.hpp"

@@ -1,7 +1,7 @@
 #include "raft/group/relay_routes.hpp"
 
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/log_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include <fmt/format.h>
 

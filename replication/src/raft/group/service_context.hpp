@@ -5,7 +5,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/raft/ids.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include "raft/group/apply_budget.hpp"
 #include "raft/group/cluster_view.hpp"

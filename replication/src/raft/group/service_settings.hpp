@@ -3,7 +3,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/service_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include <cstddef>
 #include <string>

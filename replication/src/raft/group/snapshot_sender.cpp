@@ -1,6 +1,6 @@
 #include "raft/group/snapshot_sender.hpp"
 
-#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>

@@ -5,8 +5,8 @@
 // so all members see the same reports, and blame the same member.
 #pragma once
 
-#include <phoenix/replication/raft/configuration.hpp>
-#include <phoenix/replication/raft/ids.hpp>
+#include <phoenix/replication/raft/group.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include <cstddef>
 #include <cstdint>

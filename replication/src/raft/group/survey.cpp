@@ -1,6 +1,6 @@
 #include "raft/group/survey.hpp"
 
-#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/event.hpp>
 
 #include <fmt/format.h>
 

@@ -1,7 +1,7 @@
 #include "raft/group/wire.hpp"
 
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/raft/configuration.hpp>
+#include <phoenix/replication/raft/group.hpp>
 
 #include "raft/consensus/input_checks.hpp"
 

@@ -2,7 +2,6 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 
 #include "storage/file_io.hpp"
 

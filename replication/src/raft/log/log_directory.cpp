@@ -1,7 +1,7 @@
 #include "raft/log/log_directory.hpp"
 
 #include <phoenix/crdt/error.hpp>
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include "raft/log/log_record.hpp"

@@ -12,7 +12,7 @@
 
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/detail/storage/journal_reader.hpp>
-#include <phoenix/replication/raft/ids.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include "raft/consensus/consensus.hpp"
 

@@ -1,7 +1,7 @@
 #include "raft/log/record_file.hpp"
 
 #include <phoenix/codec/detail/state_compression.hpp>
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/error.hpp>
 

@@ -17,7 +17,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/log_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "raft/consensus/consensus.hpp"
 #include "raft/log/log_directory.hpp"

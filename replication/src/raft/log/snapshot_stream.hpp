@@ -10,7 +10,7 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/raft/snapshot_parts.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include "raft/consensus/entry_log.hpp"
 #include "raft/log/record_file.hpp"

@@ -1,8 +1,7 @@
 // The delivered operations that peers may still need, in the order of their delivery.
 #pragma once
 
-#include <phoenix/replication/causal_status.hpp>
-#include <phoenix/replication/handler.hpp>
+#include <phoenix/replication/causal.hpp>
 
 #include <cstddef>
 #include <cstdint>

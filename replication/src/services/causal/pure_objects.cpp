@@ -1,4 +1,4 @@
-#include <phoenix/replication/pure_objects.hpp>
+#include <phoenix/replication/causal.hpp>
 
 namespace phoenix::replication::causal {
 

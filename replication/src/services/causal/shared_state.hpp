@@ -3,11 +3,10 @@
 
 #include <phoenix/codec/detail/causal_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/causal_options.hpp>
-#include <phoenix/replication/causal_status.hpp>
+#include <phoenix/replication/causal.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/handler.hpp>
+#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
 
 #include "base/number_max.hpp"

@@ -8,8 +8,8 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
+#include <phoenix/replication/events.hpp>
 #include <phoenix/replication/result.hpp>
-#include <phoenix/replication/subscription.hpp>
 
 #include "services/client/topic_set.hpp"
 

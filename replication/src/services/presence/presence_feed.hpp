@@ -9,7 +9,7 @@
 #pragma once
 
 #include <phoenix/replication/detail/presence_registry.hpp>
-#include <phoenix/replication/subscription.hpp>
+#include <phoenix/replication/events.hpp>
 
 #include "base/callback_list.hpp"
 

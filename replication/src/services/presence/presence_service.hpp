@@ -11,8 +11,8 @@
 #include <phoenix/codec/detail/presence_messages.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/replication/detail/presence_registry.hpp>
-#include <phoenix/replication/metric_writer.hpp>
 #include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "services/presence/entry_table.hpp"
 #include "services/presence/presence_feed.hpp"

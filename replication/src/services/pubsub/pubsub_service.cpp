@@ -2,11 +2,11 @@
 
 #include <phoenix/codec/detail/message.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/metric_writer.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include "base/options_check.hpp"
 #include "cluster/member_list.hpp"

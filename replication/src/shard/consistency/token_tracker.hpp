@@ -1,4 +1,4 @@
-// Issues this node's causal tokens (causal_token.hpp), and waits until the node has reached other nodes' tokens.
+// Issues this node's causal tokens (consistency.hpp), and waits until the node has reached other nodes' tokens.
 //
 //   const causal_token issued = tokens.issue();
 //   co_await or_throw(tokens.reach(received, seconds(1)));
@@ -9,7 +9,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/result.hpp>
 
 #include "base/batch_vector.hpp"

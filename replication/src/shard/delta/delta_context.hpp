@@ -2,10 +2,10 @@
 #pragma once
 
 #include <phoenix/crdt/detail/buffer_builder.hpp>
-#include <phoenix/replication/delta_status.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "shard/delta/joined_batches.hpp"
 #include "shard/progress/ack_exchange.hpp"

@@ -24,7 +24,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/gc_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "shard/gc/gc_context.hpp"
 #include "shard/gc/memory_census.hpp"

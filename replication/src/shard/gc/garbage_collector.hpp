@@ -14,8 +14,8 @@
 
 #include <phoenix/codec/detail/delta_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/gc_status.hpp>
 #include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "shard/gc/absence_monitor.hpp"
 #include "shard/gc/counter_pruner.hpp"

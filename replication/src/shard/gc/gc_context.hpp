@@ -3,7 +3,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
-#include <phoenix/replication/gc_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "cluster/member_exchange.hpp"
 #include "shard/delta/replicator.hpp"

@@ -12,7 +12,7 @@
 
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/detail/store/store_observers.hpp>
-#include <phoenix/replication/gc_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "shard/gc/gc_context.hpp"
 #include "shard/store/sparse_array.hpp"

@@ -11,7 +11,7 @@
 #pragma once
 
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/gc_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "shard/gc/gc_context.hpp"
 

@@ -16,7 +16,7 @@
 
 #include <phoenix/crdt/detail/byte_rope.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/gc_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "base/batch_vector.hpp"
 #include "shard/gc/gc_context.hpp"

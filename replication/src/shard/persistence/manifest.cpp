@@ -1,7 +1,6 @@
 #include "shard/persistence/manifest.hpp"
 
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/detail/storage/journal_reader.hpp>
 #include <phoenix/replication/error.hpp>
 

@@ -2,7 +2,6 @@
 
 #include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/error.hpp>

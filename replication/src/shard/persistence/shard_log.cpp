@@ -4,12 +4,12 @@
 #include <phoenix/codec/detail/state_compression.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
-#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/type_id.hpp>
+#include <phoenix/replication/type_registry.hpp>
 
 #include "base/failure.hpp"
 #include "base/options_check.hpp"

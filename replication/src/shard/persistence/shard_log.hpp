@@ -19,9 +19,9 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/durability_options.hpp>
-#include <phoenix/replication/durability_status.hpp>
+#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/result.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "cluster/clock_exchange.hpp"
 #include "cluster/format_catalog.hpp"

@@ -3,11 +3,10 @@
 #include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/net/file_system.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/type_id.hpp>
+#include <phoenix/replication/type_registry.hpp>
 
 #include "shard/delta/batch_frames.hpp"
 #include "shard/progress/watermarks.hpp"

@@ -29,7 +29,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
-#include <phoenix/replication/progress_options.hpp>
+#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
 
 #include "base/pacing.hpp"

@@ -4,7 +4,7 @@
 
 #include <phoenix/codec/detail/identity.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/progress_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "shard/progress/peer_table.hpp"
 #include "shard/progress/tracked_vector.hpp"

@@ -11,7 +11,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/progress_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "shard/progress/ack_exchange.hpp"
 #include "shard/progress/handover.hpp"

@@ -13,7 +13,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/progress_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "base/batch_vector.hpp"
 #include "shard/progress/ack_exchange.hpp"

@@ -1,5 +1,5 @@
 // Answers the requests of an admin client: a process that is not a node, but compares the objects of nodes
-// (comparison.hpp).
+// (inspection.hpp).
 //
 // An admin client first sends an empty `state_digest`, and gets the digest of the node's present objects. It then sends
 // `merkle_request` and `object_request` frames. The answers may include changes made after the digest. The admin client

@@ -23,10 +23,10 @@
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/convergence.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
+#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
-#include <phoenix/replication/repair_options.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "shard/progress/ack_exchange.hpp"
 #include "shard/repair/admin_link.hpp"

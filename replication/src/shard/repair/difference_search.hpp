@@ -19,7 +19,7 @@
 #include <phoenix/codec/detail/repair_messages.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/replication/merkle_tree.hpp>
-#include <phoenix/replication/repair_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include "shard/repair/state_index.hpp"
 

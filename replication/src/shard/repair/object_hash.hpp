@@ -4,7 +4,7 @@
 
 #include <phoenix/crdt/detail/keyed_hash.hpp>
 #include <phoenix/replication/detail/sha256.hpp>
-#include <phoenix/replication/repair_options.hpp>
+#include <phoenix/replication/options.hpp>
 
 #include <cstddef>
 #include <optional>

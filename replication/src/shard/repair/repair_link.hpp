@@ -8,11 +8,11 @@
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/convergence.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/merkle_tree.hpp>
+#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
-#include <phoenix/replication/repair_options.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "shard/progress/ack_exchange.hpp"
 #include "shard/repair/difference_search.hpp"

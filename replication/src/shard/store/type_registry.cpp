@@ -2,7 +2,6 @@
 
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/type_id.hpp>
 
 #include <fmt/format.h>
 

@@ -16,8 +16,8 @@
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/delta_status.hpp>
 #include <phoenix/replication/result.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "base/batch_vector.hpp"
 #include "shard/delta/delta_context.hpp"

@@ -20,7 +20,7 @@
 #include <phoenix/codec/detail/delta_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/delta_status.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "base/batch_vector.hpp"
 #include "shard/delta/batch_sender.hpp"

@@ -7,9 +7,9 @@
 #include <phoenix/codec/detail/batch.hpp>
 #include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/delta_status.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "base/batch_vector.hpp"
 #include "shard/delta/part_assembly.hpp"

@@ -6,8 +6,8 @@
 #pragma once
 
 #include <phoenix/net/detail/socket_waiter.hpp>
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/op.hpp>
 
 #include <coroutine>
 #include <system_error>

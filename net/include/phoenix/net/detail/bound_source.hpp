@@ -4,8 +4,8 @@
 
 #include <phoenix/net/detail/arrival_source.hpp>
 #include <phoenix/net/detail/frame_pool.hpp>
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/op.hpp>
 
 namespace phoenix::net::detail {
 

@@ -2,8 +2,8 @@
 #pragma once
 
 #include <phoenix/net/detail/bound_source.hpp>
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/op.hpp>
 #include <phoenix/net/socket_options.hpp>
 
 namespace phoenix::net::detail {

@@ -2,8 +2,8 @@
 #pragma once
 
 #include <phoenix/net/detail/strand.hpp>
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/op.hpp>
 
 #include <coroutine>
 #include <system_error>

@@ -1,6 +1,6 @@
 // The receiving half of a stream: data that has arrived and was not read yet.
 //
-// Some drivers lend their own buffers (recv_stream_op in net/op.hpp), and one receive can fill many such buffers. If
+// Some drivers lend their own buffers (recv_stream_op in net/driver.hpp), and one receive can fill many such buffers. If
 // none can be lent, the stream uses a buffer of its own, which stays small as long as little data arrives.
 //
 // A receive into lent buffers takes as many of them as the socket can fill, and would leave none for other streams. So
@@ -8,8 +8,8 @@
 #pragma once
 
 #include <phoenix/net/detail/arrival_source.hpp>
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/op.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -8,9 +8,9 @@
 
 #include <phoenix/net/detail/socket_waiter.hpp>
 #include <phoenix/net/detail/waiter.hpp>
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/op.hpp>
 
 #include <cstddef>
 #include <cstdint>

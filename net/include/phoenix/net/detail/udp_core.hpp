@@ -3,10 +3,10 @@
 
 #include <phoenix/net/datagram.hpp>
 #include <phoenix/net/detail/bound_source.hpp>
+#include <phoenix/net/driver.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/socket_options.hpp>
-#include <phoenix/net/udp_op.hpp>
 
 #include <cstddef>
 #include <memory>

@@ -10,14 +10,15 @@
 //       0.002871  2 > 1   arrived       message 7, 120 bytes, connection 1, after 1.667 ms
 //       1.500000  1 > 3   cut
 //
-// A seed gives the same run with and without a journal. diagram.hpp draws the journal.
+// A seed gives the same run with and without a journal. sim/journal.hpp draws the journal.
 #pragma once
 
-#include <phoenix/net/sim/node_number.hpp>
+#include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/time.hpp>
 
 #include <cstdint>
 #include <functional>
+#include <iosfwd>
 #include <string>
 #include <string_view>
 
@@ -94,5 +95,37 @@ using journal_sink = std::function<void(const journal_entry&)>;
 
 /// Returns the entry as text, with a final line break. Control characters other than line breaks become '?'.
 [[nodiscard]] std::string to_line(const journal_entry& entry);
+
+// An HTML page that draws the events of a simulated world. Each node has a lane, and time runs from left to right.
+// Messages are arrows, and faults are marks.
+//
+//   std::ofstream file("seed-7.html");
+//   sim::diagram page(file, {.title = "my service, seed 7", .verdict = "node 2 lacks key 3"});
+//   sim::world all(7, plan, [&page](const sim::journal_entry& told) { page.add(told); });
+//
+// The page is one self-contained file, and stays readable even if a crash truncates it. If a run is long, you may omit
+// entries, but a message without an entry for its arrival is drawn as lost. The sources of the page are in page/.
+
+/// Text above the drawing. Each field may be empty, and may contain any characters.
+struct diagram_heading {
+    std::string title{};
+    /// The failure. If this text names a node, as in "node 2", that node is highlighted.
+    std::string verdict{};
+    /// A description of the world.
+    std::string about{};
+    /// The command that repeats the run.
+    std::string replay{};
+};
+
+class diagram {
+public:
+    /// `out` must outlive the diagram.
+    diagram(std::ostream& out, const diagram_heading& heading);
+
+    void add(const journal_entry& entry);
+
+private:
+    std::ostream& out_;
+};
 
 } // namespace phoenix::net::sim

@@ -20,10 +20,9 @@
 // run_scenarios() forks, so call it before you start any thread.
 #pragma once
 
-#include <phoenix/net/sim/disk_statistics.hpp>
 #include <phoenix/net/sim/journal.hpp>
 #include <phoenix/net/sim/plan.hpp>
-#include <phoenix/net/sim/statistics.hpp>
+#include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/time.hpp>
 
 #include <cstdint>

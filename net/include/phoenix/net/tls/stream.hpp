@@ -7,7 +7,7 @@
 //   co_await peer.close();
 //
 // The functions behave like those of `stream` (net/stream.hpp), also when they are cancelled; only the differences are
-// documented here. All of them may throw the errors of error.hpp. After such an error, nothing more can be read.
+// documented here. All of them may throw the errors of tls/context.hpp. After such an error, nothing more can be read.
 #pragma once
 
 #include <phoenix/net/detail/tls/open_record.hpp>
@@ -15,8 +15,6 @@
 #include <phoenix/net/stream.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/tls/context.hpp>
-#include <phoenix/net/tls/error.hpp>
-#include <phoenix/net/tls/session.hpp>
 
 #include <coroutine>
 #include <cstddef>

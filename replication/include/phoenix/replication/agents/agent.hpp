@@ -10,24 +10,143 @@
 // on the agent. Destroy all handles before the node.
 #pragma once
 
+#include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/agents/agent_service.hpp>
 #include <phoenix/replication/agents/field.hpp>
-#include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/reflection.hpp>
+#include <phoenix/replication/events.hpp>
+#include <phoenix/replication/inspection.hpp>
+#include <phoenix/replication/raft/group.hpp>
+#include <phoenix/replication/result.hpp>
+#include <phoenix/replication/type_registry.hpp>
 
 #include <boost/pfr/core.hpp>
 
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <initializer_list>
 #include <memory>
 #include <optional>
+#include <span>
+#include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication::agents {
+
+// The condition of one node's cache (cache_service.hpp). Counters start at 0 with each process.
+
+struct cache_status {
+    std::size_t own_entries = 0;
+    std::size_t copies = 0;
+    /// The leases that this node has granted, and that have neither ended nor been given up.
+    std::size_t leases = 0;
+    /// The memory that counts towards cache_options::bytes_max.
+    std::size_t bytes = 0;
+    /// The updates that wait at this node for a holder.
+    std::size_t waiting_updates = 0;
+    /// True while this node may act as the owner of its keys. A node without own entries lets this lapse.
+    bool has_authority = false;
+
+    /// The calls of find() and get() that returned a value, and the calls of get() that returned none.
+    std::uint64_t hits = 0;
+    std::uint64_t misses = 0;
+    /// The requests sent to other nodes.
+    std::uint64_t requests = 0;
+    /// The entries and copies that were dropped to meet a limit.
+    std::uint64_t evictions = 0;
+    /// The times that all entries were dropped, because the member list changed or the authority lapsed.
+    std::uint64_t flushes = 0;
+};
+
+// The administration of all agents of a node.
+//
+//   const result<agent_page> page = co_await node.agents().list<worker_state>("eu-");
+//   page.throw_if_failed();
+//   const std::vector<field_conflict> open = co_await node.agents().conflicts();
+//   const auto resolved = co_await node.agents().resolve(open.front(), 0);
+//   resolved.throw_if_failed();
+//
+// The service belongs to its node. Use it only on the loop's thread.
+
+namespace detail {
+class field_slot;
+}
+
+/// One page of agent_service::list().
+struct agent_page {
+    static constexpr std::size_t ids_max = 100'000;
+
+    /// Ascending.
+    std::vector<std::string> ids = {};
+    /// The cursor of the next page, valid on any node and at any time; empty after the last page.
+    std::string next = {};
+};
+
+class agent_service {
+public:
+    virtual ~agent_service() = default;
+
+    /// Returns the first `limit` ids that begin with `prefix` and come after `cursor`, of the agents of a struct that
+    /// have a value in any field. Local fields count only on this node, and cached ones only if their owner answers.
+    /// If a shard does not meet the level, the failure names all such shards. With the level `local`, any one copy of
+    /// the other tiers is used, which may lack confirmed writes.
+    ///
+    /// No id appears twice, and none is missed if one of its fields has a value during the whole listing. Each page
+    /// examines all objects of the node, some thousands in each turn, so prefer large pages. `timeout` limits each wait
+    /// for other nodes. Fails like field::read(). Throws errc::unknown_type if State is not in the schema, and
+    /// errc::invalid_options unless `limit` is from 1 to agent_page::ids_max.
+    template <class State>
+    [[nodiscard]] net::task<result<agent_page>>
+    list(std::string_view prefix = {}, std::string_view cursor = {}, std::size_t limit = 10'000,
+         const consistency_level& wanted = consistency_level::majority,
+         net::nanoseconds timeout = raft::default_timeout) {
+        return list_ids(replication::detail::cpp_type_of<State>(), std::string(prefix), std::string(cursor),
+                        limit, wanted, timeout);
+    }
+
+    /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. Needs a majority of each
+    /// shard. Throws like field::read().
+    [[nodiscard]] virtual net::task<std::vector<field_conflict>> conflicts() = 0;
+
+    /// Calls `callback` for each conflict in the fields of which this node is a replica, whether their agents are open or
+    /// not: for those that are open now, and then whenever one opens or gets other writes. Every replica reports a
+    /// conflict, and may do so again after a restart or a shard's move. The callback runs on the loop, between updates.
+    [[nodiscard]] virtual subscription on_conflict(std::function<void(const field_conflict&)> callback) = 0;
+
+    /// Resolves a conflict in favour of `found.writes[write]`. field::resolve() takes any value instead.
+    [[nodiscard]] virtual net::task<result<>> resolve(const field_conflict& found, std::size_t write) = 0;
+
+    /// Returns the fields that a member declares differently.
+    [[nodiscard]] virtual std::vector<dispute> disputes() const = 0;
+
+    [[nodiscard]] virtual agents::cache_status cache_status() const = 0;
+
+    /// The fields' Raft group, for its status, leader and recovery.
+    [[nodiscard]] virtual raft::group group() noexcept = 0;
+
+private:
+    template <class State>
+    friend class agent;
+
+    [[nodiscard]] virtual net::task<result<agent_page>> list_ids(replication::detail::cpp_type state,
+                                                                 std::string prefix, std::string cursor,
+                                                                 std::size_t limit, consistency_level wanted,
+                                                                 net::nanoseconds timeout) = 0;
+
+    /// Both throw like node::open_agent(). `index` is the position of a field in the struct.
+    [[nodiscard]] virtual std::shared_ptr<const void>
+    layout_of(replication::detail::cpp_type state) const = 0;
+    [[nodiscard]] virtual std::shared_ptr<detail::field_slot>
+    open_slot(replication::detail::cpp_type state, std::size_t index, std::string_view id) = 0;
+};
 
 /// The result of agent::describe(). It covers the fields in the tiers `crdt`, `persistent` and `consensus`, and is equal
 /// on nodes that have seen the same updates.
@@ -205,5 +324,173 @@ private:
 
     std::shared_ptr<const State> layout_;
 };
+
+// The kinds of agents that a node knows, each with its fields.
+//
+//   struct worker_state {
+//       agents::field<agents::counter> request_count{agents::policy::request_count};
+//       agents::field<std::string> region{agents::policy::configuration};
+//   };
+//   replication::node node(loop, options, agents::schema().add<worker_state>("worker"));
+//   agents::agent<worker_state> worker = node.open_agent<worker_state>("7");
+//
+// Give all nodes of a cluster the same schema. Before fields can use the tier `consensus`, their Raft group must
+// exist: set node_options::bootstrap_expect, or call node::bootstrap().
+//
+// Nodes identify a field by the kind and the member's name, such as "worker.settings", and a type by its unqualified
+// name. So members can be added and reordered. A renamed member is a new, empty field. A renamed type keeps its data if
+// it declares `static constexpr std::string_view type_name` with the old name. A memberwise struct may gain members
+// at its end. Other changes of a type need a new version (agents/agent.hpp).
+
+namespace detail {
+
+struct any_field_version {
+    std::uint32_t number = 1;
+    std::optional<field_conversion> conversion;
+    /// Registers the cells of a CRDT with their conversion; otherwise empty.
+    std::function<void(type_registry&, const std::string& name)> register_cells;
+};
+
+} // namespace detail
+
+/// The result of version(), in agents/agent.hpp.
+template <class State>
+struct field_version : detail::any_field_version {
+    std::function<const field_base*(const State&)> member;
+};
+
+class schema {
+public:
+    struct kind {
+        std::string name;
+        replication::detail::cpp_type type;
+        /// The position of the kind's first field in fields().
+        std::size_t first_field = 0;
+        /// An instance of the struct, whose fields belong to no agent.
+        std::shared_ptr<const void> layout;
+    };
+
+    /// `own_types` are the types of further objects, which the program opens with node::open().
+    explicit schema(type_registry own_types = {}) : types_(std::move(own_types)) {}
+
+    /// Adds a struct of fields. `name` consists of 1 to 64 letters, digits, '_' and '-'. Throws errc::invalid_options
+    /// if the name is invalid, if the name or the struct was added before, or if a runtime_policy or a version is impossible.
+    /// Fields that `versions` does not list have version 1.
+    template <class State>
+    schema& add(const std::string& name, std::initializer_list<field_version<State>> versions = {}) {
+        static_assert(std::is_aggregate_v<State>,
+                      "a state must be a plain struct of fields, without constructors or private members");
+        check_kind(name, replication::detail::cpp_type_of<State>());
+        // With `new State{}`, g++ 14 and newer would report an impossible policy without its advice.
+        const std::shared_ptr<State> layout(new State(State{}));
+        const std::size_t first = fields_.size();
+        [&]<std::size_t... Index>(std::index_sequence<Index...>) {
+            (add_field<State, Index>(name, boost::pfr::get<Index>(*layout), *layout, versions), ...);
+        }(std::make_index_sequence<detail::member_count<State>()>());
+        kinds_.push_back({name, replication::detail::cpp_type_of<State>(), first, layout});
+        return *this;
+    }
+
+    /// Throws errc::unknown_type if the struct was not added.
+    [[nodiscard]] const kind& kind_of(replication::detail::cpp_type type) const;
+
+    /// Returns null if there is no field with this name, such as "worker.settings".
+    [[nodiscard]] const detail::field_definition* find_field(std::string_view name) const noexcept;
+
+    [[nodiscard]] std::span<const std::shared_ptr<const detail::field_definition>> fields() const noexcept {
+        return fields_;
+    }
+
+    [[nodiscard]] const type_registry& types() const noexcept { return types_; }
+
+private:
+    template <class State, std::size_t Index, class Member>
+    void add_field(const std::string& kind_name, Member& member, const State& layout,
+                   std::initializer_list<field_version<State>> versions) {
+        static_assert(std::derived_from<Member, field_base>,
+                      "each member of a state must be a field: write field<T> name{policy::local}");
+        if constexpr (detail::valid_field<Member>) {
+            using value = typename Member::value_type;
+            detail::field_access::position(member) = Index;
+            const detail::any_field_version* version = nullptr;
+            for (const field_version<State>& each : versions) {
+                version = each.member(layout) == &member ? &each : version;
+            }
+            insert(kind_name + "." + detail::member_name<State, Index>(), member,
+                   detail::traits_of<value>(false), &detail::define<value>, version);
+        }
+    }
+
+    void check_kind(const std::string& name, replication::detail::cpp_type type) const;
+    void insert(std::string name, const field_base& member, detail::field_traits traits,
+                void (*define)(detail::field_definition&), const detail::any_field_version* version);
+
+    type_registry types_;
+    std::vector<kind> kinds_;
+    std::vector<std::shared_ptr<const detail::field_definition>> fields_;
+};
+
+// New versions of fields, for changes other than appended members (docs/guides/upgrading.md).
+//
+//   schema().add<worker>("worker", {version<int>(&worker::limit, 2, up, down)});      // release 2
+//   schema().add<worker>("worker", {version(&worker::limit, 2)});                     // later releases
+//
+// Fields that hold the same CRDT type share their version: declare it for each of them. The name of that type must stay
+// the same.
+
+namespace detail {
+
+/// Converts the bytes of a plain value, or the encoded state of a CRDT.
+template <class To, class From, class Function>
+[[nodiscard]] encoded_value convert_field(std::string_view bytes, const Function& function) {
+    if constexpr (mergeable<To>) {
+        return encoded_value(
+            text_of(crdt::encode(crdt::convert<To>(decode_state<From>(view_of(bytes)), function))));
+    } else {
+        return to_bytes<To>(function(from_bytes<From>(bytes)));
+    }
+}
+
+} // namespace detail
+
+/// Declares the version of a field whose upgrade was finalized in an earlier release.
+template <class State, class T>
+[[nodiscard]] field_version<State> version(field<T> State::* member, std::uint32_t number) {
+    field_version<State> declared;
+    declared.member = [member](const State& layout) -> const field_base* {
+        return &(layout.*member);
+    };
+    declared.number = number;
+    return declared;
+}
+
+/// Declares the version of a field that was a field<Previous> in the version before. `up` and `down` convert a plain
+/// value, or the values or keys of a CRDT, as in type_registry::add(). Until the upgrade is finalized, an update is
+/// rejected with errc::unsupported_type if `down` throws or loses information.
+template <class Previous, class State, class T, class Up, class Down>
+[[nodiscard]] field_version<State> version(field<T> State::* member, std::uint32_t number, Up up, Down down) {
+    static_assert(detail::mergeable<T> == detail::mergeable<Previous>,
+                  "a field cannot change between a plain value and a CRDT: add a new field");
+    field_version<State> declared = version(member, number);
+    declared.conversion = detail::field_conversion{
+        detail::field_shape<Previous>(),
+        [up](std::string_view bytes) { return detail::convert_field<T, Previous>(bytes, up); },
+        [down](std::string_view bytes) {
+            return detail::convert_field<Previous, T>(bytes, down);
+        }};
+    if constexpr (detail::mergeable<T>) {
+        declared.register_cells = [number, up, down](type_registry& types, const std::string& name) {
+            using latest = detail::cell<T>;
+            using previous = detail::cell<Previous>;
+            if (types.find<latest>() == nullptr) {
+                types.add<latest, previous>(
+                    name, number, [up](const previous& from) { return latest::converted(from, up); },
+                    [down](const latest& from) { return previous::converted(from, down); },
+                    durability::memory);
+            }
+        };
+    }
+    return declared;
+}
 
 } // namespace phoenix::replication::agents

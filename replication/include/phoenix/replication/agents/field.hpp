@@ -18,24 +18,262 @@
 // field only on its node's thread. Its agent must outlive its tasks.
 #pragma once
 
+#include <phoenix/crdt/append_log.hpp>
 #include <phoenix/crdt/conflict/strategy.hpp>
+#include <phoenix/crdt/flag.hpp>
 #include <phoenix/crdt/memberwise.hpp>
+#include <phoenix/net/detail/timer_queue.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/agents/computed.hpp>
+#include <phoenix/net/time.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/agents/field_base.hpp>
 #include <phoenix/replication/detail/agents/field_copy.hpp>
 #include <phoenix/replication/detail/agents/slot_of.hpp>
+#include <phoenix/replication/types.hpp>
 
 #include <concepts>
+#include <cstddef>
 #include <functional>
+#include <limits>
+#include <list>
 #include <memory>
 #include <optional>
 #include <type_traits>
 #include <utility>
 #include <vector>
 
+// A bound on the memory of computed values (agents/field.hpp): by their number, their age or their size.
+//
+//   computed_cache cache(loop, computed_cache_options::lru(1000));
+//   auto report = state.audit.computed(render, cache);
+//   const std::string text = co_await report.read();
+//
+// Any number of computed values, of any fields, agents and types, can share a cache. The limits decide only how long a
+// valid result is kept. An evicted result is computed again by the next read, and a stale one is never returned.
+//
+// Use a cache only on its loop's thread. Destroy it after its computed values, and before the loop.
+
+namespace phoenix::net {
+class loop;
+}
+
 namespace phoenix::replication::agents {
+
+/// The limits can be combined. By default, there are none.
+struct computed_cache_options {
+    /// The number of results. Beyond it, the least recently read result is evicted.
+    std::size_t entries_max = std::numeric_limits<std::size_t>::max();
+    /// The total size of the results, with the same order of eviction. A result that exceeds it alone is not kept.
+    std::size_t bytes_max = std::numeric_limits<std::size_t>::max();
+    /// The time after its computation at which a result is freed. Reads do not extend it.
+    net::nanoseconds ttl = net::nanoseconds::max();
+
+    [[nodiscard]] static constexpr computed_cache_options lru(std::size_t entries = 1000) noexcept {
+        return {.entries_max = entries};
+    }
+
+    [[nodiscard]] static constexpr computed_cache_options time_based(net::nanoseconds lifetime) noexcept {
+        return {.ttl = lifetime};
+    }
+
+    [[nodiscard]] static constexpr computed_cache_options size_based(std::size_t bytes) noexcept {
+        return {.bytes_max = bytes};
+    }
+
+    /// Throws errc::invalid_options with the name of the invalid field.
+    void validate() const;
+};
+
+class computed_cache;
+
+namespace detail {
+
+/// The storage for the result of one computed value. Its cache, if it has one, may empty it.
+class computed_entry {
+public:
+    explicit computed_entry(computed_cache* cache) noexcept : cache_(cache) {}
+
+    computed_entry(const computed_entry&) = delete;
+    computed_entry& operator=(const computed_entry&) = delete;
+
+    ~computed_entry() { clear(); }
+
+    /// Returns the result, and marks it as recently read. Returns null if there is none.
+    [[nodiscard]] const void* find() noexcept;
+    void store(std::shared_ptr<const void> result, std::size_t bytes);
+    void clear() noexcept;
+
+private:
+    friend computed_cache;
+
+    computed_cache* cache_;
+    std::shared_ptr<const void> result_;
+    /// The remaining members are valid while there are both a cache and a result.
+    std::size_t bytes_ = 0;
+    net::monotonic_time expiry_{};
+    std::list<computed_entry*>::iterator by_use_;
+    std::list<computed_entry*>::iterator by_age_;
+};
+
+} // namespace detail
+
+class computed_cache : private net::timer {
+public:
+    /// Throws errc::invalid_options.
+    explicit computed_cache(net::loop& loop,
+                            const computed_cache_options& options = computed_cache_options::lru());
+
+    computed_cache(const computed_cache&) = delete;
+    computed_cache& operator=(const computed_cache&) = delete;
+    ~computed_cache();
+
+    /// Returns the number of results in memory.
+    [[nodiscard]] std::size_t size() const noexcept { return by_use_.size(); }
+
+    /// Returns the total size of these results.
+    [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
+
+private:
+    friend detail::computed_entry;
+
+    /// Adds an entry, and evicts others to make room. Returns false if it is too large.
+    [[nodiscard]] bool admit(detail::computed_entry& entry, std::size_t size);
+    static void free_expired(net::timer& fired) noexcept;
+
+    net::loop& loop_;
+    const computed_cache_options options_;
+    /// Both lists hold all entries with a result. The next one to be evicted, or to expire, is first.
+    std::list<detail::computed_entry*> by_use_;
+    std::list<detail::computed_entry*> by_age_;
+    std::size_t bytes_ = 0;
+};
+
+// A value that is derived from a field, and cached until the field changes.
+//
+//   auto size = state.tags.computed([](const or_set<std::string>& tags) { return tags.size(); });
+//   auto digest = state.tags.computed([](const auto& tags) { return crdt::bytes_hash(tags); });
+//   const result<std::size_t> found = co_await size.read();
+//   found.throw_if_failed();
+//
+// Each read asks the field's tier, like field::read(). The function runs only if the field has been updated on any
+// node, has expired or has moved since the previous read. The agent must outlive this object, and this object must
+// outlive its tasks. Copies share their result. It stays in memory as long as they do, unless a computed_cache evicts
+// it.
+
+/// Estimates the memory of a result, in bytes: its own size, plus that of the elements of strings, containers, pairs
+/// and optionals. It does not see memory that the members of other classes own.
+struct estimated_size {
+    template <class Value>
+    [[nodiscard]] std::size_t operator()(const Value& value) const {
+        if constexpr (std::is_trivially_copyable_v<Value>) {
+            return sizeof(Value);
+        } else if constexpr (requires {
+                                 value.first;
+                                 value.second;
+                             }) {
+            return (*this)(value.first) + (*this)(value.second);
+        } else if constexpr (requires {
+                                 value.has_value();
+                                 *value;
+                             }) {
+            return value.has_value() ? (*this)(*value) : sizeof(Value);
+        } else if constexpr (requires {
+                                 value.begin() != value.end();
+                                 value.size();
+                             }) {
+            return sizeof(Value) + of_elements(value);
+        } else {
+            return sizeof(Value);
+        }
+    }
+
+private:
+    template <class Range>
+    [[nodiscard]] std::size_t of_elements(const Range& range) const {
+        using element = std::remove_cvref_t<decltype(*range.begin())>;
+        // In some types, such as JSON values, a leaf is a range that contains itself.
+        if constexpr (std::is_trivially_copyable_v<element> || std::is_same_v<element, Range>) {
+            return range.size() * sizeof(element);
+        } else {
+            std::size_t bytes = 0;
+            for (const auto& each : range) {
+                bytes += (*this)(each);
+            }
+            return bytes;
+        }
+    }
+};
+
+template <class T, class Result>
+class computed {
+public:
+    /// Use field::computed().
+    computed(detail::slot_of<T>& source, std::function<Result(const T&)> compute,
+             computed_cache* cache = nullptr, std::function<std::size_t(const Result&)> size_of = {})
+        : slot_(&source), compute_(std::move(compute)), size_of_(std::move(size_of)),
+          cached_(std::make_shared<cached_result>(cache)) {}
+
+    /// Fails like field::read(), and propagates the function's exceptions.
+    [[nodiscard]] net::task<result<Result>> read(consistency_level wanted = consistency_level::local,
+                                                 net::nanoseconds timeout = default_timeout) {
+        const auto use = [this](const detail::field_source& source) {
+            return value_at(source);
+        };
+        return detail::visit(slot_, use, wanted, timeout);
+    }
+
+private:
+    [[nodiscard]] Result value_at(const detail::field_source& source) {
+        if (source.at != cached_->revision) {
+            cached_->clear();
+        }
+        if (const void* const found = cached_->find()) {
+            return *static_cast<const Result*>(found);
+        }
+        const T* const value = slot_->value(source);
+        const auto result =
+            std::make_shared<const Result>(value != nullptr ? compute_(*value) : compute_(T()));
+        cached_->store(result, size_of_ ? size_of_(*result) : 0);
+        cached_->revision = source.at;
+        return *result;
+    }
+
+    struct cached_result : detail::computed_entry {
+        using computed_entry::computed_entry;
+
+        detail::field_source::revision revision;
+    };
+
+    detail::slot_of<T>* slot_;
+    std::function<Result(const T&)> compute_;
+    std::function<std::size_t(const Result&)> size_of_;
+    std::shared_ptr<cached_result> cached_;
+};
+
+// The default types of fields.
+//
+//   struct session_state {
+//       field<counter> visits;
+//       field<set<std::string>> tags;
+//       field<map<std::string, int>> scores;
+//       field<flag> is_active;
+//       field<std::string> name;            // a plain value is a last-writer-wins register
+//       field<log<std::string>> history;
+//   };
+//
+// <cmath> declares a global function `log`. So write `agents::log`, or put `using agents::log;` into your own
+// namespace.
+
+using replication::counter;
+using replication::map;
+using replication::set;
+using replication::value;
+
+/// Can be enabled and disabled any number of times. Enabling wins over a concurrent disabling.
+using flag = crdt::enable_wins_flag;
+
+template <class Entry, class = replication::detail::checked<Entry>>
+using log = crdt::append_log<Entry>;
 
 /// A conflict, with the values of its writes.
 template <class T>

@@ -10,7 +10,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/subscription.hpp>
+#include <phoenix/replication/events.hpp>
 
 #include <cstddef>
 #include <cstdint>

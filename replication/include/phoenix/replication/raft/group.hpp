@@ -12,14 +12,17 @@
 // A group is a handle that can be copied. Use it only on the loop's thread, and only while its node exists.
 #pragma once
 
+#include <phoenix/crdt/byte_stream.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/raft/group_status.hpp>
-#include <phoenix/replication/raft/ids.hpp>
+#include <phoenix/replication/detail/raft/entry.hpp>
+#include <phoenix/replication/events.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 #include <phoenix/replication/result.hpp>
-#include <phoenix/replication/subscription.hpp>
 
+#include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -27,9 +30,226 @@
 #include <list>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace phoenix::replication::raft {
+
+// The members of a group, and its quorums.
+//
+// While the voters change, the configuration is joint: a decision then needs a majority of the old voters and a
+// majority of the new ones. Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 4.3.
+
+struct member {
+    member_id id;
+    /// Among the voters with an up-to-date log, those with the highest priority are preferred as leaders.
+    std::uint32_t priority = 0;
+    /// True for a learner that becomes a voter as soon as it has caught up. It then replaces any voter that has the
+    /// same node id.
+    bool is_joining = false;
+
+    friend bool operator==(const member&, const member&) = default;
+};
+
+/// Inserts a member into a list that is sorted by id, and removes any other member with the same node id.
+void place_member(std::vector<member>& in, const member& added);
+
+/// Removes all members on a node from a list.
+void remove_node(std::vector<member>& from, node_id node);
+
+/// Returns the first member on a node; null if there is none.
+[[nodiscard]] const member* find_node(const std::vector<member>& in, node_id node) noexcept;
+
+struct configuration {
+    static constexpr std::size_t members_max = 32;
+
+    /// A random id chosen when the group is bootstrapped or recovered. It distinguishes groups that have the same name.
+    std::uint64_t cluster_id = 0;
+    /// Each list is sorted by id.
+    std::vector<member> voters;
+    /// The voters of the previous configuration while this one is joint; empty otherwise.
+    std::vector<member> old_voters;
+    /// Members that receive the log, but do not vote. A demoted voter is also in `old_voters` during the change.
+    std::vector<member> learners;
+
+    friend bool operator==(const configuration&, const configuration&) = default;
+
+    [[nodiscard]] bool is_joint() const noexcept { return !old_voters.empty(); }
+
+    [[nodiscard]] bool is_voter(const member_id& id) const noexcept {
+        return contains(voters, id) || contains(old_voters, id);
+    }
+
+    [[nodiscard]] bool has(const member_id& id) const noexcept {
+        return is_voter(id) || contains(learners, id);
+    }
+
+    /// Returns all members, sorted by id and without duplicates.
+    [[nodiscard]] std::vector<member> all() const;
+
+    /// Returns the priority of a member of `voters`; 0 for any other id.
+    [[nodiscard]] std::uint32_t priority_of(const member_id& id) const noexcept;
+
+    /// Returns the highest number `n` such that `number_of(id) >= n` for a quorum of the voters.
+    template <class NumberOf>
+    [[nodiscard]] std::uint64_t reached(NumberOf&& number_of) const {
+        const std::uint64_t now = reached_by(voters, number_of);
+        return is_joint() ? std::min(now, reached_by(old_voters, number_of)) : now;
+    }
+
+    /// Returns true if the voters for which `agrees(id)` is true form a quorum.
+    template <class Agrees>
+    [[nodiscard]] bool has_quorum(Agrees&& agrees) const {
+        return reached([&](const member_id& id) { return agrees(id) ? 1U : 0U; }) == 1;
+    }
+
+    /// Throws errc::invalid_options with the reason if the configuration is invalid.
+    void validate() const;
+
+    /// Returns the joint configuration in which a learner becomes a voter, in place of any other voter on its node.
+    [[nodiscard]] configuration promoting(member learner) const;
+
+    void write(crdt::byte_writer& out) const;
+
+    /// Returns this configuration, encoded as the data of a log entry.
+    [[nodiscard]] shared_bytes encoded() const;
+
+    /// Reads the result of encoded(). Throws crdt::decode_error.
+    [[nodiscard]] static configuration decode(const shared_bytes& from);
+
+    /// Throws crdt::decode_error.
+    [[nodiscard]] static configuration read(crdt::byte_reader& in);
+
+private:
+    [[nodiscard]] static bool contains(const std::vector<member>& among, const member_id& id) noexcept;
+
+    template <class NumberOf>
+    [[nodiscard]] static std::uint64_t reached_by(const std::vector<member>& among, NumberOf& number_of) {
+        std::array<std::uint64_t, members_max> numbers;
+        const auto end = std::ranges::transform(among, numbers.begin(), number_of, &member::id).out;
+        if (end == numbers.begin()) {
+            return 0;
+        }
+        const auto quorum = numbers.begin() + among.size() / 2;
+        std::ranges::nth_element(numbers.begin(), quorum, end, std::greater<>());
+        return *quorum;
+    }
+};
+
+// The states of the members of a group, and the reasons for a change of leader.
+
+/// The reason for a change of leader. A new leader writes it into the first entry of its term, so all members learn it.
+/// The values are part of the wire protocol.
+enum class election_cause : std::uint8_t {
+    no_leader_known = 0, ///< the candidate has not heard of any leader since it started
+    leader_silent = 1,
+    connection_lost = 2,
+    quorum_lost = 3, ///< the candidate was the leader until too few members answered
+    requested = 4,
+    leader_stopping = 5,
+    disk_stalled = 6,
+    priority = 7,
+    leader_removed = 8,
+    recovery = 9,
+    leader_unfit = 10,  ///< the previous leader could no longer apply entries
+    entry_skipped = 11, ///< a recovery that skips the earlier entries which cannot be applied
+};
+
+/// Returns a clause such as "the previous leader stopped answering".
+[[nodiscard]] std::string_view to_string(election_cause cause) noexcept;
+
+enum class replication_state : std::uint8_t {
+    probing,     ///< searches for the last common entry, one message at a time
+    replicating, ///< sends new entries without waiting for replies
+    restoring,   ///< waits until the member has installed a snapshot
+    unreliable,  ///< the member has lost durable entries, and is sent nothing more
+};
+
+[[nodiscard]] std::string_view to_string(replication_state state) noexcept;
+
+enum class role : std::uint8_t { follower, pre_candidate, candidate, leader };
+
+[[nodiscard]] std::string_view to_string(role value) noexcept;
+
+// The state of a Raft group as one node sees it, for operators and for monitoring.
+
+/// Totals since this process started.
+struct group_counters {
+    /// Calls of propose() and resolve(), by outcome. The outcome `expired` counts as `unknown`. A call of resolve()
+    /// proposes a log entry of its own. The call is counted under the outcome of that new entry, whatever happened to
+    /// the original proposal.
+    std::uint64_t committed = 0;
+    std::uint64_t rejected = 0;
+    std::uint64_t unknown = 0;
+    /// Calls of catch_up().
+    std::uint64_t reads = 0;
+    std::uint64_t failed_reads = 0;
+    /// The number of terms in which this node has known a leader.
+    std::uint64_t leader_changes = 0;
+    std::uint64_t snapshots_saved = 0;
+    std::uint64_t snapshots_installed = 0;
+    std::uint64_t snapshot_bytes_sent = 0;
+};
+
+/// A leader change or a membership change.
+struct group_event {
+    log_index index;
+    raft::term term;
+    /// Set for a change of the leader.
+    std::optional<election_cause> cause;
+    /// A sentence such as "node 2 leads term 7, because the previous leader stopped answering".
+    std::string text;
+    /// The id of the new leader; 0 for other events.
+    node_id leader = 0;
+};
+
+struct group_status {
+    struct follower {
+        member_id id;
+        replication_state state;
+        /// The follower has all entries up to this one on its disk.
+        log_index matched;
+    };
+
+    std::string name;
+    member_id self;
+    /// False while the service is starting or after it has stopped. The fields from `role` to `followers` are then
+    /// empty.
+    bool is_running = false;
+
+    raft::role role = raft::role::follower;
+    /// Empty if no leader is known.
+    member_id leader;
+    raft::term term;
+    /// The last entry in this node's log.
+    log_index last;
+    raft::term last_term;
+    log_index durable;
+    log_index committed;
+    /// 0 while the state is being restored from a snapshot.
+    log_index applied;
+    log_index snapshot;
+    /// The size of the entries after `committed`.
+    std::size_t uncommitted_bytes = 0;
+    configuration members;
+    /// Empty unless this node leads the group.
+    std::vector<follower> followers;
+    /// On the leader: linked nodes that have the data directory of another member. Only an operator can add them, since
+    /// that member may have sent a wrong node id, and would get a second vote.
+    std::vector<node_id> aliases;
+
+    /// The reason why this node applies no further entries; empty if all is well.
+    std::string failure;
+    /// Empty unless a leader contradicts entries that this node has committed, or has done so in any of the node's
+    /// groups. The alarm lasts until the operator removes the copy of these entries that the text names. Without a
+    /// directory, it lasts until the process ends.
+    std::string alarm;
+    /// The latest events that this process has applied, oldest first.
+    std::vector<group_event> events;
+    group_counters counters;
+
+    [[nodiscard]] bool is_leader() const noexcept { return role == raft::role::leader; }
+};
 
 class consensus;
 class hosted_group;

@@ -1,8 +1,8 @@
 // Describes a strategy that merges changes, so that merged_value.hpp can follow it without a common ancestor.
 #pragma once
 
+#include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/conflict/strategy.hpp>
-#include <phoenix/crdt/conflict/value.hpp>
 
 #include <cstdint>
 #include <functional>

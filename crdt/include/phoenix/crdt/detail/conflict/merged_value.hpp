@@ -18,8 +18,8 @@
 #pragma once
 
 #include <phoenix/crdt/composite.hpp>
+#include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/conflict/strategy.hpp>
-#include <phoenix/crdt/conflict/value.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/crdt/resettable_counter.hpp>

@@ -140,7 +140,7 @@ public:
 private:
     void change(T& state, T& delta, const crdt::replica_id& writer) override {
         if constexpr (requires { function_.apply_with_clock(state, writer, this->slot_); }) {
-            // The operation of a client (client_writes.hpp).
+            // The operation of a client (client.hpp).
             delta.join(function_.apply_with_clock(state, writer, this->slot_));
         } else if constexpr (has_editor<T>) {
             replication::detail::edit_with_clock(

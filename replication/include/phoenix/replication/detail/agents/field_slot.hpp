@@ -12,9 +12,9 @@
 #include <phoenix/replication/agents/policy.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/agents/cell_type.hpp>
-#include <phoenix/replication/field_conflict.hpp>
+#include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/result.hpp>
-#include <phoenix/replication/trace_context.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <chrono>
 #include <cstddef>

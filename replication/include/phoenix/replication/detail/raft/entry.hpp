@@ -1,7 +1,7 @@
 // An entry of the log: a command for the state machine, or the group's own metadata.
 #pragma once
 
-#include <phoenix/replication/raft/ids.hpp>
+#include <phoenix/replication/raft/state_machine.hpp>
 
 #include <chrono>
 #include <cstddef>
