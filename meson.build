@@ -41,31 +41,18 @@ endforeach
 
 version_parts = meson.project_version().split('.')
 soversion = '.'.join([version_parts[0], version_parts[1]])
-config_hpp = configure_file(input: 'cmake/config.hpp.in', output: 'config.hpp', configuration: {
-  'PROJECT_VERSION': meson.project_version(),
-  'PROJECT_VERSION_MAJOR': version_parts[0],
-  'PROJECT_VERSION_MINOR': version_parts[1],
-  'PROJECT_VERSION_PATCH': version_parts[2],
-  'PHOENIX_HAS_URING': has_uring ? '1' : '0',
-  'PHOENIX_HAS_LZ4': get_option('lz4') ? '1' : '0',
-  'PHOENIX_HAS_SNAPPY': get_option('snappy') ? '1' : '0',
-  'PHOENIX_HAS_ZSTD': get_option('zstd') ? '1' : '0',
-})
-
-# <build>/include/phoenix contains a link to the folder of each library, and one to the generated config.hpp.
-include_root = meson.project_build_root() / 'include' / 'phoenix'
-run_command('mkdir', '-p', include_root, check: true)
-run_command('ln', '-sfn', meson.project_build_root() / 'config.hpp', include_root / 'config.hpp', check: true)
-folders = []
-foreach folder : ['net', 'codec', 'crdt', 'replication']
-  if fs.is_dir(folder)
-    folders += folder
-    run_command('ln', '-sfn', meson.project_source_root() / folder, include_root / folder, check: true)
-  endif
+foreach name : ['uring', 'lz4', 'snappy', 'zstd']
+  add_project_arguments('-DPHOENIX_HAS_@0@=@1@'.format(name.to_upper(), get_option(name) ? 1 : 0), language: 'cpp')
 endforeach
-phoenix_options = declare_dependency(include_directories: include_directories('include'), dependencies: fmt)
+phoenix_options = declare_dependency(include_directories: 'include', dependencies: fmt)
 
+folders = ['net', 'codec', 'crdt', 'replication']
+# Only a library itself and the tests see its src/.
+private_headers = []
 foreach folder : folders
+  own_public = declare_dependency(include_directories: folder / 'include', dependencies: phoenix_options)
+  own_private = declare_dependency(include_directories: folder / 'src', dependencies: own_public)
+  private_headers += declare_dependency(include_directories: folder / 'src')
   subdir(folder)
 endforeach
 # A parent project gets only the libraries, under the names of their pkg-config files.
@@ -83,9 +70,9 @@ foreach option, folder : {'examples': 'examples', 'tests': 'tests', 'benchmarks'
 endforeach
 
 # Installs the public headers as <phoenix/net/...>, and a pkg-config file for each library.
-headers = run_command('find', 'net', 'codec', 'crdt', '-name', '*.hpp', '-not', '-path', '*/detail/*', check: true)
-install_headers(headers.stdout().strip().split('\n'), subdir: 'phoenix', preserve_path: true)
-install_headers(config_hpp, subdir: 'phoenix')
+foreach folder : ['.'] + folders
+  install_subdir(folder / 'include/phoenix', install_dir: get_option('includedir'))
+endforeach
 # Installs a script with which users of the library can find expressions with co_await that g++ miscompiles:
 # python3 check_coroutines.py FILE...
 install_data('tests/lint/check_coroutines.py', 'tests/lint/tree.py', install_dir: get_option('datadir') / 'phoenix')

@@ -1,5 +1,4 @@
-# Settings shared by all targets: language level, warnings, sanitizers, and the include folder <build>/include/phoenix.
-# That folder contains a link to the folder of each library, and the generated config.hpp.
+# Settings shared by all targets: language level, warnings and sanitizers.
 if(NOT CMAKE_CXX_STANDARD MATCHES "^2[0-9]$")
   set(CMAKE_CXX_STANDARD 20)
 endif()
@@ -40,25 +39,21 @@ if(CMAKE_UNITY_BUILD AND PROJECT_IS_TOP_LEVEL)
   set(CMAKE_JOB_POOL_COMPILE compilers)
 endif()
 
-set(PHOENIX_INCLUDE_DIR "${PROJECT_BINARY_DIR}/include")
-file(MAKE_DIRECTORY "${PHOENIX_INCLUDE_DIR}/phoenix")
-set(PHOENIX_FOLDERS "")
-set(folders net codec crdt replication)
+set(PHOENIX_FOLDERS net codec crdt replication)
 if(PHOENIX_NET_ONLY)
-  set(folders net)
+  set(PHOENIX_FOLDERS net)
 endif()
-foreach(folder IN LISTS folders)
-  if(IS_DIRECTORY "${PROJECT_SOURCE_DIR}/${folder}")
-    list(APPEND PHOENIX_FOLDERS "${folder}")
-    file(CREATE_LINK "${PROJECT_SOURCE_DIR}/${folder}" "${PHOENIX_INCLUDE_DIR}/phoenix/${folder}" SYMBOLIC)
-  endif()
-endforeach()
+
+file(STRINGS "${PROJECT_SOURCE_DIR}/include/phoenix/config.hpp" version REGEX "PHOENIX_VERSION_STRING")
+if(NOT version MATCHES "\"${PROJECT_VERSION}\"")
+  message(FATAL_ERROR "expected the version ${PROJECT_VERSION} in config.hpp, found: ${version}")
+endif()
 
 add_library(phoenix_options INTERFACE)
 set_target_properties(phoenix_options PROPERTIES EXPORT_NAME options)
 target_compile_features(phoenix_options INTERFACE cxx_std_20)
 target_include_directories(phoenix_options INTERFACE
-  "$<BUILD_INTERFACE:${PHOENIX_INCLUDE_DIR}>" "$<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>")
+  "$<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include>" "$<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>")
 
 # Libraries link this target as $<BUILD_INTERFACE:phoenix_warnings>, so that the installed package does not refer to it.
 add_library(phoenix_warnings INTERFACE)
@@ -106,7 +101,7 @@ function(phoenix_sources out)
   set(${out} "${sources}" PARENT_SCOPE)
 endfunction()
 
-# Makes one unity batch of each folder of a target, if PHOENIX_UNITY_BY_FOLDER is set. A folder detail/ joins its parent.
+# Makes one unity batch of each folder of a target, if PHOENIX_UNITY_BY_FOLDER is set.
 function(phoenix_batch_by_folder target)
   if(NOT PHOENIX_UNITY_BY_FOLDER)
     return()
@@ -114,17 +109,22 @@ function(phoenix_batch_by_folder target)
   set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
   get_target_property(sources ${target} SOURCES)
   foreach(source IN LISTS sources)
-    string(REGEX REPLACE "(detail/)?[^/]+$" "" folder "${source}")
+    string(REGEX REPLACE "[^/]+$" "" folder "${source}")
     string(MAKE_C_IDENTIFIER "${folder}" group)
     set_source_files_properties(${source} PROPERTIES UNITY_GROUP "${group}batch")
   endforeach()
 endfunction()
 
-# phoenix_library(NAME [FOLDER]): adds the target phoenix_<name> from a sources.txt, with the alias and exported name
-# phoenix::<name>.
+# phoenix_library(NAME FOLDER...): adds the target phoenix_<name> from the sources.txt of some folders, with the alias and
+# exported name phoenix::<name>. Its users see the include/ of PHOENIX_LIBRARY_DIR, and only the target itself sees src/.
 function(phoenix_library name)
-  phoenix_sources(sources ${ARGN})
-  add_library(phoenix_${name} ${sources})
+  add_library(phoenix_${name})
+  foreach(folder IN LISTS ARGN)
+    phoenix_sources(sources ${folder})
+    target_sources(phoenix_${name} PRIVATE ${sources})
+  endforeach()
+  target_include_directories(phoenix_${name} PUBLIC "$<BUILD_INTERFACE:${PHOENIX_LIBRARY_DIR}/include>"
+    PRIVATE "${PHOENIX_LIBRARY_DIR}/src")
   phoenix_batch_by_folder(phoenix_${name})
   add_library(phoenix::${name} ALIAS phoenix_${name})
   set_target_properties(phoenix_${name} PROPERTIES

@@ -42,4 +42,7 @@ if(PHOENIX_TESTS)
   endif()
 endif()
 
-configure_file("${PROJECT_SOURCE_DIR}/cmake/config.hpp.in" "${PHOENIX_INCLUDE_DIR}/phoenix/config.hpp" @ONLY)
+# No public header depends on these, so users' builds need not know them.
+foreach(name IN ITEMS URING LZ4 SNAPPY ZSTD)
+  add_compile_definitions(PHOENIX_HAS_${name}=${PHOENIX_HAS_${name}})
+endforeach()

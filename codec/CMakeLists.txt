@@ -19,7 +19,7 @@ foreach(schema IN LISTS schemas)
 endforeach()
 configure_file(schema/message_tables.h.in schema/message_tables.h @ONLY)
 
-phoenix_library(codec)
+phoenix_library(codec src)
 target_sources(phoenix_codec PRIVATE ${generated})
 target_include_directories(phoenix_codec SYSTEM PRIVATE "${CMAKE_CURRENT_BINARY_DIR}/schema")
 # In its usual namespace, the linker would merge this copy of FlatBuffers with the program's, whatever their versions.

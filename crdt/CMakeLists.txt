@@ -1,4 +1,4 @@
-phoenix_library(crdt)
+phoenix_library(crdt src)
 phoenix_precompile_standard_headers(phoenix_crdt map set tuple variant)
 target_link_libraries(phoenix_crdt PUBLIC Boost::headers PRIVATE xxhash::xxhash)
 # At -Og, g++ 12 refuses the forced inlining in the xxHash of Debian 12.

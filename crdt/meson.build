@@ -1,5 +1,9 @@
-phoenix_crdt = library('phoenix_crdt', fs.read('sources.txt').strip().split('\n'),
-  dependencies: [phoenix_options, boost_headers, xxhash],
+crdt_sources = []
+foreach source : fs.read('src/sources.txt').split()
+  crdt_sources += 'src' / source
+endforeach
+phoenix_crdt = library('phoenix_crdt', crdt_sources,
+  dependencies: [own_private, boost_headers, xxhash],
   version: meson.project_version(), soversion: soversion,
   install: true)
-phoenix_crdt_dep = declare_dependency(link_with: phoenix_crdt, dependencies: [phoenix_options, boost_headers])
+phoenix_crdt_dep = declare_dependency(link_with: phoenix_crdt, dependencies: [own_public, boost_headers])

@@ -8,10 +8,10 @@ add_subdirectory(tools/admin)
 add_subdirectory(python)
 add_subdirectory(tools/top)
 if(NOT PHOENIX_SANITIZE)
-  add_subdirectory(http)
+  add_subdirectory(basics/http)
 endif()
-# Each file in sources.txt becomes a program of the same name.
-phoenix_sources(sources)
+# Each file in basics/sources.txt becomes a program of the same name.
+phoenix_sources(sources basics)
 foreach(source IN LISTS sources)
   cmake_path(GET source STEM name)
   add_executable(example_${name} ${source})

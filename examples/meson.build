@@ -1,8 +1,8 @@
-# Each file in sources.txt becomes a program of the same name.
+# Each file in basics/sources.txt becomes a program of the same name.
 example_programs = {}
-foreach source : fs.read('sources.txt').strip().split('\n')
+foreach source : fs.read('basics/sources.txt').strip().split('\n')
   if source != ''
-    example_programs += {fs.stem(source): executable(fs.stem(source), source,
+    example_programs += {fs.stem(source): executable(fs.stem(source), 'basics' / source,
       dependencies: [phoenix_replication_dep, phoenix_sim_runner_dep, phoenix_tls_dep, asio])}
   endif
 endforeach
@@ -11,5 +11,5 @@ subdir('tools/resp_client')
 subdir('tools/bench')
 subdir('tools/admin')
 subdir('python')
-subdir('http')
+subdir('basics/http')
 subdir('tools/top')

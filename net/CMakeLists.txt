@@ -1,16 +1,16 @@
-phoenix_library(net)
+phoenix_library(net src)
 phoenix_precompile_standard_headers(phoenix_net coroutine deque netinet/in.h sys/socket.h sys/uio.h)
 target_link_libraries(phoenix_net PUBLIC Threads::Threads PRIVATE $<BUILD_INTERFACE:phoenix_asio> resolv)
 if(PHOENIX_HAS_URING)
   target_link_libraries(phoenix_net PRIVATE liburing::liburing)
 endif()
 
-phoenix_library(net_sim sim)
+phoenix_library(net_sim src/sim)
 target_link_libraries(phoenix_net_sim PUBLIC phoenix_net)
 # The HTML page of net/include/phoenix/net/sim/journal.hpp is compiled into the library.
-phoenix_embed_page(phoenix_net_sim sim/page page.css page.html model.js drawing.js controls.js)
+phoenix_embed_page(phoenix_net_sim src/sim/page page.css page.html model.js drawing.js controls.js)
 
-add_subdirectory(sim/runner ${without_threads})
+add_subdirectory(src/sim/runner sim/runner ${without_threads})
 if(NOT PHOENIX_NET_ONLY)
-  add_subdirectory(tls ${without_threads})
+  add_subdirectory(src/tls tls ${without_threads})
 endif()

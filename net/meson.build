@@ -1,37 +1,37 @@
 net_sources = []
-foreach source : fs.read('sources.txt').strip().split('\n')
+foreach source : fs.read('src/sources.txt').strip().split('\n')
   if has_uring or not source.startswith('uring/')
-    net_sources += source
+    net_sources += 'src' / source
   endif
 endforeach
 
 phoenix_net = library('phoenix_net', net_sources,
-  dependencies: [phoenix_options, asio, liburing, threads, cxx.find_library('resolv')],
+  dependencies: [own_private, asio, liburing, threads, cxx.find_library('resolv')],
   version: meson.project_version(), soversion: soversion,
   install: true)
-phoenix_net_dep = declare_dependency(link_with: phoenix_net, dependencies: [phoenix_options, threads])
+phoenix_net_dep = declare_dependency(link_with: phoenix_net, dependencies: [own_public, threads])
 
 sim_sources = []
-foreach source : fs.read('sim/sources.txt').split()
-  sim_sources += 'sim' / source
+foreach source : fs.read('src/sim/sources.txt').split()
+  sim_sources += 'src/sim' / source
 endforeach
 # The HTML page of net/include/phoenix/net/sim/journal.hpp is compiled into the library.
 page = {}
 foreach file : ['page.css', 'page.html', 'model.js', 'drawing.js', 'controls.js']
-  page += {file.replace('.', '_'): fs.read('sim/page' / file)}
+  page += {file.replace('.', '_'): fs.read('src/sim/page' / file)}
 endforeach
-sim_sources += configure_file(input: 'sim/page/page.cpp.in', output: 'sim_page.cpp', configuration: page)
-phoenix_net_sim = library('phoenix_net_sim', sim_sources, dependencies: phoenix_net_dep,
+sim_sources += configure_file(input: 'src/sim/page/page.cpp.in', output: 'sim_page.cpp', configuration: page)
+phoenix_net_sim = library('phoenix_net_sim', sim_sources, dependencies: [own_private, phoenix_net_dep],
   version: meson.project_version(), soversion: soversion,
   install: true)
 phoenix_net_sim_dep = declare_dependency(link_with: phoenix_net_sim, dependencies: phoenix_net_dep)
 
 tls_sources = []
-foreach source : fs.read('tls/sources.txt').strip().split('\n')
-  tls_sources += 'tls' / source
+foreach source : fs.read('src/tls/sources.txt').strip().split('\n')
+  tls_sources += 'src/tls' / source
 endforeach
 phoenix_tls = library('phoenix_tls', tls_sources,
-  dependencies: [phoenix_net_dep, libssl, libcrypto],
+  dependencies: [own_private, phoenix_net_dep, libssl, libcrypto],
   version: meson.project_version(), soversion: soversion,
   install: true)
 phoenix_tls_dep = declare_dependency(link_with: phoenix_tls, dependencies: phoenix_net_dep)
@@ -40,11 +40,11 @@ phoenix_tls_dep = declare_dependency(link_with: phoenix_tls, dependencies: phoen
 has_cli11 = cxx.has_header('CLI/CLI.hpp')
 if has_cli11
   runner_sources = []
-  foreach source : fs.read('sim/runner/sources.txt').strip().split('\n')
-    runner_sources += 'sim/runner' / source
+  foreach source : fs.read('src/sim/runner/sources.txt').strip().split('\n')
+    runner_sources += 'src/sim/runner' / source
   endforeach
   phoenix_sim_runner = library('phoenix_sim_runner', runner_sources,
-    dependencies: phoenix_net_sim_dep, cpp_args: '-DCLI=phoenix_cli',
+    dependencies: [own_private, phoenix_net_sim_dep], cpp_args: '-DCLI=phoenix_cli',
     version: meson.project_version(), soversion: soversion,
     install: true)
   phoenix_sim_runner_dep = declare_dependency(link_with: phoenix_sim_runner, dependencies: phoenix_net_sim_dep)

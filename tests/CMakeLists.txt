@@ -1,5 +1,10 @@
 include(phoenix_tests)
 
+# Tests see the private headers, too. The folders that play the part of a user clear this property.
+foreach(folder IN LISTS PHOENIX_FOLDERS)
+  include_directories("${PROJECT_SOURCE_DIR}/${folder}/src")
+endforeach()
+
 if(PHOENIX_TESTS)
   add_subdirectory(net)
   set(folders net)

@@ -3,7 +3,7 @@ test_environment = environment({'UBSAN_OPTIONS': 'print_stacktrace=1',
 test_environment.set('TSAN_OPTIONS', 'suppressions=' + meson.current_source_dir() / 'tsan.supp')
 boost_test = declare_dependency(
   compile_args: '-DBOOST_TEST_DYN_LINK',
-  dependencies: dependency('boost', version: '>=1.81', modules: ['unit_test_framework']))
+  dependencies: [dependency('boost', version: '>=1.81', modules: ['unit_test_framework']), private_headers])
 
 foreach folder : get_option('test_folders')
   if folder != 'resp' or get_option('examples')

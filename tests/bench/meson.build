@@ -13,8 +13,8 @@ bench_programs = [
   ['phoenix_bench_udp', ['phoenix_bench_udp.cpp'], [phoenix_net_dep, asio], []],
   ['phoenix_bench_tls', ['phoenix_bench_tls.cpp', '../net/test_authority.cpp'], [phoenix_tls_dep, libssl, libcrypto], []],
   ['phoenix_bench_codec', ['phoenix_bench_codec.cpp', 'crdt/measure.cpp'], [phoenix_codec_dep], []],
-  ['phoenix_bench_crdt', ['phoenix_bench_crdt.cpp', 'crdt/measure.cpp', 'crdt/src/or_set.cpp', 'crdt/or_set_flatness.cpp', 'crdt/maps.cpp',
-    'crdt/src/sequence.cpp', 'crdt/digest.cpp'], [phoenix_crdt_dep], []],
+  ['phoenix_bench_crdt', ['phoenix_bench_crdt.cpp', 'crdt/measure.cpp', 'crdt/or_set.cpp', 'crdt/or_set_flatness.cpp', 'crdt/maps.cpp',
+    'crdt/sequence.cpp', 'crdt/digest.cpp'], [phoenix_crdt_dep], []],
   ['phoenix_bench_repair', ['phoenix_bench_repair.cpp', 'range_reconciliation.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_scrapes', ['phoenix_bench_scrapes.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_latency', ['phoenix_bench_latency.cpp', 'round_trip.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
@@ -36,6 +36,6 @@ if has_uring
 endif
 
 foreach program : bench_programs
-  executable(program[0], program[1], link_with: bench_common, dependencies: [threads] + program[2],
+  executable(program[0], program[1], link_with: bench_common, dependencies: [threads, private_headers] + program[2],
     c_args: program[3], cpp_args: program[3], override_options: ['c_std=gnu11'])
 endforeach

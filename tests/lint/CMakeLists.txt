@@ -13,44 +13,46 @@ if(PHOENIX_HEADER_CHECKS)
   set(headers "")
   set(included_first "")
   foreach(folder IN LISTS PHOENIX_FOLDERS)
-    file(GLOB_RECURSE files CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}"
-      "${PROJECT_SOURCE_DIR}/${folder}/*.hpp" "${PROJECT_SOURCE_DIR}/${folder}/*.cpp")
-    if(NOT PHOENIX_HAS_URING)
-      list(FILTER files EXCLUDE REGEX "^net/uring/")
-    endif()
-    foreach(file IN LISTS files)
-      file(STRINGS "${PROJECT_SOURCE_DIR}/${file}" first LIMIT_COUNT 1 REGEX "^#include")
-      if(first MATCHES "^#include <phoenix/(.*)>")
-        list(APPEND included_first "${CMAKE_MATCH_1}")
+    foreach(side IN ITEMS include src)
+      set(root "${PROJECT_SOURCE_DIR}/${folder}/${side}")
+      file(GLOB_RECURSE files CONFIGURE_DEPENDS RELATIVE "${root}" "${root}/*.hpp" "${root}/*.cpp")
+      if(NOT PHOENIX_HAS_URING)
+        list(FILTER files EXCLUDE REGEX "^uring/")
       endif()
+      foreach(file IN LISTS files)
+        file(STRINGS "${root}/${file}" first LIMIT_COUNT 1 REGEX "^#include")
+        if(first MATCHES "^#include [<\"](.*)[>\"]")
+          list(APPEND included_first "${CMAKE_MATCH_1}")
+        endif()
+      endforeach()
+      list(FILTER files INCLUDE REGEX "\\.hpp$")
+      list(APPEND headers ${files})
     endforeach()
-    list(FILTER files INCLUDE REGEX "\\.hpp$")
-    list(APPEND headers ${files})
   endforeach()
   list(REMOVE_ITEM headers ${included_first})
   set(sources "")
   foreach(header IN LISTS headers)
     set(source "${CMAKE_CURRENT_BINARY_DIR}/headers/${header}.cpp")
-    file(CONFIGURE OUTPUT "${source}" CONTENT "#include <phoenix/${header}>\n#include <phoenix/${header}>\n" @ONLY)
+    file(CONFIGURE OUTPUT "${source}" CONTENT "#include <${header}>\n#include <${header}>\n" @ONLY)
     list(APPEND sources "${source}")
   endforeach()
   add_library(phoenix_headers_alone OBJECT ${sources})
   target_compile_options(phoenix_headers_alone PRIVATE -O0 -g0)
-  target_link_libraries(phoenix_headers_alone PRIVATE phoenix_warnings phoenix_asio Boost::headers phoenix::net phoenix::codec phoenix::crdt)
+  target_link_libraries(phoenix_headers_alone PRIVATE phoenix_warnings phoenix_asio Boost::headers phoenix::node)
 endif()
 
 # Frequent mistakes must produce helpful compiler errors.
 phoenix_command_test(lint/mistakes "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/mistakes/try_mistakes.py"
-  "${CMAKE_CXX_COMPILER}" "${PHOENIX_INCLUDE_DIR}")
+  "${CMAKE_CXX_COMPILER}")
 phoenix_command_test(lint/char_order_differs_on_arm "${Python3_EXECUTABLE}" -B
-  "${CMAKE_CURRENT_SOURCE_DIR}/mistakes/try_mistakes.py" "${CMAKE_CXX_COMPILER}" "${PHOENIX_INCLUDE_DIR}"
+  "${CMAKE_CURRENT_SOURCE_DIR}/mistakes/try_mistakes.py" "${CMAKE_CXX_COMPILER}"
   char_order_differs_on_arm.cpp)
 
 # A compiler's memory use is nearly the same in every run, but differs between versions. So the limit is checked only
 # for g++ 12.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
   phoenix_command_test(lint/compile_memory "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/compile_memory.py"
-    "${CMAKE_CXX_COMPILER}" "${PHOENIX_INCLUDE_DIR}")
+    "${CMAKE_CXX_COMPILER}")
 endif()
 
 # Installs this build, and builds a program that uses only find_package(phoenix).

@@ -39,11 +39,13 @@ RULES = {
 
 # Files, each with the rules from which it is exempt. Add a file only if it cannot do its job otherwise.
 ALLOWED = {
-    "net/uring/*": ("clock", "random"),
-    "net/asio/*": ("clock", "random"),
-    "net/detail/machine.*": ("clock", "random"),
+    "net/src/uring/*": ("clock", "random"),
+    "net/*/asio/*": ("clock", "random"),
+    "net/src/kernel/machine.*": ("clock", "random"),
     "net/src/kernel/worker_pool.cpp": ("thread",),
-    "replication/threads/*": ("clock", "thread"),
+    "replication/src/threads/*": ("clock", "thread"),
+    "replication/include/*/node_thread.hpp": ("clock", "thread"),
+    "replication/include/*/detail/job.hpp": ("thread",),
 }
 
 COMPILED = {kind: [re.compile(pattern) for pattern in patterns] for kind, patterns in RULES.items()}

@@ -19,7 +19,7 @@ FRONT_PAGE_WORDS_MAX = 700
 # The sources that pages may quote. The examples are run from tests/peers and tests/simulation.
 QUOTABLE = re.compile(
     r"tests/(guides|peers/apps)/.*\.cpp"
-    r"|examples/(agent|all-cores|custom-state|discover|echo|embed-node|hits|http/http-service|presence|rpc|session-store"
+    r"|examples/basics/(agent|all-cores|custom-state|discover|echo|embed-node|hits|http/http-service|presence|rpc|session-store"
     r"|simulate-mine|trace-write)\.cpp")
 NOT_COMPILED = "// Not compiled"
 
@@ -89,7 +89,7 @@ def check(root, files):
             findings += check_page(root, path, sources)
         elif path.endswith(COMMENTED) or path.startswith("scripts/"):
             findings += check_comments(root, path)
-        if path.endswith(".hpp") and path.split("/")[0] in tree.FLOORS and "/detail/" not in path:
+        if path.endswith(".hpp") and path.split("/")[0] in tree.FLOORS:
             start = re.sub(r"\A\s*#pragma once\s*", "", tree.read(root, path)).lstrip()
             if not re.match(r"//[/!]?\s*\w|/\*[*!]?\s*\w", start):
                 findings.append(tree.Finding(path, 1, "expected a comment that says what the header is for, before any code"))

@@ -1,108 +1,95 @@
 """The include law: which headers the files of each folder may include.
 
-net/, crdt/ and codec/ do not include each other. replication/ includes all three, and has its own layers. Examples
-include only public headers. A detail/ folder is private to its parent folder and the parent's tests. Its files are not
-installed, so no public header may include them. In the libraries, only net/uring includes liburing, only net/asio
-includes Asio, and a driver's headers are private to that driver and net/src/default_driver.cpp. Cycles are errors. Includes
-have the form <phoenix/...>, but tests may use relative paths, and so may a multi-file example within its own folder.
+A library has its public headers in include/, as <phoenix/...>, and its private ones in src/, as "folder/name.hpp". The
+build shows src/ only to the library itself and to the tests. This law adds what a compiler cannot know:
+
+- net, crdt and codec do not include each other, and a folder of replication/src includes only those below it.
+- Public headers include no private ones. Examples include no header of a detail/ folder.
+- Only the drivers include liburing and Asio.
+- There are no cycles, and the supported headers stay few.
 """
 
+import functools
 import posixpath
 import re
 import sys
 
 import tree
-from installed_headers import LIST
 
 GROUND = ("net", "crdt", "codec")
-# The layers of replication/, from the lowest to the highest. Layers on the same line must not include each other. Files directly in
-# replication/, such as node.hpp, and those in its folders backup/ and detail/ are above all layers. Only threads/ is above them.
-REPLICATION = (
-    ("core",),
+# The folders of replication/src, from the lowest to the highest. Those on one line must not include each other.
+LAYERS = (
+    ("base",),
     ("telemetry",),
     ("transport", "storage"),
     ("cluster",),
+    ("raft",),
     ("shard/store",),
     ("shard/progress",),
-    ("shard/delta", "shard/repair"),
+    ("shard/delta shard/transfer shard/rejoin", "shard/repair"),
     ("shard/persistence",),
     ("shard/gc", "shard/consistency"),
     ("shard",),
-    ("raft", "client"),
+    ("services",),
     ("keyspace",),
-    ("presence", "causal", "admin"),
-    ("agents", "pubsub"),
+    ("agents", "admin"),
+    ("node",),
+    ("threads",),
 )
-TOP = len(REPLICATION)
-# Public headers beside node.hpp that belong to a layer, with their sources.
-VOCABULARY = {"result": "core", "consistency_level": "core", "causal_token": "core", "peer_event": "core",
-              "rpc": "transport", "change": "shard/store", "types": "shard/store", "object": "shard/store",
-              "pubsub": "pubsub", "update_log": "shard", "node_status": "shard", "lag_status": "shard"}
-# Files that define members of `node`, or parts of its backups, in the optional libraries. They are above all layers, like node.cpp.
-NODE_MEMBERS = ("replication/src/node/agents/agent_service.cpp", "replication/src/node/causal/open_causal.cpp",
-                "replication/src/node/keyspace/open_keyspace.cpp", "replication/src/node/keyspace/keyspace_backup.hpp",
-                "replication/src/node/keyspace/keyspace_backup.cpp", "replication/src/node/agents/field_backup.hpp",
-                "replication/src/node/agents/field_backup.cpp")
-DRIVERS = ("uring", "asio", "sim")
-DRIVER_FACTORY = "net/src/default_driver.cpp"
-# Headers of other libraries, each with the only folder that may include them.
+SUPPORTED_MAX = {"": 130, "replication/": 35}
+# Headers of other libraries, each with the only folder of net that may include them.
 SYSTEM = (
-    (re.compile(r"(boost/)?asio(\.hpp|/.*)"), "net/asio"),
-    (re.compile(r"liburing(\.h|/.*)|linux/io_uring\.h"), "net/uring"),
+    (re.compile(r"(boost/)?asio(\.hpp|/.*)"), "asio"),
+    (re.compile(r"liburing(\.h|/.*)|linux/io_uring\.h"), "uring"),
 )
 
 INCLUDE = re.compile(r"^[ \t]*#[ \t]*(?:include|import)[ \t]*([<\"])([^>\"\n]+)[>\"]", re.MULTILINE)
 
 
-def replication_layer(path):
-    parts = path.split("/")
-    if parts[1] == "threads":
-        return TOP + 1, "threads"
-    if len(parts) == 2 or parts[1] in ("backup", "detail") or path in NODE_MEMBERS:
-        name = VOCABULARY.get(parts[1].partition(".")[0])
-        if name is None:
-            return TOP, "node"
-    elif parts[-1] == "placement_status.hpp": # a part of node_status.hpp, and bound by the same rule
-        name = VOCABULARY["node_status"]
-    else:
-        name = "/".join(parts[1:3]) if parts[1] == "shard" and len(parts) > 3 else parts[1]
-    return next((layer for layer, names in enumerate(REPLICATION) if name in names), None), name
+@functools.cache
+def layer_of(path):
+    """Returns the rank and the name of the layer of a file in replication/src; None if it has none."""
+    folder = posixpath.dirname(path.removeprefix("replication/src/"))
+    while folder:
+        for rank, names in enumerate(LAYERS):
+            for name in names:
+                if folder in name.split():
+                    return rank, name
+        folder = posixpath.dirname(folder)
+    return None
 
 
-def driver_of(path):
-    parts = path.split("/")
-    return parts[1] if len(parts) > 2 and parts[0] == "net" and parts[1] in DRIVERS else None
+def resolve(path, kind, name, known):
+    """Returns the project's file that an include names; None for a header of another project."""
+    if name.startswith("phoenix/"):
+        return f"include/{name}" if name.count("/") == 1 else f"{name.split('/')[1]}/include/{name}"
+    if kind == "<":
+        return None
+    here = path.split("/")[0]
+    choices = [f"{here}/src/{name}"] if here in tree.FLOORS else [
+        posixpath.normpath(posixpath.join(posixpath.dirname(path), name)),
+        *(f"{library}/src/{name}" for library in tree.FLOORS if here == "tests")]
+    return next((choice for choice in choices if choice in known), choices[0])
 
 
-def project_include(path, target, is_installed):
+def complaint(path, target):
     """Returns an error message if `path` must not include the project's file `target`, or None."""
     here, there = path.split("/")[0], target.split("/")[0]
-    private = "/detail/" in target
-    mirrored = path.split("/")[1] if here == "tests" and path.count("/") >= 2 else here
-    if target == "config.hpp":
-        return None
-    if here == "examples" and private:
-        return "examples may include only public headers, but this one is in detail/"
-    if private and mirrored != there:
-        return f"the detail/ of {there} is included only from {there} and its tests"
-    if here not in tree.FLOORS:
-        return None
-
-    owner = target.split("/detail/")[0]
-    if private and not path.startswith(owner + "/"):
-        return f"{owner}/detail is included only from {owner}"
-    if private and path.endswith(".hpp") and "/detail/" not in path and is_installed:
-        return "a public header may not include from detail/, which is not installed"
-    if here in GROUND and there != here:
+    if here == "examples" and there in tree.FLOORS and ("/detail/" in target or "/src/" in target):
+        return "examples may include only supported headers"
+    if here in GROUND and there not in (here, "include"):
         return f"{here} includes only itself and <phoenix/config.hpp>"
-    if driver_of(target) and driver_of(path) != driver_of(target) and path != DRIVER_FACTORY:
-        return f"driver headers are included only from net/{driver_of(target)} and {DRIVER_FACTORY}"
-    if here == there == "replication":
-        (layer, name), (other_layer, other) = replication_layer(path), replication_layer(target)
-        if layer is None or other_layer is None:
-            return f"replication/{name if layer is None else other} is not a layer that this law knows"
-        if other_layer > layer or (other_layer == layer and other != name):
-            return f"replication/{name} must not include replication/{other}: a layer includes only those below it"
+    if path.startswith(f"{here}/include/") and target.startswith(f"{there}/src/"):
+        return "a public header may not include from src/, which is not installed"
+    if path.startswith("replication/src/") and target.startswith("replication/src/"):
+        own, other = layer_of(path), layer_of(target)
+        if own is None or other is None:
+            return f"{path if own is None else target} is in no layer that this law knows"
+        if other != own and other[0] >= own[0]:
+            return f"{own[1]} must not include {other[1]}: a layer includes only those below it"
+    if path.startswith("replication/src/") and target.endswith("/replication/node.hpp") \
+            and (layer_of(path) or (0,)) < layer_of("node/"):
+        return "only the folder node and those above it may include node.hpp"
     return None
 
 
@@ -132,41 +119,30 @@ def find_cycles(graph):
     return findings
 
 
+def count_supported(files):
+    supported = [path for path in files if "include/phoenix/" in path and "/detail/" not in path]
+    for prefix, limit in SUPPORTED_MAX.items():
+        if len(found := [path for path in supported if path.startswith(prefix)]) > limit:
+            yield tree.Finding(found[-1], 1, f"expected at most {limit} supported headers, found {len(found)}")
+
+
 def check(root, files):
-    findings, graph, known = [], {}, set(files)
-    installed = tree.read(root, LIST).split() if LIST in known else None
+    findings, graph, known = list(count_supported(files)), {}, set(files)
     for path in files:
-        if not path.endswith(tree.CODE):
-            continue
-        folder = path.split("/")[0]
-        edges = graph.setdefault(path, [])
-        for line, kind, name in includes(root, path):
+        for line, kind, name in includes(root, path) if path.endswith(tree.CODE) else ():
             say = lambda message: findings.append(tree.Finding(path, line, message))
-            if name.startswith("phoenix/"):
-                target = name[len("phoenix/"):]
-                if kind == '"':
+            if target := resolve(path, kind, name, known):
+                graph.setdefault(path, []).append((line, target))
+                if name.startswith("phoenix/") and kind == '"':
                     say(f'expected <{name}>, found "{name}"')
-                if target != "config.hpp" and target not in known:
-                    say(f"<{name}> does not exist: no file {target}")
-                complaint = project_include(path, target, installed is None or folder != "replication"
-                                            or path.removeprefix("replication/") in installed)
-                if complaint:
-                    say(complaint)
-                edges.append((line, target))
-            elif kind == '"':
-                beside = posixpath.normpath(posixpath.join(posixpath.dirname(path), name))
-                edges.append((line, beside))
-                # An example that has a folder of its own may consist of several files.
-                of_program = folder == "examples" and posixpath.dirname(beside) == posixpath.dirname(path) != folder
-                if beside not in known or not (folder == "tests" or of_program):
-                    say(f'expected <phoenix/...>, found "{name}"; only tests include files by relative paths, '
-                        "except that an example with a folder of its own may include the files of that folder")
-            else:
-                if name in known:
-                    say(f"expected <phoenix/{name}>, found <{name}>")
-                for pattern, home in SYSTEM:
-                    if folder in tree.FLOORS and pattern.fullmatch(name) and not path.startswith(home + "/"):
-                        say(f"<{name}> is included only from {home}")
+                elif target not in known:
+                    say(f"{name} does not exist: no file {target}")
+                elif message := complaint(path, target):
+                    say(message)
+            for pattern, home in SYSTEM:
+                if path.split("/")[0] in tree.FLOORS and pattern.fullmatch(name) \
+                        and not (path.startswith("net/") and f"/{home}/" in path):
+                    say(f"<{name}> is included only from the {home} driver")
     return findings + find_cycles(graph)
 
 

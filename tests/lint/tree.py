@@ -43,6 +43,11 @@ def list_files(root):
                    if name and not name.startswith(FIXTURES) and (Path(root) / name).is_file()})
 
 
+def include_flags():
+    """Returns the compiler's flags for the public headers of this tree."""
+    return [f"-I{root() / folder / 'include'}" for folder in (".", *FLOORS)]
+
+
 def read(root, path):
     return (Path(root) / path).read_text(encoding="utf-8", errors="replace")
 

@@ -1,3 +1,4 @@
+set_directory_properties(PROPERTIES INCLUDE_DIRECTORIES "")
 # The short versions of the end-to-end tests. They take longer than all other tests, so ctest starts them first.
 if(TARGET example_phoenix_peer)
   foreach(judge IN ITEMS counters partitions overflow hostile operation rolling blocks replies differences traffic kills agreement

@@ -5,7 +5,7 @@ import re
 import struct
 from pathlib import Path
 
-FRAME_HPP = (Path(__file__).resolve().parents[2] / "codec" / "frame.hpp").read_text()
+FRAME_HPP = (Path(__file__).resolve().parents[2] / "codec/include/phoenix/codec/frame.hpp").read_text()
 KINDS = {int(number): name for name, number in re.findall(r"(\w+) = (\d+)", re.search(r"enum class frame_kind[^}]*", FRAME_HPP)[0])}
 COMPRESSED = {"packed", "packed_batch", "packed_objects", "short_batch", "short_ack", "compact_ack", "short_envelope"}
 HELLO = 1

@@ -1,7 +1,7 @@
 #include <peer/backup/backup_command.hpp>
 
 #include <phoenix/replication/backup.hpp>
-#include <phoenix/replication/detail/storage/data_directory.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/commands/command.hpp>
 

@@ -1,5 +1,5 @@
 #include <phoenix/crdt/version_vector.hpp>
-#include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/commands/command.hpp>
 

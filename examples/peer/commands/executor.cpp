@@ -1,6 +1,5 @@
-#include <phoenix/replication/detail/identity.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/backup/backup_command.hpp>
 #include <peer/commands/collection_commands.hpp>

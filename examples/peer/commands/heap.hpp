@@ -5,11 +5,10 @@
 // active defragmentation.
 #pragma once
 
-#include <phoenix/crdt/detail/buffer_builder.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/detail/store/object_store.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <cstddef>
 

@@ -1,7 +1,7 @@
 // Runs the writes of replication clients as commands, so that the same rules hold for them as for Redis clients.
 #pragma once
 
-#include <phoenix/codec/detail/client_messages.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/commands/executor.hpp>
 

@@ -1,6 +1,6 @@
 #include <peer/commands/script_commands.hpp>
 
-#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/protocol/failure_reply.hpp>
 

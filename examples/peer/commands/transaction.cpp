@@ -1,6 +1,6 @@
 #include <peer/commands/transaction.hpp>
 
-#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/commands/command.hpp>
 

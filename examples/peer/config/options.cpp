@@ -1,11 +1,11 @@
 #include <peer/config/options.hpp>
 
-#include <phoenix/codec/detail/state_compression.hpp>
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/telemetry.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/config/access_flags.hpp>
 #include <peer/config/command_line.hpp>

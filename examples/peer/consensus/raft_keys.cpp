@@ -1,6 +1,6 @@
 #include <peer/consensus/raft_keys.hpp>
 
-#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/consensus/raft_draft.hpp>
 

@@ -1,7 +1,6 @@
 #include <peer/keyspace/counter_totals.hpp>
 
-#include <phoenix/crdt/detail/replica_totals.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <algorithm>
 #include <iterator>

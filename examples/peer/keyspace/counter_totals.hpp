@@ -4,12 +4,8 @@
 // the number of its latest write. Writes up to the lane's floor were replaced. The times are stored in deadlines.hpp.
 #pragma once
 
-#include <phoenix/crdt/detail/entry_hashes.hpp>
-#include <phoenix/crdt/detail/key_table.hpp>
-#include <phoenix/crdt/detail/reclaimer.hpp>
-#include <phoenix/crdt/detail/share_table.hpp>
-#include <phoenix/crdt/detail/slice.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <cstddef>
 #include <cstdint>

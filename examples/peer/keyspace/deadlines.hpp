@@ -10,8 +10,8 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/crdt/detail/heap_meter.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <boost/container/small_vector.hpp>
 

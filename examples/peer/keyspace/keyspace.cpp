@@ -1,6 +1,6 @@
 #include <peer/keyspace/keyspace.hpp>
 
-#include <phoenix/replication/detail/store/typed_object.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <algorithm>
 #include <array>

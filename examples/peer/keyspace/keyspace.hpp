@@ -9,9 +9,7 @@
 // the deadline. A keyspace must not outlive the store or the clock. Not thread-safe.
 #pragma once
 
-#include <phoenix/replication/detail/store/deadline_index.hpp>
-#include <phoenix/replication/detail/store/object_store.hpp>
-#include <phoenix/replication/detail/store/object_table.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/keyspace/expiry_clock.hpp>
 #include <peer/keyspace/redis_value.hpp>

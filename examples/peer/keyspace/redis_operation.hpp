@@ -4,9 +4,7 @@
 //   co_await or_throw(hits.update(three));               // like INCRBY hits 3
 #pragma once
 
-#include <phoenix/crdt/detail/counter_operations.hpp>
-#include <phoenix/crdt/detail/register_operations.hpp>
-#include <phoenix/crdt/detail/set_operations.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <cstdint>
 #include <string>

@@ -1,6 +1,6 @@
 #include <peer/keyspace/redis_value.hpp>
 
-#include <phoenix/crdt/detail/assign_in_place.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/protocol/protocol.hpp>
 

@@ -26,7 +26,6 @@
 #pragma once
 
 #include <phoenix/crdt/composite.hpp>
-#include <phoenix/crdt/detail/boxed_store.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/lattice.hpp>
@@ -35,6 +34,7 @@
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/crdt/strings.hpp>
 #include <phoenix/replication/type_registry.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/keyspace/counter_totals.hpp>
 #include <peer/keyspace/deadlines.hpp>

@@ -8,8 +8,7 @@
 // Not thread-safe.
 #pragma once
 
-#include <phoenix/crdt/detail/buffer_builder.hpp>
-#include <phoenix/crdt/detail/shared_bytes.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <cstddef>
 #include <span>

@@ -12,8 +12,7 @@
 // connection.
 #pragma once
 
-#include <phoenix/crdt/detail/byte_rope.hpp>
-#include <phoenix/crdt/detail/shared_bytes.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/protocol/large_arguments.hpp>
 

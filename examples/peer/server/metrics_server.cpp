@@ -6,7 +6,7 @@
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/server/waiting_room.hpp>
 

@@ -14,7 +14,7 @@
 // sent. Not thread-safe.
 #pragma once
 
-#include <phoenix/crdt/detail/byte_rope.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <cstddef>
 #include <deque>

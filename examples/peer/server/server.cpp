@@ -11,9 +11,9 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/consistency.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/telemetry.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/commands/acl_file.hpp>
 #include <peer/commands/command.hpp>

@@ -1,7 +1,7 @@
 #include <peer/server/systemd.hpp>
 
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <algorithm>
 #include <chrono>

@@ -1,6 +1,6 @@
 """Compiles files with mistakes, and expects the errors that are quoted in them after `says:`, and no others.
 
-    try_mistakes.py COMPILER INCLUDE_FOLDER [FILE...]
+    try_mistakes.py COMPILER [FILE...]
 """
 
 import re
@@ -9,13 +9,16 @@ import subprocess
 import sys
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).parents[1]))
+import tree
+
 MEMORY_MAX = 4 << 30  # an error can send a compiler into an endless search
 
 
 def check(name):
-    compiler, include = sys.argv[1:3]
+    compiler = sys.argv[1]
     source = Path(__file__).parent / name
-    output = subprocess.run([compiler, "-std=c++20", "-fsyntax-only", f"-I{include}",
+    output = subprocess.run([compiler, "-std=c++20", "-fsyntax-only", *tree.include_flags(),
                              *(["-ferror-limit=0"] if "clang" in Path(compiler).name else []), str(source)],
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
     errors = re.findall(r"(?m)^\S+ (?:fatal )?error: (.*)", output)
@@ -35,5 +38,5 @@ def check(name):
 
 if __name__ == "__main__":
     resource.setrlimit(resource.RLIMIT_DATA, (MEMORY_MAX, MEMORY_MAX))
-    for file in sys.argv[3:] or ("mistakes.cpp", "field_mistakes.cpp"):
+    for file in sys.argv[2:] or ("mistakes.cpp", "field_mistakes.cpp"):
         check(file)

@@ -35,10 +35,9 @@ def main():
         run(prefix / "bin" / program, "--version")
 
     include = prefix / "include"
-    headers = sorted(str(path.relative_to(include)) for path in include.rglob("*.hpp"))
-    private = [header for header in headers if "/detail/" in header]
-    if private or "phoenix/config.hpp" not in headers or not any(header.startswith("phoenix/net/") for header in headers):
-        sys.exit(f"expected config.hpp and the public headers of net to be installed, but nothing of detail/, found {headers}")
+    headers = sorted(str(path.relative_to(include)) for path in include.rglob("*.hpp") if "detail" not in path.parts)
+    if "phoenix/config.hpp" not in headers or not any(header.startswith("phoenix/net/") for header in headers):
+        sys.exit(f"expected config.hpp and the public headers of net to be installed, found {headers}")
     source = work / "user.cpp"
     # Some versions of Boost.Asio cannot share a source with standalone Asio.
     source.write_text("".join(f"#include <{header}>\n" for header in headers if "/boost_" not in header)

@@ -1,4 +1,4 @@
-#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/protocol/command_error.hpp>
 #include <peer/scripts/interpreter.hpp>

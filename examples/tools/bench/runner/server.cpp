@@ -6,7 +6,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/line_reader.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/protocol/timeout.hpp>
 #include <tools/bench/report/text.hpp>
