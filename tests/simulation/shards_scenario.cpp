@@ -55,13 +55,6 @@ struct shard_machine : placed_machine {
         return stage != machine_stage::left && stage != machine_stage::lost && stage != machine_stage::banned;
     }
 
-    /// True if the present process has a copy of the shard, or else if the last one had one when it ended.
-    [[nodiscard]] bool had_copy(std::uint32_t shard) const {
-        return running != nullptr ? placed->space.status(shard).role != placement::shard_role::none
-                                  : last_copies.contains(shard);
-    }
-
-    std::set<std::uint32_t> last_copies;
     machine_stage stage = machine_stage::member;
     net::nanoseconds returns_at{0};
     /// These three apply while the machine is away.
@@ -171,12 +164,6 @@ private:
         made.on_end = [this, &made] {
             count_events(made);
             ledger_.disconnect(made);
-            made.last_copies.clear();
-            for (std::uint32_t shard = 0; shard < layout_.shards; ++shard) {
-                if (made.placed->space.status(shard).role != placement::shard_role::none) {
-                    made.last_copies.insert(shard);
-                }
-            }
         };
         made.emptied_at = ledger_.now();
         net::loop_options loop;
@@ -548,12 +535,6 @@ private:
                 ++open;
                 copies.insert(status.replicas.begin(), status.replicas.end());
                 copies.insert(status.missing.begin(), status.missing.end());
-            }
-        }
-        // Removed nodes that can return keep their copies, and these can pin memory, too.
-        for (const shard_machine& each : machines_) {
-            if (has_memory_limit_ && each.stage == machine_stage::away && each.had_copy(shard)) {
-                copies.insert(each.options.id);
             }
         }
         // As in a joint consensus, the former replicas need a majority, too, until they are retired.

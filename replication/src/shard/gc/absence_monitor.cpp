@@ -159,9 +159,10 @@ void absence_monitor::judge(net::monotonic_time now, protocol_output& out) {
         request_ = context_.barrier.ask();
     }
 
-    // A shard that cannot go on must leave the rest of the memory to those that can.
-    const bool is_exceeded =
-        is_above_bound() || (is_blocked_by_copies && is_short && census_.pinned_bytes() > 0);
+    // A shard that cannot go on serves while there is memory, and leaves the last quarter to those that can.
+    const bool is_exceeded = is_blocked_by_copies && context_.memory_max != 0
+                                 ? is_short && census_.pinned_bytes() > 0
+                                 : is_above_bound();
     const bool is_blocked = !is_majority || is_blocked_by_copies;
     exceeded_since_ = is_exceeded && (is_blocked || cluster_ == nullptr) ? std::min(exceeded_since_, now)
                                                                          : net::no_deadline;

@@ -17,7 +17,7 @@
 // 1. A copy follows an exclusion only after a barrier of the cluster. A majority then knows of the exclusion, and this
 //    node knows whether it was excluded itself.
 // 2. A copy that is new, or whose node was excluded or removed, excludes nobody until it has caught up with the other
-//    copies. If it cannot, its shard refuses writes above the bound.
+//    copies. If it cannot, its shard refuses writes once memory is short, or above the bound if there is no limit.
 //
 // Not thread-safe.
 #pragma once
