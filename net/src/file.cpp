@@ -1,11 +1,11 @@
 #include <phoenix/net/file.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/semaphore.hpp>
 
+#include "file_op.hpp"
 #include "kernel/op_awaiter.hpp"
 #include "kernel/path_argument.hpp"
 #include "kernel/uninterrupted.hpp"

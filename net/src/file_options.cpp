@@ -1,4 +1,4 @@
-#include <phoenix/net/file_options.hpp>
+#include <phoenix/net/file.hpp>
 
 #include "kernel/require_option.hpp"
 

@@ -1,7 +1,7 @@
-#include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
 
+#include "file_op.hpp"
 #include "kernel/op_awaiter.hpp"
 #include "kernel/path_argument.hpp"
 #include "kernel/uninterrupted.hpp"

@@ -1,9 +1,9 @@
 #include <phoenix/net/offload.hpp>
 
-#include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
 
 #include "kernel/op_awaiter.hpp"
+#include "offload_op.hpp"
 
 namespace phoenix::net::detail {
 

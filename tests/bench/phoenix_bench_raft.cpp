@@ -10,7 +10,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/state_machine.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 
 #include "crdt/measure.hpp"
 #include "far_process.hpp"

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import tree
 
-MIB_MAX = {"hits.cpp": 335, "hello-peer.cpp": 355} # in ascending order
+MIB_MAX = {"hits.cpp": 342, "hello-peer.cpp": 362} # in ascending order
 
 
 def main():

@@ -1,7 +1,7 @@
 // Shorthands for operations on a simulated disk, for tests.
 #pragma once
 
-#include <phoenix/net/file_options.hpp>
+#include <phoenix/net/file.hpp>
 
 #include "sim/disk.hpp"
 

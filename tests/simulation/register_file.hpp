@@ -3,6 +3,7 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/sim/random.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 #include <phoenix/replication/raft/state_machine.hpp>
 
 #include <array>

@@ -7,7 +7,7 @@
 #include <phoenix/crdt/record.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/agents/field.hpp>
-#include <phoenix/replication/raft/kv.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 
 #include <fmt/format.h>
 

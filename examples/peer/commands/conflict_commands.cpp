@@ -3,7 +3,7 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/inspection.hpp>
-#include <phoenix/replication/status.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/commands/command.hpp>
 #include <peer/protocol/failure_reply.hpp>

@@ -4,7 +4,7 @@
 // requests in the log, which carry it if their peer has confirmed it.
 #pragma once
 
-#include <phoenix/replication/raft/kv.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 
 #include <peer/keyspace/key_prefixes.hpp>
 #include <peer/keyspace/raft_set.hpp>

@@ -1,7 +1,7 @@
 // Blocking system calls for operations on files.
 #pragma once
 
-#include <phoenix/net/driver.hpp>
+#include "file_op.hpp"
 
 namespace phoenix::net::detail {
 

@@ -6,10 +6,12 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 
+#include "file_op.hpp"
 #include "kernel/machine.hpp"
 #include "kernel/resolver.hpp"
 #include "kernel/socket.hpp"
 #include "kernel/worker_pool.hpp"
+#include "offload_op.hpp"
 
 #include <cerrno>
 #include <optional>

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <phoenix/net/descriptor.hpp>
-#include <phoenix/net/driver.hpp>
+#include <phoenix/net/detail/udp_op.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/socket_options.hpp>
 

@@ -5,7 +5,8 @@
 #pragma once
 
 #include <phoenix/net/cpu_set.hpp>
-#include <phoenix/net/detail/worker_job.hpp>
+
+#include "worker_job.hpp"
 
 #include <cstddef>
 #include <memory>

@@ -11,7 +11,7 @@
 // Permissions are not modelled, but a file that was opened for reading only cannot be changed.
 #pragma once
 
-#include <phoenix/net/file_options.hpp>
+#include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sim/world.hpp>

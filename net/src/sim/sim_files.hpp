@@ -13,6 +13,7 @@
 #include <phoenix/net/sim/plan.hpp>
 #include <phoenix/net/time.hpp>
 
+#include "file_op.hpp"
 #include "sim/disk.hpp"
 #include "sim/machine.hpp"
 

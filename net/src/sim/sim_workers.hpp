@@ -4,7 +4,7 @@
 // called in one event, and the worker stays busy for another random time before the operation completes.
 #pragma once
 
-#include <phoenix/net/driver.hpp>
+#include "offload_op.hpp"
 
 #include <cstddef>
 #include <cstdint>

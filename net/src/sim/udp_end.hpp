@@ -5,7 +5,7 @@
 // Machines have no IPv6 address on that network, so an IPv6 multicast comes from the sender's IPv4 address.
 #pragma once
 
-#include <phoenix/net/driver.hpp>
+#include <phoenix/net/detail/udp_op.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/sim/journal.hpp>
 #include <phoenix/net/sim/plan.hpp>

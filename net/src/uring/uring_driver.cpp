@@ -1,8 +1,8 @@
 #include <phoenix/net/detail/frame_pool.hpp>
-#include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 
+#include "file_op.hpp"
 #include "kernel/file_calls.hpp"
 #include "kernel/kernel_driver.hpp"
 #include "kernel/socket.hpp"

@@ -1,8 +1,8 @@
 #include "cluster/list_exchange.hpp"
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/detail/close_reason.hpp>
 #include <phoenix/replication/error.hpp>
-#include <phoenix/replication/status.hpp>
 
 #include "cluster/holder_record.hpp"
 #include "cluster/list_rules.hpp"

@@ -1,5 +1,7 @@
 #include <phoenix/replication/raft/kv.hpp>
 
+#include <phoenix/replication/raft/kv_store.hpp>
+
 #include <fmt/format.h>
 
 #include <algorithm>

@@ -2,7 +2,7 @@
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/turn_budget.hpp>
-#include <phoenix/replication/status.hpp>
+#include <phoenix/replication/detail/close_reason.hpp>
 
 #include <fmt/format.h>
 

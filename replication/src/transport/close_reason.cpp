@@ -1,5 +1,6 @@
+#include <phoenix/replication/detail/close_reason.hpp>
+
 #include <phoenix/codec/limits.hpp>
-#include <phoenix/replication/status.hpp>
 
 #include <fmt/format.h>
 

@@ -24,8 +24,8 @@
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/detail/close_reason.hpp>
 #include <phoenix/replication/options.hpp>
-#include <phoenix/replication/status.hpp>
 
 #include "transport/authenticated_transport.hpp"
 

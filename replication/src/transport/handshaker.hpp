@@ -13,6 +13,7 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/detail/close_reason.hpp>
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/status.hpp>
 

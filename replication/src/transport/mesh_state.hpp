@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
+#include <phoenix/replication/detail/close_reason.hpp>
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/status.hpp>
 

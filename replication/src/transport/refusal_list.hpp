@@ -4,6 +4,7 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/detail/close_reason.hpp>
 #include <phoenix/replication/status.hpp>
 
 #include <cstddef>

@@ -10,7 +10,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/status.hpp>
+#include <phoenix/replication/detail/close_reason.hpp>
 
 #include "transport/frame_stream.hpp"
 #include "transport/handshake.hpp"

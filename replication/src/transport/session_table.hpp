@@ -14,6 +14,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/detail/close_reason.hpp>
 #include <phoenix/replication/status.hpp>
 
 #include "transport/handshake.hpp"

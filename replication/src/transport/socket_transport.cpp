@@ -3,7 +3,7 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/stream.hpp>
-#include <phoenix/replication/status.hpp>
+#include <phoenix/replication/detail/close_reason.hpp>
 
 #include <algorithm>
 #include <array>

@@ -7,7 +7,7 @@
 #include <phoenix/crdt/memberwise.hpp>
 #include <phoenix/crdt/operation_batch.hpp>
 #include <phoenix/crdt/or_set.hpp>
-#include <phoenix/replication/raft/state_machine.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 
 #include <map>
 #include <set>

@@ -8,7 +8,7 @@
 #include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/keyspace.hpp>
-#include <phoenix/replication/raft/kv.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 #include <phoenix/replication/rpc.hpp>
 #include <phoenix/replication/type_registry.hpp>
 

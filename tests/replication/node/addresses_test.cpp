@@ -5,7 +5,7 @@
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/stream.hpp>
-#include <phoenix/replication/status.hpp>
+#include <phoenix/replication/detail/close_reason.hpp>
 
 #include "sim_lab.hpp"
 

@@ -5,10 +5,10 @@
 #include <phoenix/codec/detail/presence_messages.hpp>
 #include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/close_reason.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/protocol.hpp>
-#include <phoenix/replication/status.hpp>
 
 #include "base/number_max.hpp"
 #include "sim_lab.hpp"

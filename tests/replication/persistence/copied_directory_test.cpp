@@ -6,7 +6,7 @@
 #include <phoenix/replication/detail/storage/journal_reader.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/kv.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 
 #include "../../net/temporary_folder.hpp"
 #include "shard/persistence/snapshot.hpp"

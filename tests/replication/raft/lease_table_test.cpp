@@ -1,4 +1,4 @@
-#include <phoenix/replication/raft/state_machine.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 
 #include <boost/test/unit_test.hpp>
 

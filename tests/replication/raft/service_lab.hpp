@@ -9,7 +9,7 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/kv.hpp>
-#include <phoenix/replication/raft/state_machine.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 
 #include "frame_forger.hpp"
 #include "raft/consensus/consensus.hpp"

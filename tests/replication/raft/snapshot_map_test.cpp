@@ -1,6 +1,6 @@
 // Takes snapshots of a `snapshot_map` while it keeps changing, and compares each with a copy of a `std::map`.
 #include <phoenix/net/sim/random.hpp>
-#include <phoenix/replication/raft/state_machine.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 
 #include "../from_environment.hpp"
 

@@ -12,20 +12,14 @@
 #pragma once
 
 #include <phoenix/config.hpp>
-#include <phoenix/net/datagram.hpp>
 #include <phoenix/net/descriptor.hpp>
 #include <phoenix/net/detail/run_queue.hpp>
-#include <phoenix/net/detail/worker_job.hpp>
 #include <phoenix/net/endpoint.hpp>
-#include <phoenix/net/file_options.hpp>
 #include <phoenix/net/time.hpp>
 
-#include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <span>
-#include <stop_token>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -218,157 +212,6 @@ public:
 protected:
     handle() = default;
     ~handle() = default;
-};
-
-// The file operations that file.hpp and file.hpp submit to drivers.
-//
-// Unlike operations on sockets (driver.hpp), file operations cannot be cancelled once they have begun. Operations on paths,
-// such as a rename, do not use the member `target`. Paths must outlive the operation.
-
-class file_op : public op, public detail::worker_job {
-public:
-    file_op(op_kind kind, function completed) noexcept : op(kind, completed) {}
-
-    /// The kernel's descriptor of the target. Set by drivers.
-    int descriptor = -1;
-};
-
-class open_file_op : public file_op {
-public:
-    open_file_op(function completed, const char* path, const file_options& options) noexcept
-        : file_op(op_kind::open_file, completed), path(path), options(options) {}
-
-    const char* const path;
-    const file_options options;
-    /// The open file if `result` is not negative. The submitter must release it.
-    handle* opened = nullptr;
-};
-
-/// Reads once. `result` is the number of bytes, which may be less than the buffer's size; 0 means the end of
-/// the file. The buffer has at most `file_bytes_at_once` bytes.
-class read_at_op : public file_op {
-public:
-    read_at_op(function completed, std::uint64_t offset, std::span<std::byte> buffer) noexcept
-        : file_op(op_kind::read_at, completed), offset(offset), buffer(buffer) {}
-
-    const std::uint64_t offset;
-    const std::span<std::byte> buffer;
-};
-
-/// Writes once, possibly only a part of the data. `result` is the number of bytes written. If `is_durable` is set,
-/// these bytes are durable when the operation completes; drivers without native descriptors do not support this.
-class write_at_op : public file_op {
-public:
-    write_at_op(function completed, std::uint64_t offset, std::span<const std::byte> data,
-                bool is_durable = false) noexcept
-        : file_op(op_kind::write_at, completed), offset(offset), data(data), is_durable(is_durable) {}
-
-    const std::uint64_t offset;
-    const std::span<const std::byte> data;
-    const bool is_durable;
-};
-
-/// Maximum size of one read or write. `result` is an int, so it cannot count more than 2 GiB.
-inline constexpr std::size_t file_bytes_at_once = std::size_t{1} << 30;
-
-/// Makes earlier writes durable, together with the metadata that is needed to read them.
-class sync_data_op : public file_op {
-public:
-    explicit sync_data_op(function completed) noexcept : file_op(op_kind::sync_data, completed) {}
-};
-
-class file_size_op : public file_op {
-public:
-    explicit file_size_op(function completed) noexcept : file_op(op_kind::file_size, completed) {}
-
-    std::uint64_t bytes = 0;
-};
-
-class resize_file_op : public file_op {
-public:
-    resize_file_op(function completed, std::uint64_t bytes) noexcept
-        : file_op(op_kind::resize_file, completed), bytes(bytes) {}
-
-    const std::uint64_t bytes;
-};
-
-class preallocate_op : public file_op {
-public:
-    preallocate_op(function completed, std::uint64_t offset, std::uint64_t bytes) noexcept
-        : file_op(op_kind::preallocate, completed), offset(offset), bytes(bytes) {}
-
-    const std::uint64_t offset;
-    const std::uint64_t bytes;
-};
-
-class rename_op : public file_op {
-public:
-    rename_op(function completed, const char* from, const char* to) noexcept
-        : file_op(op_kind::rename, completed), from(from), to(to) {}
-
-    const char* const from;
-    const char* const to;
-};
-
-/// An operation of kind `remove_file`, `create_directory` or `sync_directory`.
-class path_op : public file_op {
-public:
-    path_op(function completed, op_kind kind, const char* path) noexcept
-        : file_op(kind, completed), path(path) {}
-
-    const char* const path;
-};
-
-class list_directory_op : public file_op {
-public:
-    list_directory_op(function completed, const char* path) noexcept
-        : file_op(op_kind::list_directory, completed), path(path) {}
-
-    const char* const path;
-    std::vector<std::string> names;
-};
-
-// The operations that udp_socket submits to drivers.
-
-/// The most datagrams that one operation receives or sends.
-inline constexpr std::size_t datagram_batch = 32;
-
-/// Waits for datagrams, and receives as many as there are, up to `datagram_batch`. `result` is their number. May end
-/// with -EAGAIN if a datagram was damaged, or another process has taken it.
-class recv_from_op : public op {
-public:
-    explicit recv_from_op(function completed) noexcept : op(op_kind::recv_from, completed) {}
-
-    /// The payload of `received[i]` goes to `buffers[i]`.
-    std::array<std::span<std::byte>, datagram_batch> buffers;
-    std::array<datagram, datagram_batch> received;
-};
-
-/// Sends the first of `datagrams`, and as many further ones as it can. `result` is their number, or the error of the
-/// first. Never waits: if the kernel's send buffer is full, the result is -EAGAIN.
-class send_to_op : public op {
-public:
-    send_to_op(function completed, std::span<const datagram> datagrams) noexcept
-        : op(op_kind::send_to, completed), datagrams(datagrams) {}
-
-    const std::span<const datagram> datagrams;
-};
-
-// The operation that offload.hpp submits to drivers.
-
-/// Calls `work` on a worker thread. `result` is 0 if the call was made. A cancellation after the call has begun only
-/// triggers `stop_source`.
-class offload_op : public op, public detail::worker_job {
-public:
-    offload_op(function completed, const std::function<void(std::stop_token)>& work) noexcept
-        : op(op_kind::offload, completed), work_(work) {}
-
-    void call() const noexcept { work_(stop_source.get_token()); }
-
-    std::stop_source stop_source{std::nostopstate};
-
-private:
-    const std::function<void(std::stop_token)>& work_;
 };
 
 namespace detail {

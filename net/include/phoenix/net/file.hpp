@@ -19,7 +19,6 @@
 // the path. If a write would exceed RLIMIT_FSIZE, the kernel also raises SIGXFSZ, which the program should ignore.
 #pragma once
 
-#include <phoenix/net/file_options.hpp>
 #include <phoenix/net/task.hpp>
 
 #include <cstddef>
@@ -56,6 +55,32 @@ namespace phoenix::net {
 
 /// Returns the names in a directory, without "." and "..", sorted by their bytes.
 [[nodiscard]] task<std::vector<std::string>> list_directory(std::string path);
+
+// Options for opening a file.
+
+enum class file_access : std::uint8_t { read_only, read_write };
+
+enum class file_creation : std::uint8_t {
+    never,       ///< the file must exist
+    if_missing,  ///< creates the file if it does not exist
+    must_be_new, ///< creates the file; fails with std::errc::file_exists if it exists
+};
+
+struct file_options {
+    file_access access = file_access::read_only;
+    /// All values except `never` require file_access::read_write.
+    file_creation creation = file_creation::never;
+    /// Discards the existing contents. Requires file_access::read_write.
+    bool truncate = false;
+    /// Permissions of a new file, reduced by the process's umask; 0 to 0777.
+    std::uint32_t permissions = 0644;
+    /// Bypasses the page cache (O_DIRECT). Offsets, sizes and addresses of data must then be multiples of
+    /// file::direct_alignment(). Has no effect on simulated files.
+    bool is_direct = false;
+
+    /// Throws errc::invalid_options with the field, its value and the accepted values.
+    void validate() const;
+};
 
 namespace detail {
 struct file_core;

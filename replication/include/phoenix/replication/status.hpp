@@ -2,8 +2,6 @@
 #pragma once
 
 #include <phoenix/codec/detail/delta_messages.hpp>
-#include <phoenix/codec/detail/session_messages.hpp>
-#include <phoenix/codec/frame.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/endpoint.hpp>
@@ -11,7 +9,6 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/detail/sha256.hpp>
 #include <phoenix/replication/detail/store/stored_object.hpp>
-#include <phoenix/replication/error.hpp>
 #include <phoenix/replication/options.hpp>
 
 #include <algorithm>
@@ -20,13 +17,11 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <exception>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -637,102 +632,6 @@ struct cluster_lag {
 
 /// Returns a summary and a line for each member. Each line ends with a line break.
 [[nodiscard]] std::string to_string(const cluster_lag& lag);
-
-// The reasons for which one node closes its connection to another, and the exceptions that carry them.
-//
-//   session_closed         a running session was closed
-//     handshake_refused    the connection was closed before a session began
-//
-// The side that closes a connection sends the reason in a `bye` frame, if it can, and the other side throws an
-// exception with that reason.
-
-/// The values are part of the wire format.
-enum class close_reason : std::uint16_t {
-    leaving = 0,        ///< the node shuts down
-    protocol_violation, ///< the peer sent an invalid frame, or exceeds a limit
-    wire_version,       ///< the two sides have no version of the protocol in common
-    other_cluster,      ///< the clusters have different names
-    wrong_proof,        ///< the secrets differ, or a proof was replayed
-    own_node,           ///< both sides have the same node id
-    fenced = 7,         ///< the peer has just started, but a later process with its node id is known
-    replaced = 9,       ///< another connection to the same peer is used instead
-    too_slow,           ///< the peer missed a deadline, or left too many frames unread
-    cut,                ///< an operator has cut the link to this peer
-    not_member,         ///< a Raft-managed member list does not contain one of the two nodes
-    unprotected, ///< one side requires TLS, a secret or authenticated frames, and the other side does not use that
-    tls_failed,             ///< the TLS handshake has failed, or a certificate is no longer accepted
-    wrong_certificate,      ///< a certificate is not for the cluster and the node id that its holder claims
-    altered,                ///< bytes were changed, dropped, repeated or reordered on their way
-    too_many_admin_clients, ///< the node has reached its limit on sessions with admin clients
-    restrictive,  ///< one side lacks a type of the other's cluster, or would lower one of its limits
-    incompatible, ///< the two sides have incompatible shapes or versions of some data
-    banned,       ///< one of the two nodes was removed for good, and still has its old data
-};
-
-/// Returns a short text; "unknown reason" for values that later releases have added.
-[[nodiscard]] std::string to_string(close_reason reason);
-
-/// Thrown when one side has closed a session. what() contains the reason, preceded by "the peer reports" if the peer
-/// closed the session.
-class session_closed : public std::system_error {
-public:
-    /// Closed by this node. `highest_incarnation` is needed only for close_reason::fenced and own_node.
-    session_closed(close_reason reason, const std::string& text, std::uint64_t highest_incarnation = 0)
-        : session_closed(errc::closed, reason, text, highest_incarnation, false) {}
-
-    /// Closed by the peer, which sent `received`.
-    explicit session_closed(const codec::bye& received) : session_closed(errc::closed, received) {}
-
-    [[nodiscard]] close_reason reason() const noexcept { return reason_; }
-
-    /// True if the peer closed the connection. The peer then needs no `bye`.
-    [[nodiscard]] bool is_by_peer() const noexcept { return is_by_peer_; }
-
-    /// For close_reason::fenced, this is the highest known incarnation of the refused node. That node must move to a
-    /// higher incarnation or stop writing. If this node closed the connection with close_reason::own_node, this is the
-    /// peer's incarnation (the node's own, if it dialled itself). In all other cases, it is 0.
-    [[nodiscard]] std::uint64_t highest_incarnation() const noexcept { return highest_incarnation_; }
-
-    /// Returns the frame that tells the peer the reason.
-    [[nodiscard]] codec::frame bye() const;
-
-protected:
-    session_closed(errc code, const codec::bye& received)
-        : session_closed(code, static_cast<close_reason>(received.code), received.text,
-                         received.highest_incarnation, true) {}
-
-    session_closed(errc code, close_reason reason, const std::string& text, std::uint64_t highest_incarnation,
-                   bool is_by_peer);
-
-private:
-    close_reason reason_;
-    std::string text_;
-    std::uint64_t highest_incarnation_;
-    bool is_by_peer_;
-};
-
-/// Thrown when one side has refused the other during the handshake.
-class handshake_refused : public session_closed {
-public:
-    handshake_refused(close_reason reason, const std::string& text, std::uint64_t highest_incarnation = 0)
-        : session_closed(errc::refused, reason, text, highest_incarnation, false) {}
-
-    explicit handshake_refused(const codec::bye& received) : session_closed(errc::refused, received) {}
-};
-
-/// Returns the exception if it is an `Expected`; nothing if it has another type, or if `failure` is null.
-template <class Expected>
-[[nodiscard]] std::optional<Expected> failure_as(const std::exception_ptr& failure) {
-    try {
-        if (failure) {
-            std::rethrow_exception(failure);
-        }
-    } catch (const Expected& e) {
-        return e;
-    } catch (...) {
-    }
-    return std::nullopt;
-}
 
 // The last writes of a node, each with its operation, its time and its logical clock.
 //

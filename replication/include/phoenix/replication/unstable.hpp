@@ -18,6 +18,7 @@
 #include <phoenix/crdt/detail/share_table.hpp>
 #include <phoenix/crdt/detail/shared_bytes.hpp>
 #include <phoenix/crdt/detail/slice.hpp>
+#include <phoenix/replication/detail/close_reason.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>

@@ -12,7 +12,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/detail/agents/cell.hpp>
 #include <phoenix/replication/raft/group.hpp>
-#include <phoenix/replication/raft/kv.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 
 #include <chrono>
 #include <cstddef>

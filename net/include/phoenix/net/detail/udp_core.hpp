@@ -3,7 +3,7 @@
 
 #include <phoenix/net/datagram.hpp>
 #include <phoenix/net/detail/bound_source.hpp>
-#include <phoenix/net/driver.hpp>
+#include <phoenix/net/detail/udp_op.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/socket_options.hpp>

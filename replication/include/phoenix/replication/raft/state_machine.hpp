@@ -15,28 +15,18 @@
 // parts, and is never held twice in memory.
 #pragma once
 
-#include <phoenix/config.hpp>
 #include <phoenix/crdt/byte_stream.hpp>
-#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/detail/shape.hpp>
 
 #include <chrono>
 #include <compare>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
-#include <iterator>
-#include <map>
 #include <memory>
 #include <optional>
 #include <ostream>
-#include <ranges>
-#include <set>
 #include <span>
 #include <string>
-#include <string_view>
-#include <utility>
 #include <vector>
 
 namespace phoenix::replication::raft {
@@ -111,202 +101,6 @@ public:
     /// Describes the values in the parts (detail/shape.hpp), or is empty. A release with an incompatible shape is
     /// refused. Members with different shapes do not compare their states.
     [[nodiscard]] virtual std::string shape() const { return {}; }
-};
-
-// An ordered map for large state machines. Commands can keep changing the map while a snapshot is written in parts.
-//
-//   snapshot_map<std::string, std::int64_t> stock_;
-//   std::vector<std::byte> apply(const command& next) override { stock_.edit(name) += amount; ... }
-//   std::unique_ptr<snapshot_parts> stream_parts() override { return stock_.stream_parts(); }
-//   void restore(crdt::byte_reader&) override { stock_.clear(); }
-//   void restore_part(crdt::byte_reader& in) override { stock_.restore_part(in); }
-//
-// A snapshot walks through the keys in order. If a command changes a value that the snapshot has not reached yet, the
-// old value is copied first. A snapshot therefore needs memory only for the values that change while it runs.
-
-/// crdt::write_value() and crdt::read_value() must support both types. Keys can be looked up by any type that is
-/// comparable with `Key`, such as std::string_view.
-template <class Key, class Value>
-class snapshot_map {
-    static_assert(crdt::detail::expect_portable_order<Key>());
-
-    using entries = std::map<Key, Value, std::less<>>;
-
-public:
-    snapshot_map() = default;
-    snapshot_map(const snapshot_map&) = delete;
-    snapshot_map& operator=(const snapshot_map&) = delete;
-
-    ~snapshot_map() { PHOENIX_ASSERT(cursors_.empty(), "a map outlives its snapshots", cursors_.size()); }
-
-    [[nodiscard]] std::size_t size() const noexcept { return entries_.size(); }
-
-    [[nodiscard]] typename entries::const_iterator begin() const noexcept { return entries_.begin(); }
-
-    [[nodiscard]] typename entries::const_iterator end() const noexcept { return entries_.end(); }
-
-    template <class Like>
-    [[nodiscard]] typename entries::const_iterator lower_bound(const Like& key) const {
-        return entries_.lower_bound(key);
-    }
-
-    /// Returns null if the key is missing.
-    template <class Like>
-    [[nodiscard]] const Value* find(const Like& key) const {
-        const auto found = entries_.find(key);
-        return found != entries_.end() ? &found->second : nullptr;
-    }
-
-    /// Returns a mutable reference to a value. Inserts a default value if the key is missing. Use the reference only
-    /// within the current command.
-    template <class Like>
-    Value& edit(const Like& key) {
-        auto index = entries_.lower_bound(key);
-        const bool is_new = index == entries_.end() || key < index->first;
-        if (is_new) {
-            index = entries_.emplace_hint(index, Key(key), Value());
-        }
-        preserve(index->first, is_new ? nullptr : &index->second);
-        return index->second;
-    }
-
-    /// Returns false if the key was missing.
-    template <class Like>
-    bool erase(const Like& key) {
-        const auto found = entries_.find(key);
-        if (found == entries_.end()) {
-            return false;
-        }
-        preserve(found->first, &found->second);
-        entries_.erase(found);
-        return true;
-    }
-
-    void clear() {
-        if (!cursors_.empty()) {
-            for (const auto& [key, value] : entries_) {
-                preserve(key, &value);
-            }
-        }
-        entries_.clear();
-    }
-
-    /// Returns a snapshot of the current contents. The map must outlive the result.
-    [[nodiscard]] std::unique_ptr<snapshot_parts> stream_parts() { return std::make_unique<cursor>(*this); }
-
-    /// Adds the entries of the next part, and returns them, so that indexes can be rebuilt. Throws crdt::decode_error.
-    std::ranges::subrange<typename entries::const_iterator> restore_part(crdt::byte_reader& in) {
-        const auto last_before = entries_.empty() ? end() : std::prev(end());
-        while (in.remaining() > 0) {
-            Key key = crdt::read_value<Key>(in);
-            entries_.emplace_hint(entries_.end(), std::move(key), crdt::read_value<Value>(in));
-        }
-        return {last_before == end() ? begin() : std::next(last_before), end()};
-    }
-
-private:
-    class cursor final : public snapshot_parts {
-    public:
-        explicit cursor(snapshot_map& of) : map_(of) { map_.cursors_.push_back(this); }
-
-        ~cursor() override { std::erase(map_.cursors_, this); }
-
-        /// `value` is null if the key did not exist.
-        void preserve(const Key& key, const Value* value) {
-            if ((!passed_ || *passed_ < key) && !before_.contains(key)) {
-                before_.emplace(key, value != nullptr ? std::optional(*value) : std::nullopt);
-            }
-        }
-
-        [[nodiscard]] std::string shape() const override {
-            if constexpr (requires { typename Value::wrapped_type; }) {
-                return replication::detail::shape_of<typename Value::wrapped_type>(true);
-            } else {
-                return replication::detail::shape_of<Value>(true);
-            }
-        }
-
-        void write_next(crdt::byte_writer& out) override {
-            const auto end = map_.entries_.end();
-            auto present = passed_ ? map_.entries_.upper_bound(*passed_) : map_.entries_.begin();
-            while (out.size() < snapshot_part_bytes && (present != end || !before_.empty())) {
-                if (before_.empty() || (present != end && present->first < before_.begin()->first)) {
-                    write(out, present->first, &present->second);
-                    ++present;
-                    continue;
-                }
-                const auto old = before_.extract(before_.begin());
-                write(out, old.key(), old.mapped() ? &*old.mapped() : nullptr);
-                if (present != end && !(old.key() < present->first)) {
-                    ++present;
-                }
-            }
-        }
-
-    private:
-        void write(crdt::byte_writer& out, const Key& key, const Value* value) {
-            passed_ = key;
-            if (value != nullptr) {
-                crdt::write_value(out, key);
-                crdt::write_value(out, *value);
-            }
-        }
-
-        snapshot_map& map_;
-        /// The last key that was written or skipped.
-        std::optional<Key> passed_;
-        /// The original values of the changed keys after `passed_`; nullopt for keys that did not exist.
-        std::map<Key, std::optional<Value>> before_;
-    };
-
-    void preserve(const Key& key, const Value* value) {
-        for (cursor* const each : cursors_) {
-            each->preserve(key, value);
-        }
-    }
-
-    entries entries_;
-    std::vector<cursor*> cursors_;
-};
-
-// Keys in the order of their deadlines on a Raft group's time (command::time), as a part of a state machine.
-//
-//   ends_.reschedule(id, old_end, next.time + 5s);              // in apply(next)
-//   while (const auto id = ends_.pop(now)) { ... }              // in pass_time(now)
-
-/// A point in the group's time; nullopt for never.
-using log_deadline = std::optional<std::chrono::microseconds>;
-
-template <class Key>
-class deadline_queue {
-public:
-    /// Adds, moves or removes a key. `from` must be its present deadline.
-    template <class Like>
-    void reschedule(const Like& key, log_deadline from, log_deadline to) {
-        if (from) {
-            keys_.erase({*from, Key(key)});
-        }
-        if (to) {
-            keys_.emplace(*to, key);
-        }
-    }
-
-    /// Removes and returns the first key whose deadline is at most `now`. All members get the keys in the same order.
-    [[nodiscard]] std::optional<Key> pop(std::chrono::microseconds now) {
-        if (keys_.empty() || keys_.begin()->first > now) {
-            return std::nullopt;
-        }
-        return std::move(keys_.extract(keys_.begin()).value().second);
-    }
-
-    [[nodiscard]] log_deadline next() const noexcept {
-        return keys_.empty() ? log_deadline() : keys_.begin()->first;
-    }
-
-    [[nodiscard]] std::size_t size() const noexcept { return keys_.size(); }
-
-private:
-    std::set<std::pair<std::chrono::microseconds, Key>> keys_;
 };
 
 struct command {
@@ -409,78 +203,6 @@ private:
     friend class applied_state;
 
     std::uint32_t snapshot_version_ = 1;
-};
-
-// Leases and locks, as a part of your own state machine.
-//
-//   const lease_id mine = leases_.grant(next, 5s);                  // in apply(next)
-//   const auto fence = leases_.acquire(next, mine, "printer");      // nullopt if another lease has the key
-//   leases_.renew(next, mine);                                      // in a later command, within 5 s
-//   void pass_time(microseconds now) override { for (const std::string& key : leases_.expire(now)) { ... } }
-//   std::optional<microseconds> next_deadline() const override { return leases_.next_deadline(); }
-//
-// A lease holds any number of keys, and releases all of them when it ends. Leases run on the group's time
-// (command::time), so they never end early. A holder may rely on the lease's full length, counted from when the grant
-// or renewal was proposed. A change of leader extends a lease by at most the duration of an election plus one second.
-//
-// A holder can be paused for longer than its lease without noticing. So it should send its fencing number with each
-// request to a shared resource. The resource should refuse numbers below the highest one it has seen. Source: M.
-// Burrows, "The Chubby lock service for loosely-coupled distributed systems", 2006, section 2.4.
-
-/// Unique within a table, and never 0.
-enum class lease_id : std::uint64_t {};
-
-class lease_table {
-public:
-    struct holding {
-        lease_id lease;
-        /// The index of the command that acquired the key.
-        log_index fencing_number;
-    };
-
-    /// Begins a lease that ends `length` after this command, unless it is renewed.
-    [[nodiscard]] lease_id grant(const command& at, std::chrono::microseconds length);
-
-    /// Renews a lease for its full length. Returns false if the lease has ended.
-    bool renew(const command& at, lease_id which);
-
-    /// Binds a key to a lease, and returns the key's fencing number. If the lease has the key already, the number stays
-    /// the same. Returns nullopt if the lease has ended, or if another lease holds the key.
-    std::optional<log_index> acquire(const command& at, lease_id by, std::string_view key);
-
-    /// Frees a key. Returns false if this lease does not have it.
-    bool release(lease_id by, std::string_view key);
-
-    /// Ends a lease now, and returns the keys that it had.
-    std::vector<std::string> revoke(lease_id which);
-
-    /// Ends the expired leases, and returns the keys that they held. Call this from pass_time().
-    std::vector<std::string> expire(std::chrono::microseconds now);
-
-    /// Returns nullopt if the key is free.
-    [[nodiscard]] std::optional<holding> holder(std::string_view key) const;
-
-    /// The time at which the next lease ends.
-    [[nodiscard]] log_deadline next_deadline() const noexcept { return ends_.next(); }
-
-    void snapshot(crdt::byte_writer& out) const;
-
-    /// Throws crdt::decode_error.
-    void restore(crdt::byte_reader& in);
-
-private:
-    struct lease {
-        std::chrono::microseconds length;
-        std::chrono::microseconds end;
-        std::set<std::string, std::less<>> keys = {};
-    };
-
-    std::uint64_t last_id_ = 0;
-    std::map<lease_id, lease> leases_;
-    /// One element for each lease.
-    deadline_queue<lease_id> ends_;
-    /// The keys of all leases.
-    std::map<std::string, holding, std::less<>> holders_;
 };
 
 } // namespace phoenix::replication::raft
