@@ -8,6 +8,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/client.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
@@ -308,7 +309,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     }
     enable_restores(node, run, around, "keys", group, *raft_values);
     run.access().configure(options.access);
-    node.set_client_handler(node.objects().types().at<redis_value>(),
+    replication::set_client_handler<redis_value>(node,
                             [&run](const auto& write) { run_client_write(run, write); });
     options.announce(net::log_level::info, "started",
                      fmt::format("node {}, incarnation {}, driver {}; listens for peers: {}, for clients: {}",

@@ -228,7 +228,7 @@ private:
 
     /// An altered write must not reach the objects whose content is checked.
     static void accept_writes(replication::node& node) {
-        node.set_client_handler(node.objects().types().at<client_set>(), [&node](codec::client_write write) {
+        replication::set_client_handler<client_set>(node, [&node](codec::client_write write) {
             write.key = "client";
             replication::apply_client_write<client_set>(node, write);
         });

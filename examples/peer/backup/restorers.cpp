@@ -194,7 +194,7 @@ void enable_restores(replication::node& node, executor& run, cluster& peers, con
                           replication::typed_object<redis_value>::from(saved).state());
         return std::string();
     };
-    replication::enable_restore(node, node.objects().types().at<redis_value>(), {write, true});
+    replication::unstable::enable_restore(node, node.objects().types().at<redis_value>(), {write, true});
 
     const consensus_restore to{group, keys, run, peers};
     const auto propose = [to](const raft::state_machine& saved, raft::log_index last,

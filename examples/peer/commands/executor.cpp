@@ -8,6 +8,7 @@
 #include <peer/commands/script_commands.hpp>
 #include <peer/commands/string_commands.hpp>
 #include <peer/protocol/failure_reply.hpp>
+#include <peer/protocol/scope_guard.hpp>
 
 #include <fmt/format.h>
 
@@ -936,7 +937,7 @@ void executor::run_on_shard(keyspace& shard, const raft_request& wanted, reply_w
     if (wanted.commands.empty()) {
         return;
     }
-    const replication::scope_exit restore(
+    const scope_guard restore(
         [this, ordinary = std::exchange(keys_, &shard), reserved = std::exchange(reserved_bytes_, 0)] {
             keys_ = ordinary;
             reserved_bytes_ = reserved;

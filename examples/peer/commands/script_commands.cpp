@@ -1,8 +1,7 @@
 #include <peer/commands/script_commands.hpp>
 
-#include <phoenix/replication/unstable.hpp>
-
 #include <peer/protocol/failure_reply.hpp>
+#include <peer/protocol/scope_guard.hpp>
 
 #include <fmt/format.h>
 
@@ -158,7 +157,7 @@ std::shared_ptr<const acl_user> parse_script_user(std::string_view text) {
 void run_script(executor& run, client_state& client, const script& code,
                 std::span<const std::string_view> request, script_host& host, reply_writer& reply,
                 script_budget& budget) {
-    const replication::scope_exit restore([&client, last = client.last, runs_block = client.runs_block] {
+    const scope_guard restore([&client, last = client.last, runs_block = client.runs_block] {
         client.last = last;
         client.runs_block = runs_block;
         client.runs_script = false;

@@ -1,8 +1,7 @@
 #include <peer/commands/transaction.hpp>
 
-#include <phoenix/replication/unstable.hpp>
-
 #include <peer/commands/command.hpp>
+#include <peer/protocol/scope_guard.hpp>
 
 #include <fmt/format.h>
 
@@ -47,7 +46,7 @@ constexpr std::size_t large_block_bytes = 1024UL * 1024;
 
 /// The other peers do not know this peer's users, so the whole block is checked before it is sent to them.
 void authorize_whole_block(call& c, const transaction& block) {
-    const replication::scope_exit at_end([&c] { c.client.runs_block = false; });
+    const scope_guard at_end([&c] { c.client.runs_block = false; });
     c.client.runs_block = true;
     try {
         block.for_each(

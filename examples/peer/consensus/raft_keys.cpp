@@ -3,6 +3,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include <peer/consensus/raft_draft.hpp>
+#include <peer/protocol/scope_guard.hpp>
 
 #include <algorithm>
 #include <stdexcept>
@@ -118,7 +119,7 @@ std::string raft_keys::apply_request(const raft_request& wanted) {
 void raft_keys::read(std::span<const std::string_view> request, std::chrono::microseconds now,
                      reply_writer& reply) {
     read_at_ = now;
-    const phoenix::replication::scope_exit guard([this] { read_at_ = {}; });
+    const scope_guard guard([this] { read_at_ = {}; });
     run_raft({*this, request, reply, now});
 }
 

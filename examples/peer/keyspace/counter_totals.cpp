@@ -2,6 +2,8 @@
 
 #include <phoenix/replication/unstable.hpp>
 
+#include <peer/protocol/scope_guard.hpp>
+
 #include <algorithm>
 #include <iterator>
 #include <utility>
@@ -147,7 +149,7 @@ decltype(auto) field_counters::change(std::string_view field, Change&& change) {
 
     counters_->with_garbage -= index->second.has_garbage() ? 1U : 0U;
     // Updates the counts and removes an empty counter, even after an exception.
-    const phoenix::replication::scope_exit recount([&, was_present = index->second.is_present()] {
+    const scope_guard recount([&, was_present = index->second.is_present()] {
         counters_->present =
             counters_->present - (was_present ? 1 : 0) + (index->second.is_present() ? 1 : 0);
         counters_->with_garbage += index->second.has_garbage() ? 1U : 0U;

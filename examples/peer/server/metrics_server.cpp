@@ -8,6 +8,7 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include <peer/protocol/scope_guard.hpp>
 #include <peer/server/waiting_room.hpp>
 
 #include <boost/algorithm/string/find.hpp>
@@ -49,7 +50,7 @@ namespace telemetry = phoenix::replication::telemetry;
     z_stream stream{};
     deflateInit2(&stream, Z_BEST_SPEED, Z_DEFLATED, window_with_gzip_header, MAX_MEM_LEVEL,
                  Z_DEFAULT_STRATEGY);
-    const phoenix::replication::scope_exit release([&stream] { ::deflateEnd(&stream); });
+    const scope_guard release([&stream] { ::deflateEnd(&stream); });
     std::string compressed(::deflateBound(&stream, text.size()), '\0');
     stream.next_in = reinterpret_cast<Bytef*>(text.data());
     stream.avail_in = static_cast<uInt>(text.size());
@@ -227,7 +228,7 @@ private:
     template <class Answer>
     void complete(question<Answer>& asked) {
         std::optional<Answer> computed;
-        const phoenix::replication::scope_exit deliver([&] {
+        const scope_guard deliver([&] {
             loop_.post([&asked, delivered = std::move(computed)]() mutable {
                 asked.pending->answer = std::move(delivered);
                 std::exchange(asked.pending, nullptr)->done.set();
@@ -268,7 +269,7 @@ metrics_server::metrics_server(net::loop& here, telemetry::registry& metrics,
     check(address);
     // The new thread inherits the signal mask and the CPUs of this thread.
     const net::without_signals masked;
-    const phoenix::replication::scope_exit repin([own = net::cpu_set::of_this_thread()] { own.apply(); });
+    const scope_guard repin([own = net::cpu_set::of_this_thread()] { own.apply(); });
     cpus.apply();
     running_ = std::make_unique<running>(here, metrics, std::move(obstacle), address_);
 }

@@ -19,6 +19,7 @@
 #include <peer/commands/command.hpp>
 #include <peer/placed/placed_connection.hpp>
 #include <peer/protocol/client_stream.hpp>
+#include <peer/protocol/scope_guard.hpp>
 #include <peer/protocol/timeout.hpp>
 #include <peer/server/admission.hpp>
 #include <peer/server/client_certificates.hpp>
@@ -345,7 +346,7 @@ private:
 
 net::task<> connection::talk(net::scope& senders) {
     senders_ = &senders;
-    const replication::scope_exit at_end([this] { senders_ = nullptr; });
+    const scope_guard at_end([this] { senders_ = nullptr; });
     net::turn_budget budget(loop_, bytes_a_turn);
     for (;;) {
         std::span<const std::byte> data;
@@ -763,7 +764,7 @@ net::task<bool> connection::reach(net::nanoseconds at_most) {
 net::task<bool> connection::wait_while_connected(const timed_wait& wait, net::monotonic_time due) {
     requests_.hold();
     ++all_.run.traffic().blocked_clients;
-    const replication::scope_exit at_end([this] { --all_.run.traffic().blocked_clients; });
+    const scope_guard at_end([this] { --all_.run.traffic().blocked_clients; });
     const auto first = co_await net::when_any(wait(due - loop_.now()), has_left());
     if (first.index() == 0) {
         co_return true;

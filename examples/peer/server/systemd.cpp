@@ -1,7 +1,8 @@
 #include <peer/server/systemd.hpp>
 
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/unstable.hpp>
+
+#include <peer/protocol/scope_guard.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -72,7 +73,7 @@ phoenix::net::task<> notify_systemd(std::function<std::string()> obstacle) {
         co_return;
     }
     const notify_socket manager(name);
-    const phoenix::replication::scope_exit at_stop(
+    const scope_guard at_stop(
         [&manager] { (void)manager.send("STOPPING=1\nSTATUS=stopping"); });
     for (bool has_started = false;;) {
         const std::string reason = obstacle();

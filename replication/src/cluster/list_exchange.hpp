@@ -18,6 +18,7 @@
 #include <phoenix/codec/detail/list_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/admin.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
@@ -36,7 +37,7 @@
 
 namespace phoenix::replication {
 
-class list_exchange final : public protocol, public member_source {
+class list_exchange final : public builtin_protocol, public member_source {
 public:
     /// Requests, indexed by the node that they concern.
     using requests = std::map<node_id, codec::list_row>;

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <phoenix/codec/detail/list_messages.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 
 #include "base/batch_vector.hpp"

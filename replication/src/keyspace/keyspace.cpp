@@ -150,7 +150,7 @@ submit_request(detail::space_machine& space, detail::request_client& client, cod
     co_return result<bool>(written, written.value.value == crdt::encode(true));
 }
 
-[[nodiscard]] net::task<result<shard_list>> run_barrier(keyspace* shared, detail::space_machine* space,
+[[nodiscard]] net::task<result<shard_list>> run_barrier(raw_keyspace* shared, detail::space_machine* space,
                                                         operation_kind kind, shard_list shards,
                                                         consistency_level wanted, net::nanoseconds timeout,
                                                         causal_token* token) {
@@ -203,10 +203,18 @@ submit_request(detail::space_machine& space, detail::request_client& client, cod
 
 } // namespace
 
+raw_keyspace& raw_keyspace::of(keyspace& space) noexcept {
+    return space;
+}
+
+const raw_keyspace& raw_keyspace::of(const keyspace& space) noexcept {
+    return space;
+}
+
 // --- Writes.
 
-net::task<result<operation_reply>> keyspace::call_raw(std::uint64_t id, operation_kind kind, std::string key,
-                                                      bytes argument, consistency_level wanted,
+net::task<result<operation_reply>> raw_keyspace::call_raw(std::uint64_t id, operation_kind kind, std::string key,
+                                                      keyspace::bytes argument, consistency_level wanted,
                                                       net::nanoseconds timeout, request_options extras) {
     const codec::placement_action action = kind == operation_kind::update   ? codec::placement_action::operate
                                            : kind == operation_kind::shrink ? codec::placement_action::shrink
@@ -216,12 +224,12 @@ net::task<result<operation_reply>> keyspace::call_raw(std::uint64_t id, operatio
     return submit_request(space_, client_, std::move(request), wanted, timeout, extras);
 }
 
-net::task<result<acknowledgements>> keyspace::acknowledgements_of(net::task<result<operation_reply>> write) {
+net::task<result<acknowledgements>> raw_keyspace::acknowledgements_of(net::task<result<operation_reply>> write) {
     result<operation_reply> written = co_await std::move(write);
     co_return result<acknowledgements>(written, std::move(written.value.acknowledged));
 }
 
-net::task<result<acknowledgements>> keyspace::remove_raw(const object_type& type, std::string key,
+net::task<result<acknowledgements>> raw_keyspace::remove_raw(const object_type& type, std::string key,
                                                          consistency_level wanted, net::nanoseconds timeout,
                                                          request_options extras) {
     codec::placement_request request{.action = codec::placement_action::remove,
@@ -242,18 +250,18 @@ net::task<result<bool>> keyspace::change_deadline(const object_type& type, std::
 
 // --- Reads.
 
-net::task<result<keyspace::bytes>> keyspace::read_raw(const object_type& type, std::string key,
+net::task<result<keyspace::bytes>> raw_keyspace::read_raw(const object_type& type, std::string key,
                                                       consistency_level wanted, net::nanoseconds timeout,
                                                       request_options extras) {
     codec::placement_request request{.action = codec::placement_action::read,
                                      .target = shared_.common_version(type),
                                      .key = std::move(key)};
     auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
-    bytes& state = found.value.value;
+    keyspace::bytes& state = found.value.value;
     if (request.target != type.id() && !state.empty()) {
         state = type.conversion()->from_previous(state);
     }
-    co_return result<bytes>(found, std::move(state));
+    co_return result<keyspace::bytes>(found, std::move(state));
 }
 
 net::task<result<std::optional<std::uint64_t>>>
@@ -270,7 +278,7 @@ keyspace::read_deadline(const object_type& type, std::string key, consistency_le
     co_return time;
 }
 
-net::task<result<key_page>> keyspace::list_raw(const object_type* type, std::string prefix,
+net::task<result<key_page>> raw_keyspace::list_raw(const object_type* type, std::string prefix,
                                                std::uint64_t cursor, std::size_t limit,
                                                consistency_level wanted, net::nanoseconds timeout,
                                                request_options extras) {
@@ -279,7 +287,7 @@ net::task<result<key_page>> keyspace::list_raw(const object_type* type, std::str
     }
     constexpr std::uint64_t positions = detail::key_scan::positions;
     const detail::shard_range shards = extras.shard ? detail::shard_range{*extras.shard, *extras.shard + 1}
-                                                    : detail::shards_of(options(), prefix, true);
+                                                    : detail::shards_of(space_.options(), prefix, true);
     cursor = std::max(cursor, shards.first * positions);
     std::uint64_t position = cursor % positions;
     codec::placement_request request{.action = codec::placement_action::list,
@@ -293,7 +301,7 @@ net::task<result<key_page>> keyspace::list_raw(const object_type* type, std::str
         if (!found) {
             co_return result<>::rejected(found.error,
                                          fmt::format("listing shard {} of keyspace '{}': {}", request.shard,
-                                                     options().name, found.reason));
+                                                     space_.options().name, found.reason));
         }
         auto part = crdt::decode<detail::key_scan::page>(found.value.value);
         if (part.second < positions && (part.second <= position || part.first.empty())) {
@@ -322,11 +330,11 @@ net::task<result<shard_list>> keyspace::write_barrier(shard_list shards, consist
 
 // --- Events.
 
-subscription keyspace::watch_raw(const object_type& type, std::string key, change_callback callback) {
+subscription raw_keyspace::watch_raw(const object_type& type, std::string key, change_callback callback) {
     return watches_.watch(type, std::move(key), std::move(callback));
 }
 
-subscription keyspace::follow(replication::detail::follow_request request,
+subscription raw_keyspace::follow(replication::detail::follow_request request,
                               replication::detail::patch_callback callback) {
     return watches_.follow(std::move(request), std::move(callback));
 }
@@ -359,21 +367,21 @@ const object_store* keyspace::find_store(std::uint32_t shard) const {
     return copy != nullptr ? &copy->data().objects() : nullptr;
 }
 
-replication::detail::shard* keyspace::serving_copy(std::uint32_t shard) {
+replication::detail::shard* raw_keyspace::serving_copy(std::uint32_t shard) {
     const detail::shard_replica& replica = space_.shard(shard);
     return replica.serves() ? &replica.copy()->data() : nullptr;
 }
 
-bool keyspace::passes_writes_on(std::uint32_t shard) const {
+bool raw_keyspace::passes_writes_on(std::uint32_t shard) const {
     return space_.shard(shard).passes_writes_on();
 }
 
-std::uint64_t keyspace::token_part(std::uint32_t shard) const noexcept {
+std::uint64_t raw_keyspace::token_part(std::uint32_t shard) const noexcept {
     return token_part_of({.space = space_.id(), .shard = shard});
 }
 
-causal_token keyspace::watched_token(std::string_view key) const {
-    const std::uint32_t shard = shard_of(key);
+causal_token raw_keyspace::watched_token(std::string_view key) const {
+    const std::uint32_t shard = detail::shards_of(space_.options(), key, false).first;
     causal_token seen;
     seen.set_part(token_part(shard), watches_.token(shard));
     return seen;
@@ -409,7 +417,7 @@ shard_status keyspace::status(std::uint32_t shard) const {
     return now;
 }
 
-std::uint64_t keyspace::define_raw(const std::string& name, operation_body body) {
+std::uint64_t raw_keyspace::define_raw(const std::string& name, operation_body body) {
     const std::uint64_t id = crdt::bytes_hash(name);
     if (!shared_.operations.try_emplace(id, std::move(body)).second) {
         throw_error(errc::invalid_options, "defining operation '" + name + "': expected an unused name");
@@ -417,7 +425,7 @@ std::uint64_t keyspace::define_raw(const std::string& name, operation_body body)
     return id;
 }
 
-void keyspace::set_companions(companion_factory factory) {
+void raw_keyspace::set_companions(companion_factory factory) {
     space_.set_companions(std::move(factory));
 }
 

@@ -4,6 +4,7 @@
 // levels and the features that placed objects lack. Use the service only on the loop's thread.
 #pragma once
 
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/keyspace.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/telemetry.hpp>
@@ -18,7 +19,7 @@
 
 namespace phoenix::replication::placement {
 
-class placement_service final : public protocol {
+class placement_service final : public builtin_protocol {
 public:
     /// The service must outlive its node, and serves only one node. Throws errc::invalid_options.
     explicit placement_service(const placement_options& options = {});

@@ -1,6 +1,7 @@
 #include <phoenix/replication/client.hpp>
 
 #include <phoenix/net/connect.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "base/options_check.hpp"
 #include "node/client_impl.hpp"
@@ -24,6 +25,10 @@ void client_options::validate() const {
            "at most 16 prefixes, and none unless `space` is a keyspace");
     session.validate();
     detail::handshake_of(*this, type_registry()).validate("client_options");
+}
+
+const object_store& unstable::objects(const client& reader) noexcept {
+    return reader.objects();
 }
 
 client::client(net::loop& owner, type_registry types, const client_options& options) {

@@ -115,28 +115,14 @@ node::node(net::loop& owner, type_registry types, const node_options& options)
 
 node::~node() = default;
 
-crdt::buffer_allocator& node::buffers() noexcept {
-    return impl_->data().buffers();
-}
-
-void node::add(const std::shared_ptr<service>& added) {
-    services_->keep(added);
-    services_->add(*added);
-}
-
-void node::add(service& added) {
-    services_->add(added);
-}
+operation_label::operation_label(node& writer, std::string_view operation) noexcept
+    : operation_label(detail::node_access::impl(writer).data().updates(), operation) {}
 
 raft::group node::open_group(const std::string& name, const std::shared_ptr<raft::state_machine>& machine) {
     PHOENIX_ASSERT(machine != nullptr, "a state machine is not null");
     impl_->formats().declare(services_->groups().format_of(name, *machine));
     services_->keep(machine);
     return services_->groups().open(name, *machine);
-}
-
-net::task<result<>> node::finalize_upgrade(net::nanoseconds timeout) {
-    return impl_->upgrades().finalize(timeout);
 }
 
 raft::kv node::open_kv(const std::string& name) {
@@ -148,45 +134,17 @@ raft::kv node::open_kv(const std::string& name) {
     return services_->maps.at(name);
 }
 
-member_service* node::members() noexcept {
-    return services_->members();
-}
-
-const node_options& node::options() const noexcept {
-    return services_->options();
-}
-
 void node::set_client_handler(const object_type& type,
                               std::function<void(const codec::client_write&)> handler) {
     impl_->clients().set_handler(type, std::move(handler));
-}
-
-bool node::dial(const std::string& address) {
-    return impl_->sessions().dial(address);
-}
-
-bool node::stop_dialling(std::string_view address) {
-    return impl_->sessions().stop_dialling(address);
 }
 
 net::task<> node::run() {
     return services_->run();
 }
 
-net::task<> node::bootstrap(net::nanoseconds timeout) {
-    return services_->bootstrap(timeout);
-}
-
-net::task<> node::until_rejoined(net::nanoseconds timeout) {
-    return services_->groups().until_rejoined(timeout);
-}
-
 bool node::is_loading() const noexcept {
     return impl_->data().is_loading();
-}
-
-std::string node::loading_obstacle() const {
-    return impl_->data().loading_obstacle();
 }
 
 net::task<> node::caught_up() {
@@ -195,22 +153,6 @@ net::task<> node::caught_up() {
 
 std::uint64_t node::cluster_time() const {
     return impl_->cluster_time();
-}
-
-std::vector<node_id> node::absent_members() const {
-    return impl_->data().absences().absent();
-}
-
-void node::set_memory_gauge(std::function<std::size_t()> gauge) {
-    impl_->data().census().set_gauge(std::move(gauge));
-}
-
-bool node::is_time_provisional() const noexcept {
-    return impl_->data().objects().is_time_provisional();
-}
-
-std::uint64_t node::stable_time() const noexcept {
-    return impl_->data().progress().stable_time();
 }
 
 net::task<key_page> node::list_keys(const object_type* type, std::string prefix, std::uint64_t cursor,
@@ -240,16 +182,8 @@ net::task<key_page> node::list_keys(const object_type* type, std::string prefix,
     co_return page;
 }
 
-subscription node::on_change(change_callback callback) {
-    return changes_.subscribe(std::move(callback));
-}
-
-subscription node::on_remote_change(change_callback callback) {
-    return changes_.subscribe(std::move(callback), false);
-}
-
-subscription node::on_peer(std::function<void(const peer_event&)> callback) {
-    return impl_->data().subscribers().peers().subscribe(std::move(callback));
+subscription node::on_change(change_callback callback, change_source source) {
+    return changes_.subscribe(std::move(callback), source == change_source::any);
 }
 
 subscription node::on_trace(std::function<void(const trace_event&)> hook) {
@@ -267,10 +201,6 @@ std::optional<net::endpoint> node::local_endpoint() const {
 
 write_mark node::mark() {
     return impl_->data().mark();
-}
-
-result<acknowledgements> node::acknowledged(const write_mark& mark, const consistency_level& wanted) const {
-    return wanted.check(impl_->data().writes().acknowledged(mark, wanted));
 }
 
 net::task<result<acknowledgements>> node::until_acknowledged(write_mark mark, const consistency_level& wanted,
@@ -304,47 +234,13 @@ net::task<result<>> node::until_durable() {
     return impl_->until_durable();
 }
 
-bool node::is_throttled() const noexcept {
-    return impl_->is_throttled();
-}
-
 net::task<> node::throttle() {
     co_await impl_->data().throttle();
     // Keyspaces signal no event when their lag ends.
     const net::nanoseconds pause = std::chrono::milliseconds(1);
-    while (is_throttled()) {
+    while (admin_.is_throttled()) {
         co_await net::sleep_for(pause);
     }
-}
-
-bool node::is_disk_behind() const noexcept {
-    return impl_->data().is_disk_behind();
-}
-
-net::task<result<transfer_status>> node::request_full_sync(node_id peer) {
-    return impl_->request_full_sync(peer);
-}
-
-void node::repair_now() {
-    impl_->for_each_copy([](detail::shard& copy) { copy.repairs().repair_now(); });
-    impl_->data().repairs().repair_now();
-}
-
-bool node::repair_now(node_id peer) {
-    if (!impl_->data().repairs().repair_now(peer)) {
-        return false;
-    }
-    impl_->for_each_copy([peer](detail::shard& copy) { copy.repairs().repair_now(peer); });
-    return true;
-}
-
-net::task<result<>> node::remove_member(node_id node, departure kind, net::nanoseconds timeout,
-                                        removal_mode mode) {
-    return impl_->remove_member({node, kind, mode}, timeout);
-}
-
-bool node::is_banned() const noexcept {
-    return impl_->is_banned();
 }
 
 std::shared_ptr<presence_registry> node::rooms() noexcept {
@@ -355,60 +251,12 @@ pubsub& node::channels() noexcept {
     return impl_->channels();
 }
 
-std::size_t node::publish(std::string_view channel, std::string_view payload) {
-    return channels().publish(channel, payload);
-}
-
-subscription node::subscribe(std::string_view channel, pubsub::callback handler) {
-    return channels().subscribe(topic_kind::channel, channel, std::move(handler));
-}
-
-bool node::is_suspected(node_id node) const noexcept {
-    return impl_->is_suspected(node);
-}
-
-void node::replace_credentials(const net::tls_credentials& credentials) {
-    impl_->sessions().replace_credentials(credentials);
-}
-
-void node::cut(node_id node) {
-    impl_->sessions().cut(node);
-}
-
-void node::heal(node_id node) {
-    impl_->sessions().heal(node);
-}
-
-bool node::is_fenced() const noexcept {
-    return impl_->is_fenced() && !is_banned();
-}
-
-node_status node::status() const {
-    return impl_->status(detail::status_scope::full);
-}
-
-node_status node::brief_status() const {
-    return impl_->status(detail::status_scope::brief);
-}
-
-cluster_lag node::lag() const {
-    return impl_->lag();
-}
-
-std::vector<logged_update> node::recent_updates(std::size_t count) const {
-    return impl_->data().recent_updates(count);
-}
-
-update_log& node::updates() noexcept {
-    return impl_->data().updates();
+node_status node::status(status_scope scope) const {
+    return impl_->status(scope);
 }
 
 replication::rpc& node::rpc() noexcept {
     return impl_->calls();
-}
-
-telemetry::registry& node::metrics() noexcept {
-    return impl_->metrics();
 }
 
 } // namespace phoenix::replication

@@ -158,7 +158,7 @@ node_impl::~node_impl() {
 }
 
 void node_impl::add(service& added) {
-    added.attach({loop_, self(), others(), detector_, rpc_, domains_, *this});
+    added.attach({loop_, self(), rpc_, internals_});
     for (protocol* const each : added.protocols()) {
         if (each != &added) {
             add(*each);

@@ -303,6 +303,7 @@ private:
     mutable std::optional<std::vector<target_status>> targets_;
     mesh mesh_;
     failure_detector detector_;
+    const node_internals internals_{others(), detector_, domains_, *this};
     /// Shared with the handles of presence.hpp.
     const std::shared_ptr<presence_service> presence_;
     pubsub_service pubsub_;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
 
 #include "cluster/failure_detector.hpp"
@@ -15,9 +16,6 @@
 #include <vector>
 
 namespace phoenix::replication::detail {
-
-/// Selects between node::status() and node::brief_status().
-enum class status_scope : std::uint8_t { full, brief };
 
 /// Returns a row for each link, sorted by peer.
 [[nodiscard]] std::vector<link_status> link_rows(net::monotonic_time now, const replicator& delta,

@@ -41,17 +41,14 @@ constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
             peer.formats};
 }
 
-[[nodiscard]] bool gets_link(const protocol& which, const link_peer& peer, bool is_held_back) noexcept {
-    return peer.is_admin_client() ? which.serves_admin_clients()
-                                  : !is_held_back || which.serves_non_members();
-}
-
 } // namespace
 
 protocol_host::~protocol_host() {
     for (const hosted& each : protocols_) {
         each.self->set_host({});
-        each.self->detach();
+        if (each.builtin != nullptr) {
+            each.builtin->detach();
+        }
     }
 }
 
@@ -66,13 +63,17 @@ void protocol_host::add(protocol& added) {
                             number));
         }
     }
-    protocols_.push_back({&added});
+    protocols_.push_back({&added, dynamic_cast<builtin_protocol*>(&added)});
+    const hosted& entry = protocols_.back();
+    if (entry.builtin != nullptr) {
+        builtins_.push_back(entry.builtin);
+    }
     for (const codec::frame_kind kind : added.kinds()) {
-        by_kind_[static_cast<std::uint8_t>(kind)] = &added;
+        by_kind_[static_cast<std::uint8_t>(kind)] = &entry;
     }
     for (const auto& [id, link] : links_) {
         set_windows(*link.to);
-        if (const link_peer peer = describe_peer(*link.to); gets_link(added, peer, link.is_held_back)) {
+        if (const link_peer peer = describe_peer(*link.to); entry.gets_link(peer, link.is_held_back)) {
             added.link_up(loop_.now(), id, peer);
         }
     }
@@ -100,7 +101,7 @@ void protocol_host::link_up(net::monotonic_time now, session& added, bool is_hel
     set_windows(added);
     try {
         for (const hosted& each : protocols_) {
-            if (gets_link(*each.self, peer, is_held_back)) {
+            if (each.gets_link(peer, is_held_back)) {
                 each.self->link_up(now, link, peer);
             }
         }
@@ -117,14 +118,14 @@ void protocol_host::open(net::monotonic_time now, session& held) {
     const link_peer peer = describe_peer(held);
     try {
         for (const hosted& each : protocols_) {
-            if (!each.self->serves_non_members()) {
+            if (!each.serves_non_members()) {
                 each.self->link_up(now, link_of(held), peer);
             }
         }
         links_.at(link_of(held)).is_held_back = false;
     } catch (...) {
         for (const hosted& each : protocols_) {
-            if (!each.self->serves_non_members()) {
+            if (!each.serves_non_members()) {
                 each.self->link_down(now, link_of(held));
             }
         }
@@ -145,7 +146,7 @@ void protocol_host::link_down(net::monotonic_time now, const session& gone) noex
 
 void protocol_host::receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
                             bool is_held_back) {
-    protocol* const owner = by_kind_[static_cast<std::uint8_t>(frame.kind())];
+    const hosted* const owner = by_kind_[static_cast<std::uint8_t>(frame.kind())];
     if (owner != nullptr && from.peer().is_admin_client() && !owner->serves_admin_clients()) {
         throw_error(errc::protocol_violation,
                     fmt::format("expected only requests from an admin client, found a frame of kind {}",
@@ -161,7 +162,7 @@ void protocol_host::receive(net::monotonic_time now, const session& from, const 
     if (owner != nullptr) {
         received_by_kind_[static_cast<std::uint8_t>(frame.kind())].add(
             {1, codec::frame_bytes(frame.payload().size())});
-        owner->receive(now, link_of(from), frame);
+        owner->self->receive(now, link_of(from), frame);
     } else if (!codec::is_optional(frame.kind())) {
         throw_error(errc::protocol_violation,
                     fmt::format("expected a frame of a protocol that this node has, found kind {}",
@@ -276,43 +277,43 @@ bool protocol_host::delays_stop() const noexcept {
 }
 
 bool protocol_host::is_throttled() const noexcept {
-    return std::ranges::any_of(protocols_, [](const hosted& each) { return each.self->is_throttled(); });
+    return std::ranges::any_of(builtins_, [](const builtin_protocol* each) { return each->is_throttled(); });
 }
 
 void protocol_host::for_each_copy(const std::function<void(shard&)>& visit) const {
-    for (const hosted& each : protocols_) {
-        each.self->for_each_copy(visit);
+    for (const builtin_protocol* const each : builtins_) {
+        each->for_each_copy(visit);
     }
 }
 
 void protocol_host::add_full_syncs(node_id peer,
                                    std::vector<net::task<result<transfer_status>>>& syncs) const {
-    for (const hosted& each : protocols_) {
-        each.self->add_full_syncs(peer, syncs);
+    for (const builtin_protocol* const each : builtins_) {
+        each->add_full_syncs(peer, syncs);
     }
 }
 
 void protocol_host::add_status(node_status& status) const {
-    for (const hosted& each : protocols_) {
-        each.self->add_status(status);
+    for (const builtin_protocol* const each : builtins_) {
+        each->add_status(status);
     }
 }
 
 void protocol_host::add_inventory(const inventory_query& query, inventory& found) const {
-    for (const hosted& each : protocols_) {
-        each.self->add_inventory(query, found);
+    for (const builtin_protocol* const each : builtins_) {
+        each->add_inventory(query, found);
     }
 }
 
 void protocol_host::set_leaving(leaving_step step) {
-    for (const hosted& each : protocols_) {
-        each.self->set_leaving(step);
+    for (builtin_protocol* const each : builtins_) {
+        each->set_leaving(step);
     }
 }
 
 std::string protocol_host::leaving_obstacle() const {
-    for (const hosted& each : protocols_) {
-        if (std::string found = each.self->leaving_obstacle(); !found.empty()) {
+    for (const builtin_protocol* const each : builtins_) {
+        if (std::string found = each->leaving_obstacle(); !found.empty()) {
             return found;
         }
     }

@@ -13,6 +13,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
@@ -123,10 +124,20 @@ private:
 
     struct hosted {
         protocol* self;
+        /// The same object; null unless it is a builtin_protocol.
+        builtin_protocol* builtin;
         /// The time to call tick() again after an exception; `no_deadline` if there was no exception.
         net::monotonic_time retry = net::no_deadline;
         traffic sent = {};
         std::uint64_t failures = 0;
+
+        [[nodiscard]] bool serves_admin_clients() const noexcept { return builtin != nullptr && builtin->serves_admin_clients(); }
+
+        [[nodiscard]] bool serves_non_members() const noexcept { return builtin != nullptr && builtin->serves_non_members(); }
+
+        [[nodiscard]] bool gets_link(const link_peer& peer, bool is_held_back) const noexcept {
+            return peer.is_admin_client() ? serves_admin_clients() : !is_held_back || serves_non_members();
+        }
     };
 
     struct hosted_link {
@@ -149,7 +160,9 @@ private:
     const node_id node_;
     /// A callback of one protocol may add another.
     std::list<hosted> protocols_;
-    std::array<protocol*, 256> by_kind_{};
+    /// The elements of `protocols_` that are builtin protocols, in the same order.
+    std::list<builtin_protocol*> builtins_;
+    std::array<const hosted*, 256> by_kind_{};
     std::array<traffic, 256> received_by_kind_{};
     std::map<link_id, hosted_link> links_;
     /// The elements of `links_` that may have unsent frames.

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <phoenix/codec/detail/rpc_messages.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/events.hpp>
 #include <phoenix/replication/protocol.hpp>
@@ -54,7 +55,7 @@ struct rpc_call {
 /// Returns the outcome, the error and the reason of a reply.
 [[nodiscard]] result<> status_of(const codec::rpc_reply& reply);
 
-class rpc_protocol : public protocol {
+class rpc_protocol : public builtin_protocol {
 public:
     rpc_protocol(node_id self, const codec::limits& frames);
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 
 #include <span>
@@ -10,10 +11,10 @@ namespace phoenix::replication::detail {
 
 /// The wrapped protocol must do its work in tick(), and only when next_tick() is due. The wrapper skips all other
 /// ticks, since timing them would cost more than the ticks themselves.
-class timed_protocol final : public protocol {
+class timed_protocol final : public builtin_protocol {
 public:
     /// Both arguments must outlive this object.
-    timed_protocol(net::loop& owner, protocol& inner) : loop_(owner), inner_(inner) {
+    timed_protocol(net::loop& owner, builtin_protocol& inner) : loop_(owner), inner_(inner) {
         inner_.set_host([this] { request_tick(); });
     }
 
@@ -54,7 +55,7 @@ public:
 
 private:
     net::loop& loop_;
-    protocol& inner_;
+    builtin_protocol& inner_;
     net::nanoseconds busy_{0};
 };
 

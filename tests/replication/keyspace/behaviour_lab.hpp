@@ -115,7 +115,7 @@ public:
     }
 
     void accept_clients(client_check check) override {
-        node_.set_client_handler(node_.objects().types().at<stored_type<words>>(),
+        set_client_handler<words>(node_,
                                  [this, check](const codec::client_write& write) {
                                      check(write);
                                      apply_client_write<words>(node_, write);

@@ -386,7 +386,7 @@ BOOST_AUTO_TEST_CASE(a_rejected_write_changes_nothing_and_names_the_reason) {
     BOOST_TEST(rejects(shelf.update(add_word{std::string(2'000'000, 'x')}), "at most"));
     lab.member(1).objects().set_disk_full(true);
     BOOST_TEST(is_rejected(guest.finish(shelf.update(add_word{"tea"})), errc::unavailable, "disk"));
-    lab.member(1).set_client_handler(lab.member(1).objects().types().at<words>(), {});
+    set_client_handler<words>(lab.member(1), {});
     BOOST_TEST(rejects(shelf.remove(), "accept_client_writes"));
     BOOST_TEST(lab.member(1).objects().changes() == 0U);
     BOOST_TEST((lab.member(1).status().clients.rejected_writes == 6 && guest->status().copies == 1));

@@ -65,10 +65,10 @@ net::task<> run_compressing_node(net::sim::node& self, course& its) {
     }
     its.nodes.at(options.id - 1) = &peer;
     const net::monotonic_time begun = self.here().now();
-    const subscription watching = peer.on_remote_change([&](const change&) {
+    const subscription watching = peer.on_change([&](const change&) {
         its.arrived = peer.objects().size();
         its.time = self.here().now() - begun;
-    });
+    }, change_source::remote);
     co_await peer.run();
 }
 

@@ -2,6 +2,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/causal.hpp>
 #include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 
 #include "../from_environment.hpp"
 #include "member_lab.hpp"
@@ -32,7 +33,7 @@ struct counting_handler final : causal::handler {
     int delivered = 0;
 };
 
-struct step_recorder final : protocol {
+struct step_recorder final : builtin_protocol {
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
 
     void link_up(net::monotonic_time /*now*/, link_id /*link*/, const link_peer& /*peer*/) override {}

@@ -200,7 +200,7 @@ net::task<> told(node_lab& here, node_log& log) {
         throw std::runtime_error("a callback that throws");
     });
     int from_others = 0;
-    const auto others = b->on_remote_change([&](const change&) { ++from_others; });
+    const auto others = b->on_change([&](const change&) { ++from_others; }, change_source::remote);
     // Three changes in one iteration of the event loop cause one notification.
     a.count();
     a.count();

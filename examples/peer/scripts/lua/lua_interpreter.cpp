@@ -1,6 +1,5 @@
-#include <phoenix/replication/unstable.hpp>
-
 #include <peer/protocol/command_error.hpp>
+#include <peer/protocol/scope_guard.hpp>
 #include <peer/scripts/interpreter.hpp>
 #include <peer/scripts/lua/conversions.hpp>
 #include <peer/scripts/lua/libraries.hpp>
@@ -118,7 +117,7 @@ public:
         session_.reply.set_protocol(2);
         random_state_ = seeds_();
         error_line_ = 0;
-        const phoenix::replication::scope_exit release_reply([this] { session_.reply.clear(); });
+        const scope_guard release_reply([this] { session_.reply.clear(); });
         std::string error;
         box_->protect(budget, [&](lua_State* state) {
             constexpr int globals = 1;

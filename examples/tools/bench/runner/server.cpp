@@ -8,6 +8,7 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include <peer/protocol/scope_guard.hpp>
 #include <peer/protocol/timeout.hpp>
 #include <tools/bench/report/text.hpp>
 #include <tools/bench/runner/control.hpp>
@@ -199,7 +200,7 @@ std::unique_ptr<test_server::session> test_server::begin(const json::object& req
 net::task<> test_server::run(net::stream* steering, session* now) {
     current_ = now;
     idle_.reset();
-    const phoenix::replication::scope_exit release([this] {
+    const resp::scope_guard release([this] {
         current_ = nullptr;
         idle_.set();
     });

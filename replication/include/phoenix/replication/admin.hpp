@@ -1,18 +1,32 @@
-// The administration of a cluster's members.
+// The administration of a node and its cluster.
+//
+//   replication::node_admin& admin = node.admin();
+//   admin.dial("10.0.0.4:7001");
+//   co_await admin.bootstrap();
+//   const result<> removed = co_await admin.remove_member(node_id(3));
+//   const cluster_lag behind = admin.lag();
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/net/tls/context.hpp>
+#include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/events.hpp>
 #include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/raft/group.hpp>
 #include <phoenix/replication/result.hpp>
+#include <phoenix/replication/status.hpp>
+#include <phoenix/replication/telemetry.hpp>
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace phoenix::replication {
@@ -161,6 +175,164 @@ private:
     [[nodiscard]] net::task<> run() override;
 
     const std::unique_ptr<parts> parts_;
+};
+
+class node;
+struct node_options;
+
+/// The result of node::admin(). It lives as long as the node. Use it only on the loop's thread.
+class node_admin {
+public:
+    node_admin(const node_admin&) = delete;
+    node_admin& operator=(const node_admin&) = delete;
+
+    // --- Setup.
+
+    /// Adds a service or a protocol of your own (protocol.hpp), which uses the authenticated
+    /// links of this node. Nodes without a protocol skip its frames. Throws errc::invalid_options if node::run() has begun,
+    /// or if one of the frame kinds is in use already, or would be refused by peers. The node releases `added` last, so
+    /// its destructor must not use the node. The same holds for state machines and handlers.
+    void add_service(const std::shared_ptr<service>& added);
+
+    /// Like the function above, but the caller owns `added`, which must outlive the node.
+    void add_service(service& added);
+
+    /// The options with which the node was constructed.
+    [[nodiscard]] const node_options& options() const noexcept;
+
+    /// Creates the member list (node_options::raft_members) and the open Raft groups, as far as no node has them. The
+    /// other members then join by themselves. Any number of nodes may call this at any time, but only the lowest node
+    /// that can vote creates the list. Throws errc::unavailable with the reason if node::run() is not active, if the list
+    /// cannot be created, or if a peer or a member does not confirm that it lacks a group. `timeout` applies to each
+    /// group.
+    [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout = raft::default_timeout);
+
+    /// Waits until a node with a new directory, or without one, has the state of its open Raft groups and its votes
+    /// again. Await this after node::caught_up(), before the program reports that it is ready. Otherwise, a rolling
+    /// replacement can take the next voter away too early. Gives up on a group if no leader adds this node within 15
+    /// election timeouts, and on all groups after `timeout`.
+    [[nodiscard]] net::task<> until_rejoined(net::nanoseconds timeout = std::chrono::minutes(10));
+
+    // --- Links.
+
+    /// Adds a peer to dial, like node_options::peers, at any time. Returns false if it is dialled already.
+    /// Throws net::errc::invalid_endpoint.
+    bool dial(const std::string& address);
+
+    /// Stops dialling a peer; an existing link stays up. Returns false if `address` is not dialled.
+    bool stop_dialling(std::string_view address);
+
+    /// Calls `callback` whenever a link to a peer comes up or goes down.
+    [[nodiscard]] subscription on_peer(std::function<void(const peer_event&)> callback);
+
+    /// Uses other TLS credentials for new links. Within security_options::check_interval, links whose peers they revoke
+    /// or no longer trust are closed. After a change of the certificate, the links are opened again, one at a time.
+    /// Throws like node_options::validate(), and then changes nothing. Watched files undo this call.
+    void replace_credentials(const net::tls_credentials& credentials);
+
+    // --- Members and upgrades.
+
+    /// The member list on which the nodes agree; null unless node_options::raft_members is set.
+    [[nodiscard]] member_service* members() noexcept;
+
+    /// Forgets a node that is down, so that the others no longer wait for it. This is member_service::remove() for
+    /// clusters without a Raft-managed list, and has the same checks and errors. In addition, a majority of the members
+    /// must answer (errc::unavailable), so that both sides of a partition cannot forget each other. The outcome is `ok`
+    /// or `rejected`. Also rejected if the node was already removed in this way. With node_options::members, only a node
+    /// that is no longer in that list can be forgotten, and only for good. This node must outlive the task.
+    [[nodiscard]] net::task<result<>>
+    remove_member(node_id node, departure kind = departure::for_now,
+                  net::nanoseconds timeout = member_service::default_timeout,
+                  removal_mode mode = removal_mode::checked);
+
+    /// Switches the cluster to the new versions of all types, fields and open Raft groups (docs/guides/upgrading.md).
+    /// Afterwards, the previous release is refused. Call this on any node, any number of times. The outcome is
+    /// - `ok` once all members have converted their data, so that the next release needs no conversion;
+    /// - `rejected` if a member lacks a new version (errc::unsupported_type) or does not answer, or if this node is not ready;
+    /// - `unconfirmed` if the upgrade is finalized, but the conversion takes longer than `timeout`. It goes on by itself.
+    [[nodiscard]] net::task<result<>> finalize_upgrade(net::nanoseconds timeout = std::chrono::minutes(1));
+
+    // --- Repair.
+
+    /// Compares all objects with those of the linked peers, and repairs differences, without waiting for the next
+    /// repair_options::interval. node_status::convergence shows the result within a few seconds.
+    /// This includes the node's copies of shards. Other shards are compared by their replicas, at the next interval.
+    void repair_now();
+
+    /// Like repair_now(), but with a single peer. Does nothing and returns false if that peer is not linked.
+    /// If objects are repaired, a comparison with all peers follows.
+    bool repair_now(node_id peer);
+
+    /// Fetches the objects of a linked peer and joins them, even if the nodes seem to be equal
+    /// (docs/reference/guarantees.md, "Full sync"). First come the ordinary objects. Then comes each shard of a
+    /// keyspace, and so of the agents' fields, of which both nodes are replicas or have copies. Other shards are left
+    /// out, and so are Raft groups and consensus fields, which their logs keep equal.
+    ///
+    /// Local changes are kept, and both nodes go on serving. The value counts the objects that have arrived; they stay
+    /// joined after a failure, whose outcome is then `unknown`. The first shard that fails ends the call, and is named
+    /// in the reason. The errors are errc::not_linked, `busy`, `not_ready`, `stale`, `incomplete`, `closed` and
+    /// `interrupted`. If the task is cancelled, the present transfer goes on, but no other begins. The node must
+    /// outlive the task.
+    [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
+
+    // --- Health.
+
+    /// Says whom a loading node waits for without a time limit, and what to do about it, as in "it has no data of its
+    /// own, and waits for ...". Empty if there is no such obstacle.
+    [[nodiscard]] std::string loading_obstacle() const;
+
+    /// True once this node has learned that it was removed for good. It then has no links to other nodes, and stays in
+    /// the phase `loading`. Changing an object throws errc::banned. To join again, restart it with an empty directory.
+    [[nodiscard]] bool is_banned() const noexcept;
+
+    /// True while a later process runs with this node's id. Changing an object then throws errc::fenced. Give
+    /// each process an id of its own.
+    [[nodiscard]] bool is_fenced() const noexcept;
+
+    /// True if the heartbeats of a node are overdue. False if it was never linked.
+    [[nodiscard]] bool is_suspected(node_id node) const noexcept;
+
+    /// Returns the ids of the unreachable members that keep this node from freeing expired and removed data, ascending.
+    [[nodiscard]] std::vector<node_id> absent_members() const;
+
+    /// True until enough members have confirmed node::cluster_time(), which can still jump in either direction. Meanwhile,
+    /// expired objects are hidden but not deleted, and changing one of them may throw errc::provisional_time.
+    [[nodiscard]] bool is_time_provisional() const noexcept;
+
+    /// Returns a cluster time such that all earlier changes have reached every member that is not excluded; 0 if
+    /// unknown. May decrease when a node restarts or returns.
+    [[nodiscard]] std::uint64_t stable_time() const noexcept;
+
+    // --- Progress.
+
+    /// Returns the members that are known to have all writes up to `mark`. Copies lost in a restart
+    /// do not count, and durable copies count only while their node is linked to this one.
+    [[nodiscard]] result<acknowledgements> acknowledged(const write_mark& mark,
+                                                        const consistency_level& wanted) const;
+
+    /// True while changes are made faster than the disk can write them. Await node::until_durable() before making more. Once
+    /// the backlog exceeds journal_options::backlog_bytes_max, all changes are refused until the next snapshot.
+    [[nodiscard]] bool is_disk_behind() const noexcept;
+
+    /// True while a linked peer is further behind this node's writes than delta_options::lag_max allows.
+    [[nodiscard]] bool is_throttled() const noexcept;
+
+    /// Returns how far each member is behind this node, in changes and in seconds. This covers the ordinary objects
+    /// and this node's copies of shards, but no Raft groups.
+    [[nodiscard]] cluster_lag lag() const;
+
+    /// Returns the last `count` writes of this node, newest first.
+    [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
+
+    /// The metrics of this node (docs/reference/metrics.md), to which you can add your own.
+    [[nodiscard]] telemetry::registry& metrics() noexcept;
+
+private:
+    friend class node;
+
+    explicit node_admin(node& owner) noexcept : node_(owner) {}
+
+    node& node_;
 };
 
 } // namespace phoenix::replication

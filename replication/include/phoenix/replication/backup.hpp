@@ -92,22 +92,7 @@ struct restore_result {
 [[nodiscard]] net::task<restore_result> restore_backup(node& target, std::string path,
                                                        restore_options options = {});
 
-// --- Types and state machines of your own.
-
-/// The store to which an object is restored: that of the ordinary objects, or a copy of a shard.
-struct restore_target {
-    object_store& objects;
-    change_feed& changes;
-    /// Null unless the store is a shard with a companion.
-    placement::shard_companion* companion = nullptr;
-};
-
-struct object_restorer {
-    /// Replaces the object that has the key of `saved`. Returns the reason if it skips the object, and otherwise "".
-    std::function<std::string(const restore_target& target, const stored_object& saved)> write;
-    /// True if it does no harm when two nodes write the same object. Otherwise, see restore_backup().
-    bool is_idempotent = false;
-};
+// --- State machines of your own.
 
 struct group_restorer {
     /// Returns a state machine in its initial state, which then receives the saved state.
@@ -121,9 +106,5 @@ struct group_restorer {
 
 /// Lets this node restore a Raft group.
 void enable_restore(node& member, const std::string& group, group_restorer restorer);
-
-/// Restores the objects of a type with a function that can do more than restore_traits, such as check their keys. For
-/// objects in keyspaces, call it on all members.
-void enable_restore(node& member, const object_type& type, object_restorer restorer);
 
 } // namespace phoenix::replication

@@ -5,6 +5,7 @@
 #include <phoenix/crdt/operation_log.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/result.hpp>
@@ -141,7 +142,7 @@ public:
 // causal.hpp. Use the service only on the loop's thread. Source: K. Birman, A. Schiper, P. Stephenson, Lightweight
 // Causal and Atomic Group Multicast (1991).
 
-class causal_service final : public protocol {
+class causal_service final : public builtin_protocol {
 public:
     /// Programs use node::open_causal(). `receiver` must outlive the service. Throws errc::invalid_options.
     explicit causal_service(handler& receiver, const causal_options& options = {});

@@ -279,12 +279,21 @@ void apply_client_write(node& member, const codec::client_write& write) {
     detail::apply_client_action<T, PreviousOperation>(member.objects(), member.open<T>(write.key), write);
 }
 
+/// Lets clients change objects of type T through a handler of your own, which usually calls apply_client_write(). It
+/// makes the write, or rejects it by throwing std::system_error before any change. Another exception closes the
+/// client's link. An empty handler makes the type read-only again. Throws errc::unknown_type if T is not registered.
+template <crdt::delta_crdt T>
+void set_client_handler(node& member, std::function<void(const codec::client_write&)> handler) {
+    const object_type& type = detail::node_access::objects(member).types().at<stored_type<T>>();
+    detail::node_access::set_client_handler(member, type, std::move(handler));
+}
+
 /// Makes `member` accept all writes of clients to objects of type T. `PreviousOperation` is the operation of the type's
 /// previous version, if clients still use it; it must convert to the present one. Throws errc::unknown_type if T is not
 /// registered.
 template <crdt::delta_crdt T, class PreviousOperation = void>
 void accept_client_writes(node& member) {
-    member.set_client_handler(member.objects().types().at<stored_type<T>>(),
+    set_client_handler<T>(member,
                               [&member](const codec::client_write& write) {
                                   apply_client_write<T, PreviousOperation>(member, write);
                               });
@@ -421,9 +430,6 @@ public:
         return client_object<T>(*this, std::move(key));
     }
 
-    /// The copy, including expired objects. Valid until the caller is suspended.
-    [[nodiscard]] const object_store& objects() const noexcept;
-
     /// Like node::on_change() for a prefix. `on_loaded` refers to the present copy, which is empty before caught_up().
     template <crdt::delta_crdt T, class Callback>
     [[nodiscard]] subscription on_change(std::string prefix, Callback callback,
@@ -452,8 +458,11 @@ public:
 private:
     template <crdt::delta_crdt T>
     friend class client_object;
+    friend struct unstable;
 
     [[nodiscard]] net::task<result<>> write(codec::client_write message, const client_write_options& options);
+    /// The copy, including expired objects. Valid until the caller is suspended.
+    [[nodiscard]] const object_store& objects() const noexcept;
     [[nodiscard]] change_feed& changes() noexcept;
     /// Throws if the copy would lack this object even if it existed.
     void expect_followed(const object_type& type, const std::string& key) const;

@@ -19,6 +19,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/raw_keyspace.hpp>
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/result.hpp>
@@ -40,10 +41,6 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::detail {
-class shard;
-}
-
 namespace phoenix::replication::placement {
 
 /// Numbers of shards, each below space_options::shards.
@@ -59,68 +56,15 @@ struct request_options {
     /// The replica that gets the first attempt, unless it is unreachable, is suspected or has disk trouble; 0 for the
     /// usual choice.
     node_id preferred = 0;
-    /// Makes call_raw() or a listing use this shard, whatever the key. It must be below space_options::shards.
+    /// Makes a listing or an untyped operation use this shard, whatever the key. It must be below space_options::shards.
     std::optional<std::uint32_t> shard = {};
     /// The context under which a write is traced. By default, that of the node::traced() in which its task is created.
     const trace_context* trace = nullptr;
 };
 
-/// State that a program keeps beside one copy of a shard, such as an index of the objects. See
-/// keyspace::set_companions().
-class shard_companion {
-public:
-    virtual ~shard_companion() = default;
-
-    /// Removes expired data, for a type that implements expiry by itself. All copies have every change that was made
-    /// before `stable_time`. Called within a second of each change, and repeatedly while a deadline has passed, even if
-    /// the shard was idle. Returns the earliest remaining deadline, nothing if there is none, or 0 to be called again
-    /// in the next turn of the loop. All times are cluster times in microseconds.
-    [[nodiscard]] virtual std::optional<std::uint64_t> sweep(std::uint64_t stable_time) = 0;
-};
-
-using companion_factory = std::function<std::unique_ptr<shard_companion>(object_store&)>;
-
-/// The input of an operation on the replica that carries it out.
-struct operation_call {
-    /// The shard. An operation may use all keys that have the same tag as `key`.
-    object_store& objects;
-    change_feed& changes;
-    std::string_view key;
-    std::span<const std::byte> argument;
-    std::optional<std::chrono::microseconds> lifetime;
-    /// Null unless keyspace::set_companions() was called.
-    shard_companion* companion = nullptr;
-};
-
-struct operation_effect {
-    /// False if the operation may have changed nothing. Its level then covers everything that the replica has.
-    bool has_own_delta = false;
-    /// The result for the caller.
-    std::vector<std::byte> value = {};
-    /// Makes a write also wait for the disk of the replica that has carried it out, if there is one.
-    bool awaits_disk = false;
-};
-
-struct operation_reply {
-    acknowledgements acknowledged = {};
-    std::vector<std::byte> value = {};
-};
-
-using operation_body = std::function<operation_effect(const operation_call&)>;
-
-enum class operation_kind : std::uint8_t {
-    update,
-    shrink, ///< a write that only removes data
-    query,  ///< a read, which runs once its level is met, and may run on several replicas
-};
-
 namespace detail {
 
 class keyspace_clients;
-class request_client;
-class space_machine;
-class watch_client;
-struct service_state;
 
 /// True for a refusal that another replica may not repeat: it may run a later release, or hold the rights.
 [[nodiscard]] inline bool is_specific_to_replica(std::error_code refusal) noexcept {
@@ -147,7 +91,7 @@ class operation {
     std::uint64_t id_;
 };
 
-class keyspace {
+class keyspace : private raw_keyspace {
 public:
     using bytes = std::vector<std::byte>;
 
@@ -158,7 +102,7 @@ public:
     /// Called only by placement_service::add_space().
     keyspace(detail::service_state& shared, detail::space_machine& space, detail::request_client& client,
              detail::watch_client& watches) noexcept
-        : shared_(shared), space_(space), client_(client), watches_(watches) {}
+        : raw_keyspace(shared, space, client, watches) {}
 
     keyspace(const keyspace&) = delete;
     keyspace& operator=(const keyspace&) = delete;
@@ -349,56 +293,8 @@ public:
     /// Throws std::out_of_range unless `shard` is below space_options::shards.
     [[nodiscard]] shard_status status(std::uint32_t shard) const;
 
-    // --- The same without C++ types, for layers on top of keyspaces.
-
-    /// Returns the id of the operation. If `body` throws before it has changed an object, the call is rejected.
-    [[nodiscard]] std::uint64_t define_raw(const std::string& name, operation_body body);
-
-    /// Gives each copy on this node a companion, whether the copy is new, has moved here or was restored from disk. The
-    /// store may have objects already. A companion is destroyed before its store, at the latest with the node. Call
-    /// this once, right after the keyspace was opened.
-    void set_companions(companion_factory factory);
-
-    [[nodiscard]] net::task<result<operation_reply>>
-    call_raw(std::uint64_t id, operation_kind kind, std::string key, bytes argument, consistency_level wanted,
-             net::nanoseconds timeout, request_options extras = {});
-
-    [[nodiscard]] net::task<result<acknowledgements>> remove_raw(const object_type& type, std::string key,
-                                                                 consistency_level wanted,
-                                                                 net::nanoseconds timeout,
-                                                                 request_options extras = {});
-
-    /// The value is the encoded state in the latest version of the type; empty if the object is absent or has expired.
-    [[nodiscard]] net::task<result<bytes>> read_raw(const object_type& type, std::string key,
-                                                    consistency_level wanted, net::nanoseconds timeout,
-                                                    request_options extras = {});
-
-    /// Lists the keys of all types, each key once, if `type` is null.
-    [[nodiscard]] net::task<result<key_page>> list_raw(const object_type* type, std::string prefix,
-                                                       std::uint64_t cursor, std::size_t limit,
-                                                       consistency_level wanted, net::nanoseconds timeout,
-                                                       request_options extras = {});
-
-    /// Calls `callback` with the present state, which may be bottom, and then after changes and at the deadline.
-    [[nodiscard]] subscription watch_raw(const object_type& type, std::string key, change_callback callback);
-
-    /// Subscribes to patches. For a single key, too, they start from bottom, and `on_loaded` is called.
-    [[nodiscard]] subscription follow(replication::detail::follow_request request,
-                                      replication::detail::patch_callback callback);
-
-    /// Returns this node's copy of a shard if it serves it, and otherwise null. Valid until the caller is suspended.
-    [[nodiscard]] replication::detail::shard* serving_copy(std::uint32_t shard);
-
-    /// True if the disk of this node has trouble, so that other replicas carry out the writes to a shard.
-    [[nodiscard]] bool passes_writes_on(std::uint32_t shard) const;
-
-    /// Returns the argument of causal_token::part() for a shard.
-    [[nodiscard]] std::uint64_t token_part(std::uint32_t shard) const noexcept;
-
-    /// Returns a token for the writes that this node's subscribers may have seen in the key's shard.
-    [[nodiscard]] causal_token watched_token(std::string_view key) const;
-
 private:
+    friend class raw_keyspace;
     friend class detail::keyspace_clients;
 
     /// The default types (types.hpp) need no registration. The program names all others itself.
@@ -528,8 +424,6 @@ private:
     void add_deadline_setter(detail::deadline_setter setter);
     [[nodiscard]] const type_registry& types() const;
     [[nodiscard]] const object_store* find_store(std::uint32_t shard) const;
-    [[nodiscard]] static net::task<result<acknowledgements>>
-    acknowledgements_of(net::task<result<operation_reply>> write);
     /// Uses the lifetime of `extras` if there is one, and otherwise `cluster_time`.
     [[nodiscard]] net::task<result<bool>> change_deadline(const object_type& type, std::string key,
                                                           std::uint64_t cluster_time,
@@ -538,11 +432,6 @@ private:
     [[nodiscard]] net::task<result<std::optional<std::uint64_t>>>
     read_deadline(const object_type& type, std::string key, consistency_level wanted,
                   net::nanoseconds timeout, request_options extras);
-
-    detail::service_state& shared_;
-    detail::space_machine& space_;
-    detail::request_client& client_;
-    detail::watch_client& watches_;
 };
 
 } // namespace phoenix::replication::placement

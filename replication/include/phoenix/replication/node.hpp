@@ -67,10 +67,6 @@ namespace phoenix::codec {
 struct client_write;
 }
 
-namespace phoenix::crdt {
-class buffer_allocator;
-}
-
 namespace phoenix::replication {
 
 namespace agents {
@@ -87,6 +83,7 @@ class handler;
 
 namespace detail {
 struct client_access;
+struct node_access;
 class node_impl;
 class service_host;
 class view_host;
@@ -202,6 +199,20 @@ struct node_options {
     void validate() const;
 };
 
+enum class change_source : std::uint8_t {
+    any,
+    /// Only changes by other nodes. Local writes and deadlines then cost the subscriber nothing.
+    remote,
+};
+
+enum class status_scope : std::uint8_t {
+    full,
+    /// Stays small if the cluster has had thousands of nodes. It leaves out the version vectors and
+    /// peer_status::batches_behind. `peers` has the linked nodes, and a limited number of the other members: first
+    /// those whose links ended most recently, then those that started most recently.
+    brief,
+};
+
 class node {
 public:
     /// Binds the listen addresses. Sends nothing before run(). Throws std::system_error for an invalid option
@@ -220,29 +231,8 @@ public:
     node& operator=(const node&) = delete;
     ~node();
 
-    /// Adds a service (protocol.hpp) or a protocol (protocol.hpp) of your own, which uses the authenticated
-    /// links of this node. Nodes without a protocol skip its frames. Throws errc::invalid_options if run() has begun,
-    /// or if one of the frame kinds is in use already, or would be refused by peers. The node releases `added` last, so
-    /// its destructor must not use the node. The same holds for state machines and handlers.
-    void add(const std::shared_ptr<service>& added);
-
-    /// Like the function above, but the caller owns `added`, which must outlive the node.
-    void add(service& added);
-
     /// Remote procedure calls between this node and the other members.
     [[nodiscard]] replication::rpc& rpc() noexcept;
-
-    /// Lets clients (docs/guides/clients.md) change objects of a type; client.hpp does this with the usual
-    /// handler. `handler` makes the write, or rejects it by throwing std::system_error before any change. Another
-    /// exception closes the client's link. An empty handler makes the type read-only again.
-    void set_client_handler(const object_type& type, std::function<void(const codec::client_write&)> handler);
-
-    /// Adds a peer to dial, like node_options::peers, at any time. Returns false if it is dialled already.
-    /// Throws net::errc::invalid_endpoint.
-    bool dial(const std::string& address);
-
-    /// Stops dialling a peer; an existing link stays up. Returns false if `address` is not dialled.
-    bool stop_dialling(std::string_view address);
 
     /// Listens, dials and synchronizes until loop::stop() or the enclosing scope stops it. From then on, changing an
     /// object throws errc::stopping, and run() waits at most node_options::life.handover_max for a peer to take over
@@ -251,28 +241,10 @@ public:
     /// errc::not_durable if the disk of the Raft groups fails. Call once.
     [[nodiscard]] net::task<> run();
 
-    /// Creates the member list (node_options::raft_members) and the open Raft groups, as far as no node has them. The
-    /// other members then join by themselves. Any number of nodes may call this at any time, but only the lowest node
-    /// that can vote creates the list. Throws errc::unavailable with the reason if run() is not active, if the list
-    /// cannot be created, or if a peer or a member does not confirm that it lacks a group. `timeout` applies to each
-    /// group.
-    [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout = raft::default_timeout);
-
-    /// Switches the cluster to the new versions of all types, fields and open Raft groups (docs/guides/upgrading.md).
-    /// Afterwards, the previous release is refused. Call this on any node, any number of times. The outcome is
-    /// - `ok` once all members have converted their data, so that the next release needs no conversion;
-    /// - `rejected` if a member lacks a new version (errc::unsupported_type) or does not answer, or if this node is not ready;
-    /// - `unconfirmed` if the upgrade is finalized, but the conversion takes longer than `timeout`. It goes on by itself.
-    [[nodiscard]] net::task<result<>> finalize_upgrade(net::nanoseconds timeout = std::chrono::minutes(1));
-
     /// True until this node has caught up or is stopped. Objects can be changed during this time, too. Becomes true
     /// again if the node has missed removals that the other nodes have collected (docs/reference/guarantees.md). In
     /// that case, writes throw errc::reloading until a peer has all earlier changes of this node.
     [[nodiscard]] bool is_loading() const noexcept;
-
-    /// Says whom a loading node waits for without a time limit, and what to do about it, as in "it has no data of its
-    /// own, and waits for ...". Empty if there is no such obstacle.
-    [[nodiscard]] std::string loading_obstacle() const;
 
     /// Waits until this node has everything that its peers had when they were linked. node_options::life limits the
     /// wait for an unreachable peer. But a node without data of its own waits until it has the data of a peer that has
@@ -280,31 +252,8 @@ public:
     /// errc::stopping if the node stops first. run() must be active.
     [[nodiscard]] net::task<> caught_up();
 
-    /// Waits until a node with a new directory, or without one, has the state of its open Raft groups and its votes
-    /// again. Await this after caught_up(), before the program reports that it is ready. Otherwise, a rolling
-    /// replacement can take the next voter away too early. Gives up on a group if no leader adds this node within 15
-    /// election timeouts, and on all groups after `timeout`.
-    [[nodiscard]] net::task<> until_rejoined(net::nanoseconds timeout = std::chrono::minutes(10));
-
     /// Returns the cluster time, in microseconds since 1970 (see docs/reference/guarantees.md).
     [[nodiscard]] std::uint64_t cluster_time() const;
-
-    /// True until enough members have confirmed cluster_time(), which can still jump in either direction. Meanwhile,
-    /// expired objects are hidden but not deleted, and changing one of them may throw errc::provisional_time.
-    [[nodiscard]] bool is_time_provisional() const noexcept;
-
-    /// Returns a cluster time such that all earlier changes have reached every member that is not excluded; 0 if
-    /// unknown. May decrease when a node restarts or returns.
-    [[nodiscard]] std::uint64_t stable_time() const noexcept;
-
-    /// Returns the ids of the unreachable members that keep this node from freeing expired and removed data, ascending.
-    [[nodiscard]] std::vector<node_id> absent_members() const;
-
-    /// Sets a function that returns the bytes in use, for a program that enforces node_options::memory_max. Above three
-    /// quarters of the limit, a majority then excludes absent members early. A minority leaves it to the program to
-    /// refuse writes. The function is called on the loop's thread, about once a second while a member is absent.
-    /// With such a function, the node itself never throws errc::memory_full.
-    void set_memory_gauge(std::function<std::size_t()> gauge);
 
     /// Opens an object; types.hpp has the usual types. Throws errc::unknown_type if the node's registry lacks T.
     template <crdt::delta_crdt T>
@@ -331,10 +280,6 @@ public:
 
     /// Publish and subscribe, with patterns and counts.
     [[nodiscard]] pubsub& channels() noexcept;
-    /// Sends a message to the present subscribers of a channel, on all nodes: see pubsub::publish().
-    std::size_t publish(std::string_view channel, std::string_view payload);
-    /// Calls `handler` for each message of a channel: see pubsub::subscribe().
-    subscription subscribe(std::string_view channel, pubsub::callback handler);
 
     /// Opens the agent with this id, which may be any text of 1 to 256 bytes. Needs no other node. Destroy the agent
     /// before the node. Throws errc::unknown_type if State is not in the schema, and errc::invalid_options for an
@@ -366,29 +311,13 @@ public:
     /// Like the function above, for a causal::pure_store. The optional argument is a causal::pure_callbacks.
     template <class Store, class... Callbacks>
     [[nodiscard]] Store& open_causal(Callbacks... callbacks) {
-        const auto store = std::make_shared<Store>(options().causal, std::move(callbacks)...);
-        add(std::shared_ptr<service>(store, &store->service()));
+        const auto store = std::make_shared<Store>(admin_.options().causal, std::move(callbacks)...);
+        admin_.add_service(std::shared_ptr<service>(store, &store->service()));
         return *store;
     }
 
-    /// The member list on which the nodes agree; null unless node_options::raft_members is set.
-    [[nodiscard]] member_service* members() noexcept;
-
     /// The conflicts, the cache and the Raft group of all agents. Throws errc::invalid_options without a schema.
     [[nodiscard]] agents::agent_service& agents();
-
-    /// The options that the constructor was given.
-    [[nodiscard]] const node_options& options() const noexcept;
-
-    /// The presence entries of all rooms, with their values as bytes.
-    [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept;
-
-    [[nodiscard]] object_store& objects() noexcept { return objects_; }
-
-    [[nodiscard]] const object_store& objects() const noexcept { return objects_; }
-
-    /// The allocator for large values (crdt/detail/buffer_builder.hpp). A running node releases unused buffers in steps.
-    [[nodiscard]] crdt::buffer_allocator& buffers() noexcept;
 
     /// Returns a timestamp later than any that this node has issued or accepted. Use it for crdt types that take a
     /// time: `prices.update([&](auto map) { map.put("tea", 3, node.stamp()); })`. If you used a clock of your own, a
@@ -442,14 +371,8 @@ public:
                                                     std::move(callback), std::move(on_loaded));
     }
 
-    /// Calls `callback` for every object that expires or changes, here or on another node.
-    [[nodiscard]] subscription on_change(change_callback callback);
-
-    /// Calls `callback` for every object that another node changes, and not for local writes.
-    [[nodiscard]] subscription on_remote_change(change_callback callback);
-
-    /// Calls `callback` whenever a link to a peer comes up or goes down.
-    [[nodiscard]] subscription on_peer(std::function<void(const peer_event&)> callback);
+    /// Calls `callback` for every object that expires or changes.
+    [[nodiscard]] subscription on_change(change_callback callback, change_source source = change_source::any);
 
     /// The identity of this node: its id and current incarnation.
     [[nodiscard]] const crdt::replica_id& self() const noexcept { return objects_.self(); }
@@ -461,11 +384,6 @@ public:
     /// withheld (docs/reference/guarantees.md, "Withheld changes"), no other node and no disk ever acknowledges the
     /// mark.
     [[nodiscard]] write_mark mark();
-
-    /// Returns the members that are known to have all writes up to `mark`. Copies lost in a restart
-    /// do not count, and durable copies count only while their node is linked to this one.
-    [[nodiscard]] result<acknowledgements> acknowledged(const write_mark& mark,
-                                                        const consistency_level& wanted) const;
 
     /// Waits until the writes up to `mark` meet a level, or until `timeout` has passed. The writes stay in either case.
     /// For a durable level, the nodes sync their disks at once. object::update() does this for a single write.
@@ -501,91 +419,22 @@ public:
     /// Throws errc::invalid_options if node_options::directory is empty.
     [[nodiscard]] net::task<result<>> until_durable();
 
-    /// True while changes are made faster than the disk can write them. Await until_durable() before making more. Once
-    /// the backlog exceeds journal_options::backlog_bytes_max, all changes are refused until the next snapshot.
-    [[nodiscard]] bool is_disk_behind() const noexcept;
-
-    /// True while a linked peer is further behind this node's writes than delta_options::lag_max allows.
-    [[nodiscard]] bool is_throttled() const noexcept;
-
-    /// Waits until is_throttled() is false. Writers that await this between their writes keep the peers' lag near
+    /// Waits until node_admin::is_throttled() is false. Writers that await this between their writes keep the peers' lag near
     /// delta_options::lag_max. Returns at once without that option.
     [[nodiscard]] net::task<> throttle();
 
-    /// Compares all objects with those of the linked peers, and repairs differences, without waiting for the next
-    /// repair_options::interval. node_status::convergence shows the result within a few seconds.
-    /// This includes the node's copies of shards. Other shards are compared by their replicas, at the next interval.
-    void repair_now();
-
-    /// Like repair_now(), but with a single peer. Does nothing and returns false if that peer is not linked.
-    /// If objects are repaired, a comparison with all peers follows.
-    bool repair_now(node_id peer);
-
-    /// Fetches the objects of a linked peer and joins them, even if the nodes seem to be equal
-    /// (docs/reference/guarantees.md, "Full sync"). First come the ordinary objects. Then comes each shard of a
-    /// keyspace, and so of the agents' fields, of which both nodes are replicas or have copies. Other shards are left
-    /// out, and so are Raft groups and consensus fields, which their logs keep equal.
-    ///
-    /// Local changes are kept, and both nodes go on serving. The value counts the objects that have arrived; they stay
-    /// joined after a failure, whose outcome is then `unknown`. The first shard that fails ends the call, and is named
-    /// in the reason. The errors are errc::not_linked, `busy`, `not_ready`, `stale`, `incomplete`, `closed` and
-    /// `interrupted`. If the task is cancelled, the present transfer goes on, but no other begins. The node must
-    /// outlive the task.
-    [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
-
-    /// Forgets a node that is down, so that the others no longer wait for it. This is member_service::remove() for
-    /// clusters without a Raft-managed list, and has the same checks and errors. In addition, a majority of the members
-    /// must answer (errc::unavailable), so that both sides of a partition cannot forget each other. The outcome is `ok`
-    /// or `rejected`. Also rejected if the node was already removed in this way. With node_options::members, only a node
-    /// that is no longer in that list can be forgotten, and only for good. This node must outlive the task.
-    [[nodiscard]] net::task<result<>>
-    remove_member(node_id node, departure kind = departure::for_now,
-                  net::nanoseconds timeout = member_service::default_timeout,
-                  removal_mode mode = removal_mode::checked);
-
-    /// True once this node has learned that it was removed for good. It then has no links to other nodes, and stays in
-    /// the phase `loading`. Changing an object throws errc::banned. To join again, restart it with an empty directory.
-    [[nodiscard]] bool is_banned() const noexcept;
-
-    /// True if the heartbeats of a node are overdue (cluster/failure_detector.hpp). False if it was never linked.
-    [[nodiscard]] bool is_suspected(node_id node) const noexcept;
-
-    /// Uses other TLS credentials for new links. Within security_options::check_interval, links whose peers they revoke
-    /// or no longer trust are closed. After a change of the certificate, the links are opened again, one at a time.
-    /// Throws like node_options::validate(), and then changes nothing. Watched files undo this call.
-    void replace_credentials(const net::tls_credentials& credentials);
-
-    /// Ends the link to a node and refuses new ones until heal(). Simulates a partition.
-    void cut(node_id node);
-
-    void heal(node_id node);
-
-    /// True while a later process runs with this node's id. Changing an object then throws errc::fenced. Give
-    /// each process an id of its own.
-    [[nodiscard]] bool is_fenced() const noexcept;
-
     /// Returns the state of this node, of its links and of its peers.
-    [[nodiscard]] node_status status() const;
+    [[nodiscard]] node_status status(status_scope scope = status_scope::full) const;
 
-    /// Like status(), but stays small if the cluster has had thousands of nodes. It leaves out the version vectors and
-    /// peer_status::batches_behind. `peers` has the linked nodes, and a limited number of the other members: first
-    /// those whose links ended most recently, then those that started most recently.
-    [[nodiscard]] node_status brief_status() const;
+    /// The administration of this node: bootstrap, members, links, upgrades, repair, health and metrics (admin.hpp).
+    [[nodiscard]] node_admin& admin() noexcept { return admin_; }
 
-    /// Returns how far each member is behind this node, in changes and in seconds. This covers the ordinary objects
-    /// and this node's copies of shards, but no Raft groups.
-    [[nodiscard]] cluster_lag lag() const;
-
-    /// Returns the last `count` writes of this node, newest first.
-    [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
-
-    /// The log behind recent_updates(). Pass it to an operation_label (status.hpp) to name writes.
-    [[nodiscard]] update_log& updates() noexcept;
-
-    /// The metrics of this node (docs/reference/metrics.md), to which you can add your own.
-    [[nodiscard]] telemetry::registry& metrics() noexcept;
+    [[nodiscard]] const node_admin& admin() const noexcept { return admin_; }
 
 private:
+    friend class node_admin;
+    friend struct unstable;
+    friend struct detail::node_access;
     friend class detail::view_host;
     friend struct detail::client_access;
 
@@ -602,6 +451,8 @@ private:
     friend net::task<result<>> detail::acquire_rights(node*, const object_type&, std::string, std::int64_t,
                                                       net::nanoseconds);
 
+    [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept;
+    void set_client_handler(const object_type& type, std::function<void(const codec::client_write&)> handler);
     void trace(const trace_context& context, const std::function<void()>& change);
 
     /// Declared first, because `impl_` refers to the services until it is destroyed.
@@ -609,6 +460,21 @@ private:
     std::unique_ptr<detail::node_impl> impl_;
     object_store& objects_;
     change_feed& changes_;
+    node_admin admin_{*this};
+};
+
+/// The private parts of a node that Phoenix's own templates and libraries need.
+struct detail::node_access {
+    [[nodiscard]] static node_impl& impl(node& owner) noexcept { return *owner.impl_; }
+
+    [[nodiscard]] static object_store& objects(node& owner) noexcept { return owner.objects_; }
+
+    [[nodiscard]] static const object_store& objects(const node& owner) noexcept { return owner.objects_; }
+
+    static void set_client_handler(node& owner, const object_type& type,
+                                   std::function<void(const codec::client_write&)> handler) {
+        owner.set_client_handler(type, std::move(handler));
+    }
 };
 
 } // namespace phoenix::replication

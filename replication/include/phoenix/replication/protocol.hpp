@@ -7,7 +7,7 @@
 //       void receive(net::monotonic_time now, link_id from, const codec::received_frame& frame) override { ... }
 //       void tick(net::monotonic_time now, protocol_output& out) override { out.send(link, frame); }
 //   };
-//   node.add(std::make_shared<pinger>());           // before node.run()
+//   node.admin().add_service(std::make_shared<pinger>());      // before node.run()
 //
 // A protocol is a pure state machine: it has no socket, no clock and no random device, so tests can drive it with any
 // schedule. A node passes each frame to the protocol whose kinds() contains the frame's kind. A link is an
@@ -37,11 +37,11 @@
 // A part that a node hosts: one protocol (protocol.hpp) or a set of them, with an optional task and metrics.
 //
 //   class census final : public replication::service {
-//       void attach(const node_context& node) override { detector_ = &node.detector; }
+//       void attach(const node_context& node) override { calls_ = &node.calls; }
 //       net::task<> run() override { ... }
 //       void write_metrics(telemetry::metric_writer& out) const override { ... }
 //   };
-//   node.add(std::make_shared<census>());
+//   node.admin().add_service(std::make_shared<census>());
 //
 // All functions are called on the loop's thread.
 
@@ -51,14 +51,11 @@ class loop;
 
 namespace phoenix::replication {
 
-class failure_detector;
-class member_host;
-class membership;
 class protocol;
 class rpc;
 
-namespace placement {
-struct domain_settings;
+namespace detail {
+struct node_internals;
 }
 
 namespace telemetry {
@@ -71,13 +68,9 @@ struct node_context {
     net::loop& loop;
     /// The identity of the node. It gets a later incarnation if the node reloads.
     const crdt::replica_id& self;
-    const membership& members;
-    const failure_detector& detector;
     rpc& calls;
-    /// The settings for further replication domains.
-    const placement::domain_settings& domains;
-    /// Control over the links and the members, for the services of Phoenix itself.
-    member_host& host;
+    /// Only for the services of Phoenix itself.
+    const detail::node_internals& internals;
 };
 
 class service {
@@ -87,7 +80,7 @@ public:
     service& operator=(const service&) = delete;
     virtual ~service() = default;
 
-    /// Called once, by node::add(). If this throws, the service is not added.
+    /// Called once, by node_admin::add_service(). If this throws, the service is not added.
     virtual void attach(const node_context& /*node*/) {}
 
     /// Returns the protocols of which the service consists. The node attaches them, passes them their frames and
@@ -127,25 +120,6 @@ struct link_peer {
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 
     [[nodiscard]] bool is_client() const noexcept { return replica.node == codec::client_node; }
-};
-
-struct inventory;
-struct inventory_query;
-struct node_status;
-struct transfer_status;
-
-template <class T>
-struct result;
-
-namespace detail {
-class shard;
-}
-
-/// The progress of a node that leaves a Raft-managed member list (member_service::leave).
-enum class leaving_step : std::uint8_t {
-    none,         ///< the node is not leaving, or has given up leaving
-    handing_over, ///< the node waits until no protocol has an obstacle
-    done,         ///< the node has asked for its removal; its links can close at any time
 };
 
 /// The frames, failures and log records that a protocol produces in one tick.
@@ -244,43 +218,11 @@ public:
     /// Like bulk_window(), for the control lane and session_options::control_bytes_max.
     [[nodiscard]] virtual std::uint64_t control_window() const noexcept { return 0; }
 
-    /// True if this protocol also gets links to admin clients. An admin client (inspection.hpp) is a process that
-    /// inspects a node's objects without joining the cluster. Clients (client.hpp) are admin clients, too.
-    [[nodiscard]] virtual bool serves_admin_clients() const noexcept { return false; }
-
-    /// True if this protocol also gets links to nodes that a Raft-managed member list (admin.hpp) does not
-    /// contain.
-    [[nodiscard]] virtual bool serves_non_members() const noexcept { return false; }
-
     /// True while this protocol still needs its links to finish its work. A stopping node waits up to a second for the
     /// protocol to finish.
     [[nodiscard]] virtual bool delays_stop() const noexcept { return false; }
 
-    /// True while a peer lags behind this protocol's data by more than delta_options::lag_max (node::is_throttled).
-    [[nodiscard]] virtual bool is_throttled() const noexcept { return false; }
-
-    /// Called at each step of leaving. A protocol that keeps data should stop accepting more, and hand it over.
-    virtual void set_leaving(leaving_step /*step*/) {}
-
-    /// Returns the reason why other nodes still depend on this protocol of a leaving node; empty if they do not.
-    [[nodiscard]] virtual std::string leaving_obstacle() const { return {}; }
-
-    /// Called when the node is about to be destroyed. Its parts (node_context) are still valid, and its tasks have ended.
-    virtual void detach() noexcept {}
-
-    /// For a protocol that hosts shards: calls `visit` with each copy of this node.
-    virtual void for_each_copy(const std::function<void(detail::shard&)>& /*visit*/) const {}
-
-    /// For a protocol that hosts shards: appends the tasks that fetch them in node::request_full_sync().
-    virtual void add_full_syncs(node_id /*peer*/,
-                                std::vector<net::task<result<transfer_status>>>& /*syncs*/) const {}
-
-    /// For a protocol that hosts shards: describes its keyspaces before a node is taken off the member list.
-    virtual void add_inventory(const inventory_query& /*query*/, inventory& /*found*/) const {}
-
-    /// Called by node::status() and node::brief_status().
-    virtual void add_status(node_status& /*status*/) const {}
-
+    /// Sets the function behind request_tick(). Only the node calls this, or a test that drives the protocol.
     void set_host(std::function<void()> request_tick) noexcept { request_tick_ = std::move(request_tick); }
 
 protected:

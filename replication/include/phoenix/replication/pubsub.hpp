@@ -1,8 +1,9 @@
 // Publish and subscribe: messages for the present subscribers of a channel, on all nodes.
 //
-//   const subscription reading = node.subscribe("news", [](const channel_message& got) { show(got.payload); });
-//   co_await node.channels().until_subscribed();
-//   other.publish("news", "tea is ready");
+//   pubsub& channels = node.channels();
+//   const subscription reading = channels.subscribe("news", [](const channel_message& got) { show(got.payload); });
+//   co_await channels.until_subscribed();
+//   other.channels().publish("news", "tea is ready");
 //
 // A message arrives at most once, and in the order of its publishing node. Nothing is stored or repeated: see
 // docs/guides/pubsub.md. Use this class only on the loop's thread.
@@ -17,6 +18,7 @@
 #include <functional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -62,6 +64,11 @@ public:
     /// node, and its exceptions are logged. The subscription may outlive the node. Throws errc::limit_exceeded for a
     /// long name, or beyond presence_options::own_bytes_max; errc::stopping and errc::fenced.
     virtual subscription subscribe(topic_kind kind, std::string_view name, callback handler) = 0;
+
+    /// Like the function above, for one channel.
+    subscription subscribe(std::string_view channel, callback handler) {
+        return subscribe(topic_kind::channel, channel, std::move(handler));
+    }
 
     /// Waits until the linked nodes know the present subscriptions, and this node has the writes that they had made
     /// until then. A node that does not confirm this in time is not awaited again before it does.

@@ -737,10 +737,10 @@ template <class Expected>
 // The last writes of a node, each with its operation, its time and its logical clock.
 //
 //   {
-//       const operation_label label(self.updates(), "checkout");      // optional
+//       const operation_label label(node, "checkout");      // optional
 //       basket.update(...);
 //   }
-//   for (const logged_update& each : self.recent_updates(10)) {
+//   for (const logged_update& each : node.admin().recent_updates(10)) {
 //       std::cout << each.operation << ' ' << each.key << ' ' << each.time_us << ' ' << each.batch << '\n';
 //   }
 //
@@ -826,11 +826,16 @@ private:
     std::string_view operation_;
 };
 
+class node;
+
 /// Names the operation of all writes that are made while the label exists. Labels can be nested. A label must not live
 /// across a co_await, since it would also name the writes of other tasks.
 class operation_label {
 public:
     /// `operation` is not copied, and must live as long as the node: use a string literal.
+    operation_label(node& writer, std::string_view operation) noexcept;
+
+    /// Like the constructor above, for unstable::updates().
     operation_label(update_log& log, std::string_view operation) noexcept
         : log_(log), outer_(std::exchange(log.operation_, operation)) {}
 
@@ -856,7 +861,6 @@ private:
 // Readiness must decide only where clients go. Nodes need each other in order to become ready, so they must be able to
 // find and dial each other before that.
 
-class node;
 struct node_status;
 
 /// A reason why a node should get no clients.

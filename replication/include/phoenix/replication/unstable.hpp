@@ -1,27 +1,82 @@
-// UNSTABLE: the internals on which phoenix-peer is built. Any release may change them.
+// UNSTABLE: the internals on which phoenix-peer is built. Any release may change this header and all that it includes.
+//
+//   replication::object_store& objects = replication::unstable::objects(node);
+//
+// The supported API checks each write. These functions do not: a wrong call can lose data on all nodes.
 #pragma once
 
-#include <phoenix/codec/detail/client_messages.hpp>
-#include <phoenix/codec/detail/state_compression.hpp>
-#include <phoenix/crdt/detail/assign_in_place.hpp>
-#include <phoenix/crdt/detail/boxed_store.hpp>
-#include <phoenix/crdt/detail/buffer_builder.hpp>
-#include <phoenix/crdt/detail/byte_rope.hpp>
-#include <phoenix/crdt/detail/counter_operations.hpp>
-#include <phoenix/crdt/detail/entry_hashes.hpp>
-#include <phoenix/crdt/detail/heap_meter.hpp>
-#include <phoenix/crdt/detail/key_table.hpp>
-#include <phoenix/crdt/detail/reclaimer.hpp>
-#include <phoenix/crdt/detail/register_operations.hpp>
-#include <phoenix/crdt/detail/replica_totals.hpp>
-#include <phoenix/crdt/detail/set_operations.hpp>
-#include <phoenix/crdt/detail/share_table.hpp>
-#include <phoenix/crdt/detail/shared_bytes.hpp>
-#include <phoenix/crdt/detail/slice.hpp>
-#include <phoenix/replication/detail/identity.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
-#include <phoenix/replication/detail/storage/data_directory.hpp>
+#include <phoenix/replication/node.hpp>
+
+// The store, its index of deadlines, and the operations of keyspaces on it.
+#include <phoenix/replication/detail/raw_keyspace.hpp>
 #include <phoenix/replication/detail/store/deadline_index.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
-#include <phoenix/replication/detail/store/object_table.hpp>
-#include <phoenix/replication/detail/store/typed_object.hpp>
+
+// The texts of keys and nodes in messages: quote_key(), describe_nodes() and the like.
+#include <phoenix/replication/detail/identity.hpp>
+
+// The parts of the peer's own CRDT: a store behind a pointer, hashes of entries, and large values without copies.
+#include <phoenix/crdt/detail/boxed_store.hpp>
+#include <phoenix/crdt/detail/buffer_builder.hpp>
+#include <phoenix/crdt/detail/entry_hashes.hpp>
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <string>
+
+namespace phoenix::replication {
+
+class client;
+
+/// The store to which an object is restored: that of the ordinary objects, or a copy of a shard.
+struct restore_target {
+    object_store& objects;
+    change_feed& changes;
+    /// Null unless the store is a shard with a companion.
+    placement::shard_companion* companion = nullptr;
+};
+
+struct object_restorer {
+    /// Replaces the object that has the key of `saved`. Returns the reason if it skips the object, and otherwise "".
+    std::function<std::string(const restore_target& target, const stored_object& saved)> write;
+    /// True if it does no harm when two nodes write the same object. Otherwise, see restore_backup().
+    bool is_idempotent = false;
+};
+
+/// The only way to the private parts of a node, a keyspace or a client. Each result lives as long as the argument.
+struct unstable {
+    /// The ordinary objects.
+    [[nodiscard]] static object_store& objects(node& owner) noexcept { return owner.objects_; }
+
+    [[nodiscard]] static const object_store& objects(const node& owner) noexcept { return owner.objects_; }
+
+    /// The client's copy, including expired objects. Valid until the caller is suspended.
+    [[nodiscard]] static const object_store& objects(const client& reader) noexcept;
+
+    /// The keyspace without C++ types.
+    [[nodiscard]] static placement::raw_keyspace& raw(placement::keyspace& space) noexcept {
+        return placement::raw_keyspace::of(space);
+    }
+
+    /// The presence entries of all rooms, with their values as bytes.
+    [[nodiscard]] static std::shared_ptr<presence_registry> rooms(node& owner) { return owner.rooms(); }
+
+    /// The allocator for large values. A running node releases unused buffers in steps.
+    [[nodiscard]] static crdt::buffer_allocator& buffers(node& owner) noexcept;
+
+    /// The log behind node_admin::recent_updates(). An operation_label for it costs no call into the library.
+    [[nodiscard]] static update_log& updates(node& owner) noexcept;
+
+    /// Sets a function that returns the bytes in use, for a program that enforces node_options::memory_max. Above three
+    /// quarters of the limit, a majority then excludes absent members early. A minority leaves it to the program to
+    /// refuse writes. The function is called on the loop's thread, about once a second while a member is absent.
+    /// With such a function, the node itself never throws errc::memory_full.
+    static void set_memory_gauge(node& owner, std::function<std::size_t()> gauge);
+
+    /// Restores the objects of a type with a function that can do more than restore_traits, such as check their keys. For
+    /// objects in keyspaces, call it on all members.
+    static void enable_restore(node& member, const object_type& type, object_restorer restorer);
+};
+
+} // namespace phoenix::replication

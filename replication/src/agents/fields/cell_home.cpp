@@ -72,7 +72,7 @@ std::vector<cell_home> cell_home::all_of(field_context& context,
 }
 
 object_store* cell_home::placed_store() const {
-    replication::detail::shard* const copy = space_->serving_copy(shard_);
+    replication::detail::shard* const copy = raw().serving_copy(shard_);
     return copy != nullptr ? &copy->objects() : nullptr;
 }
 
@@ -80,12 +80,12 @@ change_feed* cell_home::changes() const {
     if (space_ == nullptr) {
         return &context_->watches.changes();
     }
-    replication::detail::shard* const copy = space_->serving_copy(shard_);
+    replication::detail::shard* const copy = raw().serving_copy(shard_);
     return copy != nullptr ? &copy->subscribers().changes() : nullptr;
 }
 
 void cell_home::trace(const trace_context& context, const std::function<void()>& change) const {
-    (space_ != nullptr ? space_->serving_copy(shard_)->tracing() : context_->host.tracing())
+    (space_ != nullptr ? raw().serving_copy(shard_)->tracing() : context_->host.tracing())
         .record(context, change);
 }
 
@@ -104,8 +104,8 @@ causal_token cell_home::token() const {
         return context_->host.token();
     }
     causal_token issued;
-    if (replication::detail::shard* const copy = space_->serving_copy(shard_)) {
-        issued.set_part(space_->token_part(shard_), copy->token());
+    if (replication::detail::shard* const copy = raw().serving_copy(shard_)) {
+        issued.set_part(raw().token_part(shard_), copy->token());
     }
     return issued;
 }
@@ -119,11 +119,11 @@ write_receipt cell_home::receipt() const {
 }
 
 bool cell_home::covers(const causal_token& written) const {
-    replication::detail::shard* const copy = space_ != nullptr ? space_->serving_copy(shard_) : nullptr;
+    replication::detail::shard* const copy = space_ != nullptr ? raw().serving_copy(shard_) : nullptr;
     if (copy == nullptr) {
         return false;
     }
-    const causal_token part = written.part(space_->token_part(shard_));
+    const causal_token part = written.part(raw().token_part(shard_));
     return copy->tokens().has_reached(part) || copy->tokens().is_outdated(part);
 }
 
@@ -131,10 +131,10 @@ net::task<result<>> cell_home::reach(causal_token awaited, net::monotonic_time d
     if (space_ == nullptr) {
         co_return co_await context_->host.reach(awaited, context_->time_left(deadline));
     }
-    const causal_token part = awaited.part(space_->token_part(shard_));
+    const causal_token part = awaited.part(raw().token_part(shard_));
     // A copy can be freed at any time, so no task may wait inside it.
     for (;;) {
-        replication::detail::shard* const copy = space_->serving_copy(shard_);
+        replication::detail::shard* const copy = raw().serving_copy(shard_);
         if (copy == nullptr || copy->tokens().has_reached(part)) {
             co_return result<>();
         }
@@ -229,7 +229,7 @@ net::task<result<placement::operation_reply>> cell_home::call(std::uint64_t oper
         wanted = wanted.is_durable() ? counted.durable() : counted;
     }
     extras.shard = shard_;
-    co_return co_await space_->call_raw(operation, kind, std::move(key), std::move(argument), wanted,
+    co_return co_await raw().call_raw(operation, kind, std::move(key), std::move(argument), wanted,
                                         context_->time_left(deadline), extras);
 }
 

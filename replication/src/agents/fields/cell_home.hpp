@@ -54,7 +54,7 @@ public:
 
     /// See keyspace::passes_writes_on().
     [[nodiscard]] bool passes_writes_on() const {
-        return space_ != nullptr && space_->passes_writes_on(shard_);
+        return space_ != nullptr && raw().passes_writes_on(shard_);
     }
 
     [[nodiscard]] std::vector<node_id> replicas() const;
@@ -86,6 +86,9 @@ public:
          consistency_level wanted, net::monotonic_time deadline, placement::request_options extras) const;
 
 private:
+    /// Precondition: space() is set.
+    [[nodiscard]] placement::raw_keyspace& raw() const noexcept { return placement::raw_keyspace::of(*space_); }
+
     [[nodiscard]] object_store* placed_store() const;
 
     field_context* context_;

@@ -74,22 +74,23 @@ void cell_server::serve(placement::keyspace& space) {
     if (operations_.fetch != 0) {
         return;
     }
-    operations_.fetch = space.define_raw("phoenix.cell.fetch", [this](const operation_call& call) {
+    placement::raw_keyspace& raw = placement::raw_keyspace::of(space);
+    operations_.fetch = raw.define_raw("phoenix.cell.fetch", [this](const operation_call& call) {
         const auto request = crdt::decode<cell_request>(call.argument);
         return operation_effect{.value = crdt::encode(fetch(call.objects, call.key, request))};
     });
-    operations_.commit = space.define_raw("phoenix.cell.commit", [this](const operation_call& call) {
+    operations_.commit = raw.define_raw("phoenix.cell.commit", [this](const operation_call& call) {
         const auto change = crdt::decode<cell_commit>(call.argument);
         return operation_effect{.value = crdt::encode(commit(call.objects, call.key, change))};
     });
-    operations_.barrier = space.define_raw("phoenix.cell.barrier", [this](const operation_call& call) {
+    operations_.barrier = raw.define_raw("phoenix.cell.barrier", [this](const operation_call& call) {
         const auto wanted = crdt::decode<cell_barrier>(call.argument);
         if (wanted.awaits_disk && !has_disk_) {
             throw_error(errc::unavailable, fmt::format("node {} has no disk", call.objects.self().node));
         }
         return operation_effect{.has_own_delta = wanted.has_own_delta, .awaits_disk = wanted.awaits_disk};
     });
-    operations_.scan = space.define_raw("phoenix.cell.scan", [this](const operation_call& call) {
+    operations_.scan = raw.define_raw("phoenix.cell.scan", [this](const operation_call& call) {
         return operation_effect{.value =
                                     crdt::encode(scan(call.objects, crdt::decode<cell_scan>(call.argument)))};
     });

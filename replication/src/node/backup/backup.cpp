@@ -556,7 +556,7 @@ void enable_restore(node& member, const std::string& group, group_restorer resto
     backup_catalog_of(member).group_restorers[group] = std::move(restorer);
 }
 
-void enable_restore(node& member, const object_type& type, object_restorer restorer) {
+void unstable::enable_restore(node& member, const object_type& type, object_restorer restorer) {
     backup_catalog_of(member).object_restorers[type.id()] = std::move(restorer);
 }
 

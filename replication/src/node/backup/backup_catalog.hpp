@@ -5,6 +5,7 @@
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/backup.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "node/backup/restore_lock.hpp"
 

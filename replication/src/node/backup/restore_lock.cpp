@@ -2,6 +2,7 @@
 
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/rpc.hpp>
 
 #include "cluster/membership.hpp"
@@ -63,7 +64,7 @@ net::task<std::uint64_t> restore_lock::acquire() {
     net::loop& here = node_->loop;
     for (net::monotonic_time late = net::later(here.now(), backup_timeout);;) {
         is_wanted_ = true;
-        members_ = node_->members.members_and_self();
+        members_ = node_->internals.members.members_and_self();
         const std::uint64_t ticket = here.random() | 1;
         result<> asked = co_await ask_all(0);
         if (asked) {
@@ -124,11 +125,11 @@ net::task<result<>> restore_lock::ask(node_id member, std::uint64_t ticket) {
 
 result<> restore_lock::answer(node_id caller, const std::vector<node_id>& members, std::uint64_t ticket) {
     // With different lists, two nodes might not ask each other.
-    if (!node_->members.knows_members() || members != node_->members.members_and_self()) {
+    if (!node_->internals.members.knows_members() || members != node_->internals.members.members_and_self()) {
         return result<>::rejected(errc::unavailable, "it has another member list");
     }
     // The holder reads only from members and replicas. Other nodes and copies may bring their writes later.
-    if (const node_id absent = find_outsider(node_->members.members()); absent != 0) {
+    if (const node_id absent = find_outsider(node_->internals.members.members()); absent != 0) {
         return result<>::rejected(errc::unavailable, fmt::format("it expects node {} to return", absent));
     }
     if (has_leaving_copies_()) {

@@ -13,6 +13,7 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/raft/group.hpp>
 #include <phoenix/replication/raft/state_machine.hpp>
@@ -52,7 +53,7 @@ struct group_snapshot {
 /// throws crdt::decode_error and the errors of the machine, and must not outlive it.
 [[nodiscard]] std::function<void(std::span<const std::byte>)> snapshot_loader(state_machine& machine);
 
-class raft_service final : public protocol {
+class raft_service final : public builtin_protocol {
 public:
     /// `owner` must outlive the service.
     raft_service(net::loop& owner, node_id node, const service_settings& options);

@@ -11,6 +11,7 @@
 #include <phoenix/codec/detail/client_messages.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 
 #include "base/state_budget.hpp"
@@ -58,7 +59,7 @@ public:
     virtual void spawn(net::task<> work) = 0;
 };
 
-class client_server final : public protocol {
+class client_server final : public builtin_protocol {
 public:
     /// See node::set_client_handler().
     using write_handler = std::function<void(const codec::client_write&)>;

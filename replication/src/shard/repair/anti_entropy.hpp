@@ -23,6 +23,7 @@
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
@@ -46,7 +47,7 @@
 
 namespace phoenix::replication {
 
-class anti_entropy final : public protocol {
+class anti_entropy final : public builtin_protocol {
 public:
     /// `objects` and `others` must outlive the protocol. All nodes need the same `key`. Throws errc::invalid_options.
     /// `admin_bytes_max` is the state_budget of the objects that admin clients and clients request.

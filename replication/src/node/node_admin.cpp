@@ -1,0 +1,131 @@
+#include <phoenix/replication/admin.hpp>
+
+#include <phoenix/replication/node.hpp>
+
+#include "node/node_impl.hpp"
+#include "node/service_host.hpp"
+
+#include <utility>
+
+namespace phoenix::replication {
+
+void node_admin::add_service(const std::shared_ptr<service>& added) {
+    node_.services_->keep(added);
+    node_.services_->add(*added);
+}
+
+void node_admin::add_service(service& added) {
+    node_.services_->add(added);
+}
+
+const node_options& node_admin::options() const noexcept {
+    return node_.services_->options();
+}
+
+net::task<> node_admin::bootstrap(net::nanoseconds timeout) {
+    return node_.services_->bootstrap(timeout);
+}
+
+net::task<> node_admin::until_rejoined(net::nanoseconds timeout) {
+    return node_.services_->groups().until_rejoined(timeout);
+}
+
+bool node_admin::dial(const std::string& address) {
+    return node_.impl_->sessions().dial(address);
+}
+
+bool node_admin::stop_dialling(std::string_view address) {
+    return node_.impl_->sessions().stop_dialling(address);
+}
+
+subscription node_admin::on_peer(std::function<void(const peer_event&)> callback) {
+    return node_.impl_->data().subscribers().peers().subscribe(std::move(callback));
+}
+
+void node_admin::replace_credentials(const net::tls_credentials& credentials) {
+    node_.impl_->sessions().replace_credentials(credentials);
+}
+
+member_service* node_admin::members() noexcept {
+    return node_.services_->members();
+}
+
+net::task<result<>> node_admin::remove_member(node_id node, departure kind, net::nanoseconds timeout,
+                                        removal_mode mode) {
+    return node_.impl_->remove_member({node, kind, mode}, timeout);
+}
+
+net::task<result<>> node_admin::finalize_upgrade(net::nanoseconds timeout) {
+    return node_.impl_->upgrades().finalize(timeout);
+}
+
+void node_admin::repair_now() {
+    node_.impl_->for_each_copy([](detail::shard& copy) { copy.repairs().repair_now(); });
+    node_.impl_->data().repairs().repair_now();
+}
+
+bool node_admin::repair_now(node_id peer) {
+    if (!node_.impl_->data().repairs().repair_now(peer)) {
+        return false;
+    }
+    node_.impl_->for_each_copy([peer](detail::shard& copy) { copy.repairs().repair_now(peer); });
+    return true;
+}
+
+net::task<result<transfer_status>> node_admin::request_full_sync(node_id peer) {
+    return node_.impl_->request_full_sync(peer);
+}
+
+std::string node_admin::loading_obstacle() const {
+    return node_.impl_->data().loading_obstacle();
+}
+
+bool node_admin::is_banned() const noexcept {
+    return node_.impl_->is_banned();
+}
+
+bool node_admin::is_fenced() const noexcept {
+    return node_.impl_->is_fenced() && !is_banned();
+}
+
+bool node_admin::is_suspected(node_id node) const noexcept {
+    return node_.impl_->is_suspected(node);
+}
+
+std::vector<node_id> node_admin::absent_members() const {
+    return node_.impl_->data().absences().absent();
+}
+
+bool node_admin::is_time_provisional() const noexcept {
+    return node_.impl_->data().objects().is_time_provisional();
+}
+
+std::uint64_t node_admin::stable_time() const noexcept {
+    return node_.impl_->data().progress().stable_time();
+}
+
+result<acknowledgements> node_admin::acknowledged(const write_mark& mark, const consistency_level& wanted) const {
+    return wanted.check(node_.impl_->data().writes().acknowledged(mark, wanted));
+}
+
+bool node_admin::is_disk_behind() const noexcept {
+    return node_.impl_->data().is_disk_behind();
+}
+
+bool node_admin::is_throttled() const noexcept {
+    return node_.impl_->is_throttled();
+}
+
+cluster_lag node_admin::lag() const {
+    return node_.impl_->lag();
+}
+
+std::vector<logged_update> node_admin::recent_updates(std::size_t count) const {
+    return node_.impl_->data().recent_updates(count);
+}
+
+telemetry::registry& node_admin::metrics() noexcept {
+    return node_.impl_->metrics();
+}
+
+} // namespace phoenix::replication
