@@ -5,6 +5,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/testing.hpp>
 
 #include <cstdlib>
 #include <filesystem>
@@ -110,7 +111,7 @@ net::task<> until_all_vote(replication::raft::group group) {
 
 net::task<> partition(server* one, server* three) {
     std::cout << "Three nodes start." << std::endl;
-    co_await one->node.bootstrap(); // or set node_options::bootstrap_expect
+    co_await one->node.admin().bootstrap(); // or set node_options::bootstrap_expect
     co_await move_to(&three->worker, "north");
     co_await cache_prices(&one->worker, "tea 3");
     co_await work(&one->worker, "brew");
@@ -119,8 +120,8 @@ net::task<> partition(server* one, server* three) {
 
     std::cout << "Node 3 is cut off. It can work, but only the majority can change the settings."
               << std::endl;
-    three->node.cut(1);
-    three->node.cut(2);
+    replication::testing::cut(three->node, 1);
+    replication::testing::cut(three->node, 2);
     co_await work(&three->worker, "pour");
     co_await move_to(&one->worker, "south");
     co_await move_to(&three->worker, "west");
@@ -128,8 +129,8 @@ net::task<> partition(server* one, server* three) {
     co_await show(three);
 
     std::cout << "The partition heals." << std::endl;
-    three->node.heal(1);
-    three->node.heal(2);
+    replication::testing::heal(three->node, 1);
+    replication::testing::heal(three->node, 2);
     co_await count_everywhere(one);
 }
 

@@ -80,6 +80,6 @@ int main() {
     net::loop loop;
     replication::node pit(loop, types, options(1));
     replication::node track(loop, types, options(2));
-    track.dial(pit.local_endpoint()->to_string());
+    track.admin().dial(pit.local_endpoint()->to_string());
     loop.run(run(pit, track));
 }

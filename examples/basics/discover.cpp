@@ -40,11 +40,11 @@ net::task<> dial_announced(net::udp_socket& socket, replication::node& node) {
         const std::string_view text(reinterpret_cast<const char*>(got.data.data()), got.data.size());
         const std::uint16_t port = net::try_parse_number<std::uint16_t>(text).value_or(0);
         const std::string address = got.peer.with_port(port).to_string();
-        if (port != 0 && node.dial(address)) { // a node ignores its own address
+        if (port != 0 && node.admin().dial(address)) { // a node ignores its own address
             dialled.push_back(address);
         }
         if (dialled.size() > 64) { // forged and stale addresses must not pile up
-            node.stop_dialling(dialled.front());
+            node.admin().stop_dialling(dialled.front());
             dialled.pop_front();
         }
     }

@@ -13,6 +13,8 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
 #include <phoenix/replication/telemetry.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/backup/restorers.hpp>
 #include <peer/commands/command.hpp>
@@ -58,15 +60,17 @@ public:
                  const placed_keys* placed, prefix_change& prefixes)
         : loop_(here), node_(node), consensus_(consensus), placed_(placed), prefixes_(prefixes),
           started_(here.now()), readiness_(here, node) {
-        node_.set_memory_gauge([this] { return used_memory(); });
+        replication::unstable::set_memory_gauge(node_, [this] { return used_memory(); });
     }
 
     node_cluster(const node_cluster&) = delete;
     node_cluster& operator=(const node_cluster&) = delete;
 
-    ~node_cluster() override { node_.set_memory_gauge({}); }
+    ~node_cluster() override { replication::unstable::set_memory_gauge(node_, {}); }
 
-    [[nodiscard]] std::vector<node_id> absent_members() const override { return node_.absent_members(); }
+    [[nodiscard]] std::vector<node_id> absent_members() const override {
+        return node_.admin().absent_members();
+    }
 
     void log(net::log_level level, std::string_view event, std::string_view message) override {
         loop_.log(level, "resp.server", event, message);
@@ -74,27 +78,31 @@ public:
 
     [[nodiscard]] replication::node_status status() const override { return node_.status(); }
 
-    [[nodiscard]] replication::node_status brief_status() const override { return node_.brief_status(); }
-
-    [[nodiscard]] replication::cluster_lag lag() const override { return node_.lag(); }
-
-    [[nodiscard]] std::vector<replication::logged_update> recent_updates(std::size_t count) const override {
-        return node_.recent_updates(count);
+    [[nodiscard]] replication::node_status brief_status() const override {
+        return node_.status(replication::status_scope::brief);
     }
 
-    [[nodiscard]] replication::update_log& updates() noexcept override { return node_.updates(); }
+    [[nodiscard]] replication::cluster_lag lag() const override { return node_.admin().lag(); }
 
-    void cut(node_id node) override { node_.cut(node); }
+    [[nodiscard]] std::vector<replication::logged_update> recent_updates(std::size_t count) const override {
+        return node_.admin().recent_updates(count);
+    }
 
-    void heal(node_id node) override { node_.heal(node); }
+    [[nodiscard]] replication::update_log& updates() noexcept override {
+        return replication::unstable::updates(node_);
+    }
 
-    void repair_now() override { node_.repair_now(); }
+    void cut(node_id node) override { replication::testing::cut(node_, node); }
 
-    bool repair_now(node_id peer) override { return node_.repair_now(peer); }
+    void heal(node_id node) override { replication::testing::heal(node_, node); }
 
-    bool dial(const std::string& address) override { return node_.dial(address); }
+    void repair_now() override { node_.admin().repair_now(); }
 
-    bool stop_dialling(std::string_view address) override { return node_.stop_dialling(address); }
+    bool repair_now(node_id peer) override { return node_.admin().repair_now(peer); }
+
+    bool dial(const std::string& address) override { return node_.admin().dial(address); }
+
+    bool stop_dialling(std::string_view address) override { return node_.admin().stop_dialling(address); }
 
     [[nodiscard]] replication::write_mark mark() override { return node_.mark(); }
 
@@ -105,13 +113,13 @@ public:
     [[nodiscard]] bool is_loading() const noexcept override { return !has_rejoined_ || node_.is_loading(); }
 
     [[nodiscard]] std::string describe_loading() const override {
-        if (node_.is_banned()) {
+        if (node_.admin().is_banned()) {
             return "this peer was removed for good: restart it with an empty directory to join again";
         }
         if (consensus_.is_outside_list()) {
             return "this peer is not in the member list: it has left, or has not joined yet";
         }
-        if (const std::string why = node_.loading_obstacle(); !why.empty()) {
+        if (const std::string why = node_.admin().loading_obstacle(); !why.empty()) {
             // Some clients know this error by its usual text.
             return cluster::describe_loading() + ": " + why;
         }
@@ -128,11 +136,15 @@ public:
         return consensus_.group().is_readable();
     }
 
-    [[nodiscard]] std::size_t used_memory() override { return allocated_bytes() + node_.buffers().bytes(); }
+    [[nodiscard]] std::size_t used_memory() override {
+        return allocated_bytes() + replication::unstable::buffers(node_).bytes();
+    }
 
     void measure_turns(net::histogram* into) override { loop_.measure_turns(into); }
 
-    [[nodiscard]] std::shared_ptr<replication::presence_registry> rooms() override { return node_.rooms(); }
+    [[nodiscard]] std::shared_ptr<replication::presence_registry> rooms() override {
+        return replication::unstable::rooms(node_);
+    }
 
     [[nodiscard]] replication::pubsub* channels() override { return &node_.channels(); }
 
@@ -162,7 +174,7 @@ public:
             }
             co_return;
         }
-        co_await node_.until_rejoined();
+        co_await node_.admin().until_rejoined();
         co_await prefixes_.settle(keys, consensus_, placed_);
         has_rejoined_ = true;
     }
@@ -184,7 +196,9 @@ public:
 
     [[nodiscard]] unix_milliseconds now() const override { return node_.cluster_time() / 1000; }
 
-    [[nodiscard]] unix_milliseconds stable_time() const override { return node_.stable_time() / 1000; }
+    [[nodiscard]] unix_milliseconds stable_time() const override {
+        return node_.admin().stable_time() / 1000;
+    }
 
     [[nodiscard]] unix_milliseconds wall_time() const override {
         const auto since_1970 = loop_.wall_now().time_since_epoch();
@@ -229,7 +243,8 @@ net::task<> run_all(net::scope& children, replication::node* node, client_ports*
     children.spawn(node->run());
     children.spawn(around->rejoin(run->keys()));
     children.spawn(notify_systemd(std::bind_front(&node_cluster::obstacle, around)));
-    children.spawn(release_free_memory(here, &node->objects(), &node->buffers()));
+    children.spawn(release_free_memory(here, &replication::unstable::objects(*node),
+                                       &replication::unstable::buffers(*node)));
     children.spawn(sweep_expired(&run->keys()));
     children.spawn(sweep_consensus_keys(node, consensus->group(), &consensus->keys()));
     children.spawn(doors->watch_certificates());
@@ -244,7 +259,8 @@ net::task<> serve_metrics(net::loop* here, replication::node* node, node_cluster
     if (const std::optional<net::endpoint> address = options->metrics) {
         const auto open = [&] {
             const auto obstacle = std::bind_front(&node_cluster::obstacle, around);
-            const metrics_server& started = server->emplace(*here, node->metrics(), obstacle, *address, cpus);
+            const metrics_server& started =
+                server->emplace(*here, node->admin().metrics(), obstacle, *address, cpus);
             options->announce(net::log_level::info, "metrics_started",
                               "metrics at http://" + started.local_endpoint().to_string() + "/metrics");
         };
@@ -286,7 +302,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
         group.follow_members(0); // the operator chooses the members, with PHOENIX.RAFT
     }
     raft_frontend consensus(node, group, *raft_values,
-                            options.backups.empty() ? options.data : options.backups, node.members());
+                            options.backups.empty() ? options.data : options.backups, node.admin().members());
     prefix_change prefixes(options.consensus_prefixes, options.placed, options.data);
     std::optional<placed_keys> placed;
     if (const std::optional<placed_layout> layout = prefixes.layout()) {
@@ -294,7 +310,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     }
     node_cluster around(here, node, consensus, placed ? &*placed : nullptr, prefixes);
     const node_clock clock(here, node);
-    keyspace keys(node.objects(), clock);
+    keyspace keys(replication::unstable::objects(node), clock);
     executor run(keys, around,
                  {.strict_nx = options.strict_nx,
                   .memory_max = options.memory_max,
@@ -310,7 +326,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     enable_restores(node, run, around, "keys", group, *raft_values);
     run.access().configure(options.access);
     replication::set_client_handler<redis_value>(node,
-                            [&run](const auto& write) { run_client_write(run, write); });
+                                                 [&run](const auto& write) { run_client_write(run, write); });
     options.announce(net::log_level::info, "started",
                      fmt::format("node {}, incarnation {}, driver {}; listens for peers: {}, for clients: {}",
                                  options.id, node.self().incarnation, here.driver_name(),
@@ -326,7 +342,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
         constexpr auto margin = std::chrono::seconds(1);
         options.clients.opening_max = replication::loading_options().links_max_beside_open + margin;
     }
-    const replication::telemetry::registration own_metrics = add_program_metrics(node.metrics(), run);
+    const replication::telemetry::registration own_metrics = add_program_metrics(node.admin().metrics(), run);
     std::optional<metrics_server> metrics;
     co_await serve_metrics(&here, &node, &around, &options, cpus, &metrics);
     co_await net::with_scope(&run_all, &node, &doors, &run, &here, &consensus, &around, options.clients);

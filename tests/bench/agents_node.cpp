@@ -15,6 +15,7 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "keyspace/rendezvous.hpp"
 
@@ -108,9 +109,9 @@ net::task<> work(replication::node* self, job* shared) {
 
 void print_status(replication::node& self) {
     const replication::node_status all = self.status();
-    const std::size_t members = self.members()->status().members.size();
+    const std::size_t members = self.admin().members()->status().members.size();
     if (all.keyspaces.empty()) {
-        const std::size_t cells = self.objects().size();
+        const std::size_t cells = replication::unstable::objects(self).size();
         std::cout << !self.is_loading() << ' ' << (all.convergence.objects == cells) << ' ' << members << ' '
                   << cells << " 0 0" << std::endl;
         return;
@@ -135,7 +136,7 @@ net::task<> obey(replication::node* self) {
             print_status(*self);
             continue;
         }
-        job shared{.routes = router(self->members()->status().members.size()),
+        job shared{.routes = router(self->admin().members()->status().members.size()),
                    .is_write = command == "write"};
         std::cin >> shared.end;
         std::vector<net::task<>> all;

@@ -8,6 +8,7 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "crdt/measure.hpp"
 #include "program_options.hpp"
@@ -102,7 +103,8 @@ private:
     void write(int rounds) {
         for (int round = 0; round < rounds; ++round) {
             for (replication::node* const each : nodes_) {
-                each->objects().edit<crdt::pn_counter>("hits", [](auto counter) { counter.increment(); });
+                replication::unstable::objects(*each).edit<crdt::pn_counter>(
+                    "hits", [](auto counter) { counter.increment(); });
                 world_.run_for(100'000us / std::ssize(nodes_));
             }
         }
@@ -130,7 +132,7 @@ private:
     [[nodiscard]] double batches_sent() const {
         std::uint64_t sum = 0;
         for (const replication::node* const each : nodes_) {
-            sum += each->brief_status().delta.batches_sent;
+            sum += each->status(replication::status_scope::brief).delta.batches_sent;
         }
         return static_cast<double>(sum);
     }

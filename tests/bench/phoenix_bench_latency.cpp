@@ -11,6 +11,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "crdt/measure.hpp"
 #include "far_process.hpp"
@@ -139,7 +140,8 @@ void watch(blackboard& board, const scene& what, const options& settings) {
 
 void write(replication::node& node, std::string_view key) {
     const std::int64_t now = steady::now().time_since_epoch().count();
-    node.objects().edit<written_time>(key, [&](auto value) { value.set(now, node.stamp()); });
+    replication::unstable::objects(node).edit<written_time>(
+        key, [&](auto value) { value.set(now, node.stamp()); });
 }
 
 net::task<> until_held(replication::node* node) {

@@ -6,6 +6,7 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "crdt/measure.hpp"
 #include "meshes/rivals.hpp"
@@ -60,7 +61,7 @@ public:
             apply(each);
         }
         const auto has_converged = [](const replication::node* each) {
-            return each->lag().has_converged();
+            return each->admin().lag().has_converged();
         };
         for (int waits = 0; !std::ranges::all_of(nodes_, has_converged); ++waits) {
             require(waits < 600, "the nodes to converge within a minute");
@@ -94,11 +95,13 @@ private:
         replication::node& self = *nodes_[what.node];
         for (const element_write& each : what.writes) {
             if (each.what == element_write::kind::add) {
-                self.objects().edit<set_type>(each.key, [&](auto set) { set.add(each.item); });
+                replication::unstable::objects(self).edit<set_type>(each.key,
+                                                                    [&](auto set) { set.add(each.item); });
             } else if (each.what == element_write::kind::increment) {
-                self.objects().edit<counter_type>(each.key, [](auto counter) { counter.increment(); });
+                replication::unstable::objects(self).edit<counter_type>(
+                    each.key, [](auto counter) { counter.increment(); });
             } else {
-                self.objects().edit<map_type>(
+                replication::unstable::objects(self).edit<map_type>(
                     each.key, [&](auto map) { map.put(each.item, each.value, self.stamp()); });
             }
         }
@@ -121,11 +124,12 @@ private:
     void check_count() const {
         std::uint64_t sent = 0;
         for (std::size_t index = 0; index < nodes_.size(); ++index) {
-            const replication::node_status status = nodes_[index]->brief_status();
+            const replication::node_status status = nodes_[index]->status(replication::status_scope::brief);
             require(status.delta.batches_made == batches_[index].size(), "one batch for each event");
             require(status.delta.transfers_sent == 0 && status.convergence.repaired == 0,
                     "no transfers and no repairs");
-            require(status.objects == nodes_[0]->objects().size(), "the same objects on all nodes");
+            require(status.objects == replication::unstable::objects(*nodes_[0]).size(),
+                    "the same objects on all nodes");
             sent += status.delta.batches_sent;
         }
         require(sent == arrivals_, "a log line for each batch that was sent");

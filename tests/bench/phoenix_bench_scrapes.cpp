@@ -37,8 +37,9 @@ net::task<> measure(net::scope& children, replication::node* scraped, replicatio
             });
             co_await net::sleep_for(1ms);
         }
-        watch.time(1,
-                   [&] { bytes = replication::telemetry::to_string(scraped->metrics().collect()).size(); });
+        watch.time(1, [&] {
+            bytes = replication::telemetry::to_string(scraped->admin().metrics().collect()).size();
+        });
     }
     const crdt::bench::report to("scraped");
     to.line("CPU per scrape", "us", watch.each_ns() / 1000);

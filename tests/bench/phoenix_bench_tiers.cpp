@@ -262,8 +262,8 @@ net::task<double> time_slice(sides* all, work run, int count) {
 }
 
 net::task<> measure(sides* all, const scene* what, double seconds) {
-    co_await all->fields.bootstrap();
-    co_await all->bare.bootstrap();
+    co_await all->fields.admin().bootstrap();
+    co_await all->bare.admin().bootstrap();
     co_await set_field<&in_memory::cached>(all, 1);
     co_await put_into_cache(all, 1);
     co_await all->bare.caught_up();

@@ -363,7 +363,7 @@ net::task<> use_upgrade(node& node) {
     const auto machine = std::make_shared<sales_machine>();
     [[maybe_unused]] const raft::group sales = node.open_group("sales", machine);
     co_await net::sleep_for(8s); // until the bootstrap
-    const result<> finalized = co_await node.finalize_upgrade();
+    const result<> finalized = co_await node.admin().finalize_upgrade();
     finalized.throw_if_failed();
     BOOST_TEST(to_string(finalized) == "ok");
     BOOST_TEST(machine->snapshot_version() == 2U);
@@ -437,7 +437,7 @@ net::task<> use_client(node& node) {
     accept_client_writes<counter>(node);
     co_await node.caught_up();
     net::loop& loop = co_await net::this_loop();
-    const std::string secret = node.options().secret;
+    const std::string secret = node.admin().options().secret;
     const client_options options{.cluster = "tea", .secret = secret, .members = {"10.0.0.1:7900"}};
     client client(loop, options);
     co_await net::when_any(client.run(), add_three(client));
@@ -472,11 +472,11 @@ void record_a_write(const std::string& path) {
 net::task<> use_channels(node& node) {
     co_await node.caught_up();
     std::vector<std::string> news;
-    const subscription reading =
-        node.subscribe("news", [&](const channel_message& got) { news.emplace_back(got.payload); });
+    const subscription reading = node.channels().subscribe(
+        "news", [&](const channel_message& got) { news.emplace_back(got.payload); });
     co_await node.channels().until_subscribed();
     co_await net::sleep_for(3s);
-    const std::size_t receivers = node.publish("news", "tea is ready");
+    const std::size_t receivers = node.channels().publish("news", "tea is ready");
     co_await net::sleep_for(3s);
     BOOST_TEST(receivers == 3U);
     BOOST_TEST(news == std::vector<std::string>(3, "tea is ready"));
@@ -642,7 +642,7 @@ BOOST_AUTO_TEST_CASE(a_program_adds_its_own_metrics) {
     net::loop loop;
     node node(loop, lone_options());
     const std::vector<int> stove(2);
-    telemetry::registry& metrics = node.metrics();
+    telemetry::registry& metrics = node.admin().metrics();
     net::counter& orders = metrics.add_counter("tea_orders_total", "Orders taken.", {{"sort", "green"}});
     const auto pots = metrics.add_collector([&](telemetry::metric_writer& out) {
         out.gauge("tea_pots", "Pots on the stove.").add(stove.size());

@@ -13,6 +13,7 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/testing.hpp>
 
 #include <chrono>
 #include <cstdint>
@@ -70,9 +71,9 @@ net::task<std::string> next_command() {
 void change_links(replication::node& self, bool are_up) {
     for (std::uint64_t peer = 1; peer <= 3; ++peer) {
         if (are_up) {
-            self.heal(node_id(peer));
+            replication::testing::heal(self, node_id(peer));
         } else {
-            self.cut(node_id(peer));
+            replication::testing::cut(self, node_id(peer));
         }
     }
 }

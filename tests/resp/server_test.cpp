@@ -4,6 +4,8 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "agents/exchange/conflict_server.hpp"
 #include "stopped_clock.hpp"
@@ -33,25 +35,27 @@ public:
 
     [[nodiscard]] replication::node_status status() const override { return self_.status(); }
 
-    [[nodiscard]] replication::cluster_lag lag() const override { return self_.lag(); }
+    [[nodiscard]] replication::cluster_lag lag() const override { return self_.admin().lag(); }
 
     [[nodiscard]] std::vector<replication::logged_update> recent_updates(std::size_t count) const override {
-        return self_.recent_updates(count);
+        return self_.admin().recent_updates(count);
     }
 
-    [[nodiscard]] replication::update_log& updates() noexcept override { return self_.updates(); }
+    [[nodiscard]] replication::update_log& updates() noexcept override {
+        return replication::unstable::updates(self_);
+    }
 
-    void cut(node_id node) override { self_.cut(node); }
+    void cut(node_id node) override { replication::testing::cut(self_, node); }
 
-    void heal(node_id node) override { self_.heal(node); }
+    void heal(node_id node) override { replication::testing::heal(self_, node); }
 
-    void repair_now() override { self_.repair_now(); }
+    void repair_now() override { self_.admin().repair_now(); }
 
-    bool repair_now(node_id peer) override { return self_.repair_now(peer); }
+    bool repair_now(node_id peer) override { return self_.admin().repair_now(peer); }
 
-    bool dial(const std::string& address) override { return self_.dial(address); }
+    bool dial(const std::string& address) override { return self_.admin().dial(address); }
 
-    bool stop_dialling(std::string_view address) override { return self_.stop_dialling(address); }
+    bool stop_dialling(std::string_view address) override { return self_.admin().stop_dialling(address); }
 
     [[nodiscard]] replication::write_mark mark() override { return self_.mark(); }
 
@@ -85,8 +89,9 @@ replication::node_options alone() {
 
 struct bench {
     explicit bench(net::loop& owner, const replication::node_options& options = alone())
-        : loop(owner), self(owner, redis_types(), options), around(self), keys(self.objects(), clock),
-          run(keys, around), door(owner, net::endpoint::loopback_v4(0)) {}
+        : loop(owner), self(owner, redis_types(), options), around(self),
+          keys(replication::unstable::objects(self), clock), run(keys, around),
+          door(owner, net::endpoint::loopback_v4(0)) {}
 
     net::loop& loop;
     replication::node self;
@@ -442,7 +447,7 @@ net::task<> moves_with_its_token(net::scope& children, bench* first, bench* seco
     const std::string request = "PHOENIX.REACH " + token + " 0\r\nGET a\r\nPING\r\n";
     co_await reader.write(request);
     co_await reader.flush();
-    first->self.dial(second->self.local_endpoint().value().to_string());
+    first->self.admin().dial(second->self.local_endpoint().value().to_string());
     const std::string said = co_await read_to(reader, "+PONG\r\n");
     BOOST_TEST(said == "+OK\r\n$1\r\n1\r\n+PONG\r\n");
 }
@@ -468,7 +473,7 @@ net::task<> fetches_all_keys(net::scope& children, bench* first, bench* second) 
     reply = co_await ask(client, "PHOENIX.STATUS\r\nPING\r\n", "+PONG\r\n");
     BOOST_TEST(reply.find("converged_ratio\r\n$1\r\n1\r\n") != std::string::npos, reply);
 
-    first->self.dial(second->self.local_endpoint().value().to_string());
+    first->self.admin().dial(second->self.local_endpoint().value().to_string());
     co_await ask(client, "PHOENIX.REACH " + token + " 0\r\n");
     do {
         reply = co_await ask(client, "PHOENIX.SYNC 1\r\n");

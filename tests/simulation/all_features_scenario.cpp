@@ -15,6 +15,7 @@
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "cluster_run.hpp"
 #include "ledger.hpp"
@@ -87,7 +88,7 @@ struct removal_watch final : replication::change_observer {
     void changed_locally(const replication::stored_object& object) noexcept override {
         if (object.is_removed() && object.key().starts_with(session_prefix)) {
             sessions[std::string(object.key())].removals.push_back(
-                {world.elapsed(), peer.brief_status().gc.excluded});
+                {world.elapsed(), peer.status(replication::status_scope::brief).gc.excluded});
         }
     }
 
@@ -206,11 +207,11 @@ private:
         own.placed = &placed;
         replication::raft::group group = peer.open_group("registers", registers);
         removal_watch watch(peer, sessions_, world_);
-        peer.objects().add_observer(watch);
+        replication::unstable::objects(peer).add_observer(watch);
         own.peer = &peer;
         own.group = &group;
         const replication::scope_exit at_end([&] {
-            peer.objects().remove_observer(watch);
+            replication::unstable::objects(peer).remove_observer(watch);
             own.peer = nullptr;
         });
         co_await net::with_scope(&deployment::run_services, this, &own);
@@ -413,7 +414,7 @@ private:
     void fail(const std::string& reason) { failure_ = failure_.empty() ? reason : failure_; }
 
     [[nodiscard]] std::string obstacle_of(const host& own, bool must_have_freed) const {
-        if (own.peer == nullptr || own.peer->is_loading() || own.peer->is_fenced()) {
+        if (own.peer == nullptr || own.peer->is_loading() || own.peer->admin().is_fenced()) {
             return "is not open " + own.machine->failure();
         }
         const replication::node_status status = own.peer->status();
@@ -433,7 +434,7 @@ private:
         }
         const bool keeps_expired = std::ranges::any_of(sessions_, [&](const auto& each) {
             return each.second.latest + tolerance < writes_ended_ &&
-                   own.peer->objects().find<session_set>(each.first) != nullptr;
+                   replication::unstable::objects(*own.peer).find<session_set>(each.first) != nullptr;
         });
         return must_have_freed && keeps_expired ? "has not freed an expired session" : "";
     }

@@ -7,6 +7,7 @@
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/status.hpp>
 #include <phoenix/replication/telemetry.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "frame_bugs.hpp"
 
@@ -94,7 +95,7 @@ void buggy_process::change_object() {
     auto object = node_.open<text_set>(key);
     if (loop_.random() % 4 == 0) {
         // A removal covers only the elements that this node has.
-        const text_set seen = node_.objects().read<text_set>(key);
+        const text_set seen = replication::unstable::objects(node_).read<text_set>(key);
         object.remove();
         std::erase_if(own_.objects[key], [&](const std::string& each) { return seen.contains(each); });
         return;
@@ -179,7 +180,7 @@ net::task<std::string> buggy_process::use_causal_delivery() {
 net::task<std::string> buggy_process::use_channel() {
     // Each round has its own channel, since a relay can alter the name in a subscription unnoticed.
     if (const std::string name = std::to_string(ledger_.round); std::exchange(channel_, name) != name) {
-        listening_ = node_.subscribe(
+        listening_ = node_.channels().subscribe(
             name, [this](const replication::channel_message& got) { heard_.emplace(got.payload); });
     }
     for (const auto& each : ledger_.sound) {
@@ -193,28 +194,28 @@ net::task<std::string> buggy_process::use_channel() {
 net::task<> buggy_process::keep_publishing() {
     for (;;) {
         co_await net::sleep_for(300ms);
-        node_.publish(std::to_string(ledger_.round), key_of(id_, ledger_.round));
+        node_.channels().publish(std::to_string(ledger_.round), key_of(id_, ledger_.round));
     }
 }
 
 net::task<std::string> buggy_process::use_presence() {
     const std::uint64_t value = ++ledger_.last_value;
     if (presence_entry_ == 0) {
-        presence_entry_ = node_.rooms()->join("room", crdt::encode(value));
+        presence_entry_ = replication::unstable::rooms(node_)->join("room", crdt::encode(value));
     } else {
-        node_.rooms()->update(presence_entry_, crdt::encode(value));
+        replication::unstable::rooms(node_)->update(presence_entry_, crdt::encode(value));
     }
     own_.presence = value;
     co_return "";
 }
 
 net::task<std::string> buggy_process::cause_repair() {
-    replication::object_store& objects = node_.objects();
+    replication::object_store& objects = replication::unstable::objects(node_);
     text_set state;
     state.add(objects.self(), "unsent");
     objects.join_state(objects.types().at<text_set>().id(), key_of(id_, 10 + ++ledger_.last_value),
                        crdt::encode(state));
-    node_.repair_now();
+    node_.admin().repair_now();
     co_return "";
 }
 
@@ -224,7 +225,7 @@ std::string buggy_process::find_missing(std::uint64_t writer, const buggy_ledger
             wanted, [&](const std::string& each) { return found != nullptr && found->contains(each); });
     };
     for (const auto& [key, wanted] : written.objects) {
-        const text_set& found = node_.objects().read<text_set>(key);
+        const text_set& found = replication::unstable::objects(node_).read<text_set>(key);
         if (!has_all(&found, wanted) || found.size() != wanted.size()) {
             return (has_all(&found, wanted) ? "has removed elements in " : "lacks elements of ") + key;
         }
@@ -261,7 +262,7 @@ std::string buggy_process::find_fault() {
     if (operations_.service().stable() != operations_.service().delivered()) {
         return "has operations that do not become stable";
     }
-    const replication::node_status status = node_.brief_status();
+    const replication::node_status status = node_.status(replication::status_scope::brief);
     if (status.is_fenced || status.links.size() + 1 != ledger_.sound.size()) {
         return "is overtaken, or lacks a link";
     }

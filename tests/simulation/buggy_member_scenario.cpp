@@ -13,6 +13,8 @@
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/raft/group.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "buggy_clients.hpp"
 #include "buggy_proxy.hpp"
@@ -176,12 +178,12 @@ private:
                 [[maybe_unused]] const auto slept = co_await node.rpc().call(peer, nap, time_ms, 50ms);
             }
         } else if (!node.is_loading()) {
-            if (id == 1 && is_agreed_ && node.members()->status().number == 0) {
-                const auto outcome = co_await node.members()->bootstrap();
+            if (id == 1 && is_agreed_ && node.admin().members()->status().number == 0) {
+                const auto outcome = co_await node.admin().members()->bootstrap();
                 world_.note("cluster_id the list: " + outcome.reason);
             }
-            if (id == first_leader_ && (!is_agreed_ || node.members()->status().number != 0)) {
-                co_await node.bootstrap();
+            if (id == first_leader_ && (!is_agreed_ || node.admin().members()->status().number != 0)) {
+                co_await node.admin().bootstrap();
             }
         }
     }
@@ -190,16 +192,16 @@ private:
     /// have all shards, so the operator accepts a loss. The ledger shows that there is none.
     net::task<> remove_others(replication::node* node) {
         const replication::write_mark unreachable{node->self(), ~std::uint64_t{0}};
-        const auto members = node->acknowledged(unreachable, replication::consistency_level::all);
+        const auto members = node->admin().acknowledged(unreachable, replication::consistency_level::all);
         for (const node_id id : members.value.missing) {
             if (!ledger_.sound.contains(id) && is_agreed_) {
                 const auto outcome =
-                    co_await node->members()->remove(id, replication::departure::with_loss, 1s);
+                    co_await node->admin().members()->remove(id, replication::departure::with_loss, 1s);
                 world_.note("removing node " + std::to_string(id) + ": " + outcome.reason);
             } else if (!ledger_.sound.contains(id)) {
                 // The nodes that were made up may be a majority.
-                const auto outcome = co_await node->remove_member(id, replication::departure::with_loss, 1s,
-                                                                  replication::removal_mode::forced);
+                const auto outcome = co_await node->admin().remove_member(
+                    id, replication::departure::with_loss, 1s, replication::removal_mode::forced);
                 world_.note("forgetting node " + std::to_string(id) + ": " + outcome.reason);
             }
         }
@@ -241,8 +243,8 @@ private:
                                         : inner_address_of(node_id(buggy_ % nodes + 1)).to_string();
         replication::client_options options{.cluster = "bugs", .secret = secret, .members = {address}};
         options.security.frames = replication::frame_authentication::off;
-        replication::client client(machine(buggy_).here(), running_[buggy_]->node().objects().types(),
-                                   options);
+        replication::client client(machine(buggy_).here(),
+                                   replication::unstable::objects(running_[buggy_]->node()).types(), options);
         client.repair_now();
         co_await net::when_any(client.run(), keep_writing(&client), net::sleep_for(200ms));
     }
@@ -302,9 +304,9 @@ private:
                 };
                 replication::node& node = running_[id]->node();
                 if (separates(id, other) || separates(other, id)) {
-                    node.cut(other);
+                    replication::testing::cut(node, other);
                 } else {
-                    node.heal(other);
+                    replication::testing::heal(node, other);
                 }
             }
         }
@@ -335,7 +337,7 @@ private:
         replication::node& node = running_[1]->node();
         const replication::raft::configuration group = node.agents().group().status().members;
         return group.voters.size() == nodes - 1 && !group.is_joint() &&
-               (!is_agreed_ || node.members()->status().voters.size() == nodes - 1);
+               (!is_agreed_ || node.admin().members()->status().voters.size() == nodes - 1);
     }
 
     void await_service(const std::string& event) {

@@ -213,7 +213,7 @@ private:
         if (&each == leaver_) {
             return;
         }
-        if (each.running != nullptr && each.running->peer.is_fenced()) {
+        if (each.running != nullptr && each.running->peer.admin().is_fenced()) {
             world_.kill(*each.node); // it started with a clock that was behind
         } else if (each.running != nullptr && leaver_ != nullptr) {
             each.forgets.request(leaver_->options.id);
@@ -228,7 +228,7 @@ private:
             }
             const std::string node = "node " + std::to_string(each.options.id);
             if (each.running == nullptr || each.running->service.is_loading() ||
-                each.running->peer.is_fenced()) {
+                each.running->peer.admin().is_fenced()) {
                 return node + " has not opened";
             }
             const causal_witness& witness = *each.running->witness;

@@ -41,7 +41,7 @@ constexpr net::nanoseconds clocks_agreeing_max = 20s;
     for (std::size_t index = 0; index < nodes.size(); ++index) {
         const auto apart =
             static_cast<std::int64_t>(nodes.peer(index)->cluster_time() - nodes.peer(0)->cluster_time());
-        if (nodes.peer(index)->is_time_provisional() || std::abs(apart) > apart_max_us) {
+        if (nodes.peer(index)->admin().is_time_provisional() || std::abs(apart) > apart_max_us) {
             return false;
         }
     }

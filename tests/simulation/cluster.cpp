@@ -2,6 +2,7 @@
 
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "packing.hpp"
 
@@ -238,7 +239,7 @@ net::task<> cluster::watch_opening(member& own) {
         co_return;
     }
     for (const auto& [key, value] : before) {
-        if (!value.leq(own.peer->objects().read<redis_value>(key))) {
+        if (!value.leq(replication::unstable::objects(*own.peer).read<redis_value>(key))) {
             blame("node " + std::to_string(own.index + 1) + " opened without part of " + key +
                   ", which was written before it started");
         }
@@ -254,7 +255,8 @@ net::task<> cluster::write_durably(member& own) {
         const std::string element = std::to_string(own.id) + "/" +
                                     std::to_string(own.peer->self().incarnation) + "/" +
                                     std::to_string(count);
-        own.peer->objects().edit<redis_value>(durable_key, [&](auto& value) { value.add_member(element); });
+        replication::unstable::objects(*own.peer).edit<redis_value>(
+            durable_key, [&](auto& value) { value.add_member(element); });
         remember(*own.peer, std::string(durable_key));
         try {
             co_await replication::or_throw(own.peer->until_durable());
@@ -274,7 +276,8 @@ net::task<> cluster::write_durably(member& own) {
 }
 
 bool cluster::takes_writes(const member& own) const {
-    return own.peer != nullptr && own.peer->objects().can_change(types_.at<redis_value>(), {}) &&
+    return own.peer != nullptr &&
+           replication::unstable::objects(*own.peer).can_change(types_.at<redis_value>(), {}) &&
            !(shape_.is_orderly && (own.peer->is_loading() || own.stop_wanted->is_set()));
 }
 
@@ -286,7 +289,7 @@ net::task<> cluster::write(net::sim::node& self, member& own) {
         if (own.peer == nullptr) {
             continue;
         }
-        if (own.peer->is_fenced() && !shape_.is_orderly) {
+        if (own.peer->admin().is_fenced() && !shape_.is_orderly) {
             // This process refuses writes, since an earlier one had a higher incarnation. Restart it like a supervisor.
             ++restarts_;
             world_.kill(self);
@@ -306,7 +309,7 @@ void cluster::write_once(net::sim::node& self, replication::node& peer) {
     const auto below = [&here = self.here()](std::uint64_t bound) {
         return here.random() % bound;
     };
-    replication::object_store& objects = peer.objects();
+    replication::object_store& objects = replication::unstable::objects(peer);
     const std::string name = std::to_string(below(shape_.keys));
     const std::string element = std::to_string(below(10));
     const auto text = [&] {
@@ -377,7 +380,7 @@ void cluster::run_inside(std::size_t index, std::function<void(replication::node
 }
 
 void cluster::remember(const replication::node& peer, const std::string& key) {
-    all_written_[key].join(peer.objects().read<redis_value>(key));
+    all_written_[key].join(replication::unstable::objects(peer).read<redis_value>(key));
 }
 
 std::size_t cluster::add(node_id id, std::vector<std::size_t> dials) {

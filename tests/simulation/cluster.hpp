@@ -160,7 +160,7 @@ public:
     [[nodiscard]] std::string describe_nodes() const;
 
     /// Number of processes that crashed, or that were restarted because a process with the same node id had a later
-    /// incarnation (node::is_fenced()). Each may have lost changes that no other node had.
+    /// incarnation (node_admin::is_fenced()). Each may have lost changes that no other node had.
     [[nodiscard]] std::uint64_t losses_possible() const noexcept {
         return restarts_ + world_.counted().crashes;
     }

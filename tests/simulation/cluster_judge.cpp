@@ -1,4 +1,6 @@
 // Checks of the nodes' content, and of their knowledge of each other's batches.
+#include <phoenix/replication/unstable.hpp>
+
 #include "cluster.hpp"
 
 #include <algorithm>
@@ -41,7 +43,7 @@ std::string cluster::comparable(const std::string& state) const {
 cluster::contents cluster::contents_of(const replication::node& peer) {
     const std::string bottom = text_of(crdt::encode(redis_value()));
     contents found;
-    const replication::object_store& objects = peer.objects();
+    const replication::object_store& objects = replication::unstable::objects(peer);
     for (std::size_t index = 0; index < objects.indices(); ++index) {
         const replication::stored_object& object = objects.at(index);
         if (std::string state = state_of(object); state != bottom) {
@@ -120,7 +122,9 @@ std::string cluster::judge() {
         }
     }
     for (const auto& [key, state] : first) {
-        if (!all.front()->peer->objects().read<redis_value>(key).leq(all_written_[key])) {
+        if (!replication::unstable::objects(*all.front()->peer)
+                 .read<redis_value>(key)
+                 .leq(all_written_[key])) {
             blame("all nodes hold something that was never written to " + key);
         }
         if (losses_possible() != losses_expected_) {
@@ -150,7 +154,7 @@ std::string cluster::judge() {
 }
 
 void cluster::check_origin(const replication::node& peer) {
-    const replication::object_store& objects = peer.objects();
+    const replication::object_store& objects = replication::unstable::objects(peer);
     for (std::size_t index = 0; index < objects.indices(); ++index) {
         const std::string key(objects.at(index).key());
         if (!objects.read<redis_value>(key).leq(all_written_[key])) {
@@ -160,7 +164,8 @@ void cluster::check_origin(const replication::node& peer) {
 }
 
 std::string cluster::judge_durable_writes(const replication::node& peer) const {
-    const std::vector<std::string_view> members = peer.objects().read<redis_value>("durable").members();
+    const std::vector<std::string_view> members =
+        replication::unstable::objects(peer).read<redis_value>("durable").members();
     const std::set<std::string_view> kept(members.begin(), members.end());
     for (const std::string& each : durable_writes_) {
         if (!kept.contains(each)) {
@@ -177,7 +182,7 @@ std::string cluster::judge_counters(const replication::node& peer) const {
         return {};
     }
     for (const auto& [key, sum] : counted_) {
-        const auto found = peer.objects().read<redis_value>(key).string().number();
+        const auto found = replication::unstable::objects(peer).read<redis_value>(key).string().number();
         if (found.value_or(0) != sum) {
             return key + " is " + std::to_string(found.value_or(0)) + ", but " + std::to_string(sum) +
                    " was expected";

@@ -1,4 +1,4 @@
-// Calls node::remove_member() for a scenario, in a task that ends before the node does.
+// Calls node_admin::remove_member() for a scenario, in a task that ends before the node does.
 //
 // The calls are forced. So they also succeed in a minority, and the nodes' member lists can differ.
 #pragma once
@@ -27,7 +27,7 @@ public:
             while (!wanted_.empty()) {
                 const node_id node = wanted_.begin()->first;
                 const replication::departure kind = wanted_.extract(node).mapped();
-                const replication::result<> forgotten = co_await self->remove_member(
+                const replication::result<> forgotten = co_await self->admin().remove_member(
                     node, kind, std::chrono::milliseconds(400), replication::removal_mode::forced);
                 if (forgotten) {
                     machine->note("forgets node " + std::to_string(node));

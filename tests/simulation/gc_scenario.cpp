@@ -8,8 +8,10 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/result.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "base/batch_vector.hpp"
 #include "cluster/membership.hpp"
@@ -66,7 +68,7 @@ private:
 
     void attach(const replication::node_context& node) override {
         self_ = &node.self;
-        joined_ = &node.members.joined();
+        joined_ = &node.internals.members.joined();
     }
 
     void tick(net::monotonic_time, replication::protocol_output&) override {
@@ -133,7 +135,7 @@ public:
             }
             if (stale_handovers() > 0) {
                 // After a returning node has sent whole objects, nodes can differ until anti-entropy repairs them.
-                run_inside(first(), [&at = first()] { at.peer->repair_now(); });
+                run_inside(first(), [&at = first()] { at.peer->admin().repair_now(); });
             }
             world_.run_for(1s);
             if (const std::string before = std::exchange(wrong, judge_convergence()); wrong != before) {
@@ -170,7 +172,7 @@ private:
         summary_recorder recorder(summaries_);
         replication::node peer(own.runs_on->here(), types_, options_of(own));
         if (retires_early_) {
-            peer.add(recorder);
+            peer.admin().add_service(recorder);
         }
         net::event stop_wanted;
 
@@ -215,7 +217,7 @@ private:
         net::loop& loop = own.runs_on->here();
         while (is_writing_) {
             const replication::result<replication::transfer_status> result =
-                co_await own.peer->request_full_sync(node_id(1 + loop.random() % shape_.nodes));
+                co_await own.peer->admin().request_full_sync(node_id(1 + loop.random() % shape_.nodes));
             own.runs_on->note("full sync of " + std::to_string(result.value.objects) +
                               " objects: " + to_string(result));
             co_await net::sleep_for(std::chrono::milliseconds(loop.random() % 3000));
@@ -224,7 +226,7 @@ private:
 
     void write_once(machine& own) {
         if (is_writing_ && !own.peer->is_loading() &&
-            own.peer->objects().can_change(*types_.all().front(), {})) {
+            replication::unstable::objects(*own.peer).can_change(*types_.all().front(), {})) {
             own.runs_on->note(ledger_.write(*own.peer));
         }
     }
@@ -340,7 +342,7 @@ private:
         const std::string address = "10.0.0." + std::to_string(gone.index + 1) + ":7000";
         for (machine& each : machines_) {
             if (each.peer && each.peer->is_loading()) {
-                run_inside(each, [&] { each.peer->stop_dialling(address); });
+                run_inside(each, [&] { each.peer->admin().stop_dialling(address); });
             }
         }
     }
@@ -360,7 +362,7 @@ private:
     [[nodiscard]] static std::map<std::string, std::string> contents_of(const replication::node& peer,
                                                                         std::string& wrong) {
         std::map<std::string, std::string> all;
-        const replication::object_table& objects = peer.objects().table();
+        const replication::object_table& objects = replication::unstable::objects(peer).table();
         for (std::size_t index = 0; index < objects.indices(); ++index) {
             const replication::stored_object* const object = objects.find_at(index);
             if (object == nullptr) {

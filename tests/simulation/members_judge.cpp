@@ -1,5 +1,6 @@
 #include "members_judge.hpp"
 
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/status.hpp>
 
 #include "cluster/membership.hpp"
@@ -18,7 +19,7 @@ void members_judge::observer::stop() {
 
 void members_judge::observer::attach(const replication::node_context& node) {
     id_ = node.self.node;
-    others_ = &node.members;
+    others_ = &node.internals.members;
 }
 
 void members_judge::observer::link_up(net::monotonic_time /*now*/, replication::link_id link,

@@ -17,6 +17,7 @@
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/status.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "cluster_run.hpp"
 #include "ledger.hpp"
@@ -71,9 +72,9 @@ struct member_machine {
 
 struct member_process {
     member_process(net::loop& here, const replication::node_options& options, members_judge& judge)
-        : peer(here, ledger::types(), options), members(*peer.members()),
+        : peer(here, ledger::types(), options), members(*peer.admin().members()),
           watch(std::make_shared<members_judge::observer>(judge, members)) {
-        peer.add(watch);
+        peer.admin().add_service(watch);
     }
 
     /// True if the peers have died with the changes that this process handed over before a reload.
@@ -93,7 +94,7 @@ struct member_process {
 
 [[nodiscard]] std::map<std::string, std::vector<std::byte>> live_contents(const replication::node& peer) {
     std::map<std::string, std::vector<std::byte>> all;
-    const replication::object_table& objects = peer.objects().table();
+    const replication::object_table& objects = replication::unstable::objects(peer).table();
     for (std::size_t index = 0; index < objects.indices(); ++index) {
         const replication::stored_object* const object = objects.find_at(index);
         if (crdt::byte_writer content; object != nullptr && object->write_content(content)) {
@@ -177,7 +178,7 @@ public:
         while (!wrong.empty() && violation().empty() && world_.calm_for() < members_healing_max) {
             std::ranges::for_each(machines_, [this](member_machine& each) { attend(each); });
             if (has_stale_handover()) {
-                inside(machines_.front(), [](member_process& first) { first.peer.repair_now(); });
+                inside(machines_.front(), [](member_process& first) { first.peer.admin().repair_now(); });
             }
             pass(1s);
             if (std::exchange(is_writing_, writes() == 0)) {
@@ -263,7 +264,8 @@ private:
     [[nodiscard]] net::task<> write(member_machine& own) {
         replication::node& peer = own.running->peer;
         while (is_writing_) {
-            if (!peer.is_loading() && peer.objects().can_change(*peer.objects().types().all().front(), {})) {
+            if (!peer.is_loading() && replication::unstable::objects(peer).can_change(
+                                          *replication::unstable::objects(peer).types().all().front(), {})) {
                 own.runs_on->note(ledger_.write(peer));
                 if (own.keeps_data && random_.below(4) == 0) {
                     co_await make_durable(peer);
@@ -454,7 +456,7 @@ private:
         const bool is_last_voter = std::ranges::none_of(machines_, [&](const member_machine& each) {
             return each.id != own.id && each.can_vote && judge_.members().contains(each.id);
         });
-        if (own.running->peer.is_fenced() || own.running->needs_restart() ||
+        if (own.running->peer.admin().is_fenced() || own.running->needs_restart() ||
             (own.running->leave_wanted.is_set() && is_last_voter)) {
             // Its clock was set back, it asks for a restart, or all other voters have left while it was leaving.
             restart(own, false, false);
@@ -466,8 +468,9 @@ private:
                        (each.id == 1 || (each.running != nullptr && judge_.members().contains(each.id)));
             });
             if (guide != machines_.end()) {
-                inside(own,
-                       [address = guide->address()](member_process& process) { process.peer.dial(address); });
+                inside(own, [address = guide->address()](member_process& process) {
+                    process.peer.admin().dial(address);
+                });
             }
         } else if (std::ranges::all_of(machines_, [](const member_machine& each) {
                        return each.running == nullptr || each.running->peer.is_loading();
@@ -484,7 +487,7 @@ private:
         };
         if (!targets.empty() && std::ranges::none_of(machines_, is_there)) {
             inside(own, [address = targets.front().name](member_process& process) {
-                process.peer.stop_dialling(address);
+                process.peer.admin().stop_dialling(address);
             });
         }
     }
@@ -541,7 +544,7 @@ private:
             return "has not forgotten all deleted keys, and waits for node " +
                    std::to_string(status.gc.blocked_by);
         }
-        const auto all = process.peer.acknowledged({}, replication::consistency_level::all);
+        const auto all = process.peer.admin().acknowledged({}, replication::consistency_level::all);
         if (all.value.nodes.size() + all.value.missing.size() != judge_.members().size()) {
             return "counts a node that is not a member";
         }

@@ -58,7 +58,8 @@ std::string judge_batch_copies(const cluster& nodes) {
     double joined = 0;
     double redundant = 0;
     for (std::size_t index = 0; index < nodes.size(); ++index) {
-        const replication::delta_counters counted = nodes.peer(index)->brief_status().delta;
+        const replication::delta_counters counted =
+            nodes.peer(index)->status(replication::status_scope::brief).delta;
         joined += static_cast<double>(counted.batches_joined);
         redundant += static_cast<double>(counted.batches_redundant);
     }

@@ -271,11 +271,11 @@ private:
         if (&each == leaver_) {
             return;
         }
-        if (each.running != nullptr && each.running->is_fenced()) {
+        if (each.running != nullptr && each.running->admin().is_fenced()) {
             world_.kill(*each.node); // it started with a clock that was behind
         } else if (each.running != nullptr && leaver_ != nullptr) {
             forgetters_[each.options.id].request(leaver_->options.id, replication::departure::with_loss);
-            each.running->stop_dialling("10.0.0." + std::to_string(leaver_->options.id) + ":7000");
+            each.running->admin().stop_dialling("10.0.0." + std::to_string(leaver_->options.id) + ":7000");
         }
         world_.start(*each.node);
     }
@@ -286,7 +286,7 @@ private:
             if (&each == leaver_) {
                 continue;
             }
-            if (each.running == nullptr || each.running->is_fenced() ||
+            if (each.running == nullptr || each.running->admin().is_fenced() ||
                 !each.placed->space.status().is_settled()) {
                 return "node " + std::to_string(each.options.id) + " does not settle";
             }

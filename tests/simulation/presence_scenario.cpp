@@ -8,6 +8,7 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/status.hpp>
+#include <phoenix/replication/testing.hpp>
 
 #include "scenarios.hpp"
 #include "services/presence/entry_table.hpp"
@@ -239,8 +240,8 @@ private:
     void schedule_cut(presence_machine& one, presence_machine& other, presence_cut kind,
                       net::nanoseconds from, net::nanoseconds until) {
         if (kind == presence_cut::by_operator) {
-            world_.after(from, [&] { one.running->peer.cut(other.options.id); });
-            world_.after(until, [&] { one.running->peer.heal(other.options.id); });
+            world_.after(from, [&] { replication::testing::cut(one.running->peer, other.options.id); });
+            world_.after(until, [&] { replication::testing::heal(one.running->peer, other.options.id); });
         } else if (kind == presence_cut::one_way) {
             world_.after(from, [&] { world_.cut_one_way(*one.node, *other.node); });
             world_.after(until, [&] { world_.heal_one_way(*one.node, *other.node); });
@@ -290,13 +291,14 @@ private:
     void recover() {
         const auto has_all_links = [](const presence_machine& each) {
             return each.running != nullptr &&
-                   each.running->peer.brief_status().links.size() == each.neighbours.size();
+                   each.running->peer.status(replication::status_scope::brief).links.size() ==
+                       each.neighbours.size();
         };
         const net::nanoseconds deadline = world_.elapsed() + 45s;
         while (world_.elapsed() < deadline &&
                !(find_wrong_view().empty() && std::ranges::all_of(machines_, has_all_links))) {
             for (const presence_machine& each : machines_) {
-                if (each.running != nullptr && each.running->peer.is_fenced()) {
+                if (each.running != nullptr && each.running->peer.admin().is_fenced()) {
                     world_.kill(*each.node); // it started with a clock that was behind
                 }
                 world_.start(*each.node);

@@ -8,6 +8,7 @@
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/agents/field.hpp>
 #include <phoenix/replication/raft/kv.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <fmt/format.h>
 
@@ -285,7 +286,7 @@ private:
     }
 
     void write_object(std::uint64_t kind, std::uint64_t id, bool is_rare, std::string& fact) {
-        replication::object_store& objects = node_.objects();
+        replication::object_store& objects = replication::unstable::objects(node_);
         const auto in_place = [this](auto& value) {
             this->edit(value);
         };
@@ -325,7 +326,7 @@ private:
 
     /// Joins changes that are in no batch, so that only a repair spreads them.
     void plant(std::uint64_t id) {
-        replication::object_store other(node_.objects().types(), {99, id});
+        replication::object_store other(replication::unstable::objects(node_).types(), {99, id});
         other.edit<account>("it", [&](auto record) { book(record, id); });
         other.edit<flags>("it", [&](auto map) {
             map.put("planted " + std::to_string(id), item_of<map_width>(id), node_.stamp());
@@ -334,12 +335,12 @@ private:
         for (std::size_t index = 0; index < other.size(); ++index) {
             crdt::byte_writer state;
             const std::uint64_t type = other.write_state(other.at(index), state);
-            node_.objects().join_state(type, "it", state.bytes());
+            replication::unstable::objects(node_).join_state(type, "it", state.bytes());
         }
     }
 
     [[nodiscard]] release_facts read_objects() {
-        const replication::object_store& objects = node_.objects();
+        const replication::object_store& objects = replication::unstable::objects(node_);
         release_facts facts;
         describe(facts, "setting", objects.read<crdt::expiring<setting>>("it").at(0).get_or({}));
         for (const auto& each : objects.read<flags>("it")) {

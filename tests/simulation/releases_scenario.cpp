@@ -170,7 +170,7 @@ private:
             const std::chrono::milliseconds pause(random_.between(1, 2'500));
             co_await net::sleep_for(pause);
             ++possible_finalizations_;
-            const replication::result<> finalized = co_await program->node().finalize_upgrade(2s);
+            const replication::result<> finalized = co_await program->node().admin().finalize_upgrade(2s);
             possible_finalizations_ -= finalized.outcome == replication::outcome::rejected ? 1 : 0;
             is_finalized_ = is_finalized_ || finalized.is_ok();
             last_failure_ = to_string(finalized);

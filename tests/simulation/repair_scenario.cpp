@@ -4,6 +4,7 @@
 // memory, but in fewer than half of each object's copies. In the remaining runs, nodes fail, but no object is damaged,
 // so anti-entropy must not repair anything.
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "cluster_run.hpp"
 #include "scenarios.hpp"
@@ -35,7 +36,7 @@ public:
         nodes.world().run_for(std::chrono::milliseconds(random_.between(20, 300)));
         const std::size_t index = random_.below(nodes.size());
         nodes.run_inside(index, [this, &nodes](replication::node& self) {
-            const replication::object_store& objects = self.objects();
+            const replication::object_store& objects = replication::unstable::objects(self);
             // If the node is suspended, this function runs later, perhaps after the end of the faults.
             const bool is_over = nodes.world().elapsed() >= repair_faulty_time;
             if (kind_ == damage::none || is_over || objects.indices() == 0) {
@@ -63,7 +64,7 @@ private:
     void back_up(const cluster& nodes, const replication::node& self) {
         std::vector<copy>& all = backups_[self.self()];
         all.clear();
-        const replication::object_store& objects = self.objects();
+        const replication::object_store& objects = replication::unstable::objects(self);
         for (std::size_t index = 0; index < objects.indices(); ++index) {
             const replication::stored_object& object = objects.at(index);
             crdt::byte_writer state;
@@ -85,7 +86,7 @@ private:
             const copy& earlier = all[at];
             // Skip objects that the node has written since the backup. Restoring them would make it reuse dots.
             if (earlier.writes == nodes.writes_to(earlier.key, self.self())) {
-                self.objects().restore(earlier.type, earlier.key, earlier.state);
+                replication::unstable::objects(self).restore(earlier.type, earlier.key, earlier.state);
             }
         }
         nodes.world().note("node " + std::to_string(self.self().node) + " goes back to its backup of " +
@@ -118,7 +119,8 @@ private:
             return;
         }
         bytes[at + 1] ^= std::byte{1} << random_.below(5);
-        const_cast<redis_value&>(self.objects().read<redis_value>(key)) = crdt::decode<redis_value>(bytes);
+        const_cast<redis_value&>(replication::unstable::objects(self).read<redis_value>(key)) =
+            crdt::decode<redis_value>(bytes);
         flipped_[key] = nodes.world().elapsed();
         nodes.world().note("a bit flips in " + key + " of node " + std::to_string(self.self().node));
     }

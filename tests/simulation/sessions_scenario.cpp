@@ -11,6 +11,7 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../replication/node/session_history.hpp"
 #include "cluster.hpp"
@@ -111,7 +112,7 @@ private:
     static net::task<> serve_sessions(net::scope& children, session_run* all, net::sim::node* machine,
                                       replication::node* self) {
         children.spawn(self->run());
-        while (!self->is_fenced()) {
+        while (!self->admin().is_fenced()) {
             co_await net::sleep_for(std::chrono::microseconds(machine->here().random() % 50'000));
             session& chosen = all->sessions_[machine->here().random() % all->sessions_.size()];
             if (!all->is_serving_) {
@@ -153,7 +154,7 @@ private:
         if (choice < 4) {
             record(machine, observe(self, client, key));
             client.token = self.token().to_string();
-        } else if (self.objects().can_change(types_.at<write_log>(), {})) {
+        } else if (replication::unstable::objects(self).can_change(types_.at<write_log>(), {})) {
             const consistency_level wanted =
                 choice == 4 ? consistency_level::majority : consistency_level::local;
             co_await write(machine, self, client, key, wanted);
@@ -231,7 +232,7 @@ private:
     [[nodiscard]] std::string judge_recovery() {
         const auto has_recovered = [this](replication::node* self) {
             const causal_token token = self->token();
-            return self->acknowledged(self->mark(), consistency_level::all).is_ok() &&
+            return self->admin().acknowledged(self->mark(), consistency_level::all).is_ok() &&
                    std::ranges::all_of(nodes_, [&](const auto* other) { return other->has_reached(token); });
         };
         while (std::ranges::count(nodes_, nullptr) > 0 || !std::ranges::all_of(nodes_, has_recovered)) {

@@ -1,6 +1,7 @@
 #include "shards_ledger.hpp"
 
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "base/failure.hpp"
 #include "keyspace/rendezvous.hpp"
@@ -41,7 +42,8 @@ constexpr const char* shards_backup_path = "/backup";
 /// Returns null unless the node serves the key's shard.
 [[nodiscard]] const replication::object_store* served_objects(placement::keyspace& space,
                                                               const std::string& key) {
-    const replication::detail::shard* const copy = space.serving_copy(space.shard_of(key));
+    const replication::detail::shard* const copy =
+        replication::unstable::raw(space).serving_copy(space.shard_of(key));
     return copy != nullptr ? &copy->objects() : nullptr;
 }
 
@@ -71,12 +73,13 @@ shards_ledger::client shards_ledger::connect(placed_machine& machine) {
                 "add", [](auto set, const std::string& element) { set.add(element); }),
             space.define<replication::counter, std::int64_t>(
                 "count", [](auto counter, std::int64_t amount) { counter.increment(amount); }),
-            space.define_raw("remove", [this, &machine](const placement::operation_call& call) {
-                removal& wanted = removals_.at(crdt::decode<std::uint64_t>(call.argument));
-                apply(wanted, call.objects);
-                machine.node->note(fmt::format("removes {} from {}", wanted.found, call.key));
-                return placement::operation_effect();
-            })};
+            replication::unstable::raw(space).define_raw(
+                "remove", [this, &machine](const placement::operation_call& call) {
+                    removal& wanted = removals_.at(crdt::decode<std::uint64_t>(call.argument));
+                    apply(wanted, call.objects);
+                    machine.node->note(fmt::format("removes {} from {}", wanted.found, call.key));
+                    return placement::operation_effect();
+                })};
 }
 
 void shards_ledger::disconnect(const placed_machine& machine) {
@@ -190,8 +193,8 @@ net::task<bool> shards_ledger::remove(client from, object& target, replication::
     const bool takes_all = target.is_counter() || random_.below(3) == 0;
     const removal& made = removals_.emplace_back(removal{&target, takes_all});
     placement::keyspace& space = from.machine->placed->space;
-    const auto result = co_await space.call_raw(from.remove, placement::operation_kind::shrink, target.key,
-                                                argument, level, timeout);
+    const auto result = co_await replication::unstable::raw(space).call_raw(
+        from.remove, placement::operation_kind::shrink, target.key, argument, level, timeout);
     if (result) {
         from.machine->node->note(fmt::format("the removal of {} from {} is durable", made.found, target.key));
         for (const std::size_t index : made.found) {

@@ -285,7 +285,7 @@ private:
     }
 
     [[nodiscard]] net::task<> leave(shard_machine& own) {
-        const replication::result<std::uint64_t> left = co_await own.running->members()->leave(2s);
+        const replication::result<std::uint64_t> left = co_await own.running->admin().members()->leave(2s);
         own.node->note(left ? "has left" : "has not left: " + left.reason);
         if (left) {
             ++tallies_["leaves"];
@@ -299,10 +299,10 @@ private:
     [[nodiscard]] static net::task<replication::result<>>
     remove(shard_machine& own, const shard_machine& other, replication::departure kind) {
         replication::result<> removed;
-        if (replication::member_service* const members = own.running->members()) {
+        if (replication::member_service* const members = own.running->admin().members()) {
             removed = co_await members->remove(other.options.id, kind, 1s);
         } else {
-            removed = co_await own.running->remove_member(other.options.id, kind, 1s);
+            removed = co_await own.running->admin().remove_member(other.options.id, kind, 1s);
         }
         own.node->note(fmt::format("removes node {} ({}): {} {}", other.options.id, static_cast<int>(kind),
                                    removed ? "done" : "not done", removed.reason));
@@ -352,7 +352,7 @@ private:
     [[nodiscard]] bool can_lose_disk(const shard_machine& own) const {
         return losses_left_ > 0 && own.options.id > (list_ == list_kind::raft ? shards_founders : 1) &&
                own.running != nullptr &&
-               (list_ != list_kind::raft || own.running->members()->status().is_member);
+               (list_ != list_kind::raft || own.running->admin().members()->status().is_member);
     }
 
     void pass(net::nanoseconds time) {
@@ -475,9 +475,9 @@ private:
     }
 
     [[nodiscard]] static bool needs_restart(const shard_machine& own) {
-        const replication::node_status status = own.running->brief_status();
+        const replication::node_status status = own.running->status(replication::status_scope::brief);
         return status.is_fenced || (status.durability && status.durability->needs_restart) ||
-               own.running->options().members != own.options.members;
+               own.running->admin().options().members != own.options.members;
     }
 
     // --- The judge.

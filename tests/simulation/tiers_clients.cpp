@@ -5,6 +5,7 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "agents/fields/field_cell.hpp"
 
@@ -107,7 +108,7 @@ struct tiers_clients::process {
     [[nodiscard]] net::nanoseconds timeout() const { return random(6) == 0 ? 5ms : 1000ms; }
 
     [[nodiscard]] net::nanoseconds cluster_time() const {
-        return std::chrono::microseconds(self.objects().wall_time());
+        return std::chrono::microseconds(replication::unstable::objects(self).wall_time());
     }
 
     net::sim::node& machine;
@@ -302,7 +303,7 @@ net::task<> tiers_clients::use_value(process* own, number_field* target, value_l
                                                : luck == 1 ? target->update(assign, own->timeout())
                                                            : target->remove(own->timeout());
     const replication::result<> result = co_await std::move(writing);
-    ledger->end_write(value, result.outcome, own->cluster_time(), own->self.is_time_provisional());
+    ledger->end_write(value, result.outcome, own->cluster_time(), own->self.admin().is_time_provisional());
     end_update(*own, ledger->name() + (luck == 2 ? ": invalidation " : ": write ") + std::to_string(value),
                result, kind);
 }

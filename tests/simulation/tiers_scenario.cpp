@@ -187,10 +187,10 @@ private:
         children.spawn(all->clients_.run(own->node, own->running));
         if (own == &all->machines_.front() && !all->is_bootstrapped_) {
             co_await net::yield();
-            co_await own->running->bootstrap(recovery_max);
+            co_await own->running->admin().bootstrap(recovery_max);
             all->is_bootstrapped_ = true;
         }
-        while (!own->running->is_fenced()) {
+        while (!own->running->admin().is_fenced()) {
             co_await net::sleep_for(250ms);
         }
         // A clock was set back. Restart the process, as supervisors do.

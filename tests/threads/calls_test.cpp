@@ -3,6 +3,7 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/protocol.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "lab.hpp"
 
@@ -127,7 +128,7 @@ BOOST_AUTO_TEST_CASE(the_views_of_a_failed_node_throw_the_cause) {
 
     const auto added = std::make_shared<fuse>();
     node_thread one(options_of(1), quiet({.before_run = [&](node& self) {
-                        self.add(added);
+                        self.admin().add_service(added);
                     }}));
     const view<counter> hits = one.view_of<counter>("hits");
     one.call([&](node&) { added->blown.set(); }).get();
@@ -177,7 +178,7 @@ BOOST_AUTO_TEST_CASE(a_full_queue_refuses_calls_and_writes_but_no_flush) {
         BOOST_TEST(one.flush(1ms).error == net::errc::timed_out);
     }
     BOOST_TEST(one.flush().is_ok());
-    BOOST_TEST(one.call([](node& self) { return self.objects().size(); }).get() == accepted);
+    BOOST_TEST(one.call([](node& self) { return unstable::objects(self).size(); }).get() == accepted);
 }
 
 BOOST_AUTO_TEST_CASE(the_number_of_running_tasks_is_bounded) {
@@ -248,7 +249,7 @@ BOOST_AUTO_TEST_CASE(increments_are_combined_and_overtake_no_earlier_write) {
     }
     BOOST_TEST(one.flush().is_ok());
     BOOST_TEST(count_at(one, "hits") == -20'000);
-    BOOST_TEST(one.call([](node& self) { return self.objects().changes(); }).get() < 10U);
+    BOOST_TEST(one.call([](node& self) { return unstable::objects(self).changes(); }).get() < 10U);
 }
 
 BOOST_AUTO_TEST_CASE(a_sum_of_increments_does_not_wrap_around) {

@@ -29,7 +29,7 @@ struct field_lab {
 
     field_lab() {
         thread.wait_until_caught_up();
-        thread.call([](node& self) { return self.bootstrap(); }).get();
+        thread.call([](node& self) { return self.admin().bootstrap(); }).get();
     }
 
     static node_options lone_options() {
@@ -105,7 +105,7 @@ BOOST_AUTO_TEST_CASE(a_view_starts_with_the_last_commit_after_a_restart) {
     {
         node_thread first(options, schema, quiet());
         first.wait_until_caught_up();
-        first.call([](node& self) { return self.bootstrap(); }).get();
+        first.call([](node& self) { return self.admin().bootstrap(); }).get();
         for (int next = 1; next <= 3; ++next) {
             const auto assign = [next](node& self) {
                 return field_lab::assign(self, &viewed_state::agreed, next);

@@ -1,6 +1,7 @@
 // A node_thread in a process that loads plugins, or that forks.
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/replication/agents/agent.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "lab.hpp"
 #include "plugin/plugin.hpp"
@@ -49,7 +50,7 @@ BOOST_AUTO_TEST_CASE(a_plugin_with_hidden_symbols_shares_its_types) {
     BOOST_TEST(to_string(plugin::count(one)) == "ok");
     BOOST_TEST(count_at(one, "hits") == 1);
     const auto is_counter = [](node& owner) {
-        const object_store& objects = owner.objects();
+        const object_store& objects = unstable::objects(owner);
         return plugin::is_counter({*objects.find_object(objects.types().at<stored_type<counter>>(), "hits")});
     };
     BOOST_TEST(one.call(is_counter).get());

@@ -1,4 +1,6 @@
 // Views: they show consistent and recent states, whatever their readers do, and never hold up the node.
+#include <phoenix/replication/unstable.hpp>
+
 #include "../net/temporary_folder.hpp"
 #include "lab.hpp"
 
@@ -155,8 +157,9 @@ BOOST_AUTO_TEST_CASE(a_view_follows_a_state_that_a_repair_replaces) {
         one.call([value](node& self) {
                stored_type<counter> state;
                state.change({7, 1}, 0, [&](counter& inner) { return inner.increment({7, 1}, value); });
-               self.objects().restore(self.objects().types().at<stored_type<counter>>().id(), "hits",
-                                      crdt::encode(state));
+               unstable::objects(self).restore(
+                   unstable::objects(self).types().at<stored_type<counter>>().id(), "hits",
+                   crdt::encode(state));
            })
             .get();
         BOOST_TEST(one.flush().is_ok());
@@ -215,7 +218,8 @@ BOOST_FIXTURE_TEST_CASE(a_view_recovers_from_a_change_that_could_not_be_recorded
     raise(1);
     const auto restore = [](node& self) {
         gauge::fails_to_copy = true;
-        self.objects().restore(self.objects().types().at<gauge>().id(), "gauge", crdt::encode(gauge{2}));
+        unstable::objects(self).restore(unstable::objects(self).types().at<gauge>().id(), "gauge",
+                                        crdt::encode(gauge{2}));
         return !gauge::fails_to_copy;
     };
     BOOST_TEST((one.call(restore).get() && one.flush()));
@@ -223,7 +227,8 @@ BOOST_FIXTURE_TEST_CASE(a_view_recovers_from_a_change_that_could_not_be_recorded
 
     const auto join = [](node& self) {
         gauge::fails_after_join = true;
-        self.objects().join_state(self.objects().types().at<gauge>().id(), "gauge", crdt::encode(gauge{3}));
+        unstable::objects(self).join_state(unstable::objects(self).types().at<gauge>().id(), "gauge",
+                                           crdt::encode(gauge{3}));
     };
     BOOST_CHECK_THROW(one.call(join).get(), std::bad_alloc);
     BOOST_TEST(one.flush().is_ok());

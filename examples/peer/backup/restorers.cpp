@@ -3,6 +3,7 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/backup.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/commands/command.hpp>
 #include <peer/placed/placed_keys.hpp>
@@ -194,7 +195,8 @@ void enable_restores(replication::node& node, executor& run, cluster& peers, con
                           replication::typed_object<redis_value>::from(saved).state());
         return std::string();
     };
-    replication::unstable::enable_restore(node, node.objects().types().at<redis_value>(), {write, true});
+    replication::unstable::enable_restore(
+        node, replication::unstable::objects(node).types().at<redis_value>(), {write, true});
 
     const consensus_restore to{group, keys, run, peers};
     const auto propose = [to](const raft::state_machine& saved, raft::log_index last,

@@ -121,7 +121,7 @@ net::task<> answer_members(replication::member_service* members, const replicati
         refuse("ERR expected a peer with --agreed-members");
     }
     if (request.size() == 2 && equals_nocase(request[1], "list")) {
-        reply_members(members->status(), local.brief_status().gc, reply);
+        reply_members(members->status(), local.status(replication::status_scope::brief).gc, reply);
         co_return;
     }
     if (request.size() == 2 && equals_nocase(request[1], "leave") && !keys.follows_members()) {
@@ -134,7 +134,7 @@ net::task<> answer_members(replication::member_service* members, const replicati
 net::task<> answer_forget(replication::node* local, std::span<const std::string_view> request,
                           reply_writer& reply) {
     const removal_arguments parsed = parse_removal(request.subspan(1));
-    const replication::result<> found = co_await local->remove_member(
+    const replication::result<> found = co_await local->admin().remove_member(
         parsed.node, parsed.kind, replication::member_service::default_timeout, parsed.mode);
     reply_change(found, reply);
 }

@@ -7,7 +7,7 @@
 
 namespace resp {
 
-/// A handler for node::set_client_handler(). Throws std::system_error with the command's error reply.
+/// A handler for set_client_handler(). Throws std::system_error with the command's error reply.
 void run_client_write(executor& run, const phoenix::codec::client_write& write);
 
 } // namespace resp

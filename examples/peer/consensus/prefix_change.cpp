@@ -3,6 +3,7 @@
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/commands/command.hpp>
 
@@ -147,7 +148,7 @@ net::task<> prefix_change::check_placed(placement::keyspace& space) {
     };
     for (std::uint64_t cursor = 0;;) {
         const replication::result<replication::key_page> page =
-            co_await space.list_raw(nullptr, all, cursor, limit, level, timeout);
+            co_await replication::unstable::raw(space).list_raw(nullptr, all, cursor, limit, level, timeout);
         const auto hidden = std::ranges::find_if(page.value.keys, is_hidden);
         if (hidden != page.value.keys.end()) {
             const std::string obstacle = describe_hidden("placed", *hidden);

@@ -228,7 +228,7 @@ net::task<> raft_connection::propose(const command& what, arguments request) {
     }
     std::size_t reply_bytes = 0;
     raft_request wanted = build(what, request, reply_bytes);
-    if (node_.is_time_provisional() && has_timed_command(wanted)) {
+    if (node_.admin().is_time_provisional() && has_timed_command(wanted)) {
         co_await until_time_confirmed(&node_);
     }
     wanted.time = confirmed_time(node_);
@@ -283,7 +283,7 @@ net::task<> raft_connection::read(arguments request, reply_writer& reply) {
         keys_.read(request, std::chrono::microseconds(node_.cluster_time()), reply);
         co_return;
     }
-    if (node_.is_time_provisional() && needs_time(request)) {
+    if (node_.admin().is_time_provisional() && needs_time(request)) {
         co_await until_time_confirmed(&node_);
     }
     std::chrono::microseconds now = confirmed_time(node_);

@@ -20,7 +20,7 @@ namespace {
 } // namespace
 
 std::chrono::microseconds confirmed_time(const replication::node& node) {
-    return std::chrono::microseconds(node.is_time_provisional() ? 0 : node.cluster_time());
+    return std::chrono::microseconds(node.admin().is_time_provisional() ? 0 : node.cluster_time());
 }
 
 bool needs_time(std::span<const std::string_view> request) {
@@ -41,7 +41,7 @@ bool needs_time(std::span<const std::string_view> request) {
 
 net::task<> until_time_confirmed(const replication::node* node) {
     constexpr auto pause = std::chrono::milliseconds(10);
-    for (auto left = std::chrono::milliseconds(2000); node->is_time_provisional(); left -= pause) {
+    for (auto left = std::chrono::milliseconds(2000); node->admin().is_time_provisional(); left -= pause) {
         if (left.count() <= 0) {
             replication::throw_error(
                 replication::errc::unavailable,

@@ -1,6 +1,6 @@
 // The keys of a store as Redis clients see them: objects of type redis_value that are neither empty nor expired.
 //
-//   keyspace keys(node.objects(), clock);
+//   keyspace keys(replication::unstable::objects(node), clock);
 //   keys.edit("hits", [](auto& value) { (void)value.count(1); });
 //   keys.size();                                    // number of visible keys
 //

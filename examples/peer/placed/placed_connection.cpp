@@ -2,6 +2,7 @@
 
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/commands/command.hpp>
 #include <peer/commands/pubsub_commands.hpp>
@@ -110,9 +111,11 @@ net::task<placed_connection::shard_replies> placed_connection::run_all(shard_req
 net::task<std::string> placed_connection::send(std::uint32_t shard, raft_request wanted) {
     const placement::operation_kind kind = operation_kind_of(wanted);
     const placement::request_options extras{.token = &seen_, .shard = shard};
-    const std::uint64_t part = space_.token_part(shard);
-    net::task<replication::result<placement::operation_reply>> request = space_.call_raw(
-        operation_, kind, {}, wanted.encode(), replication::consistency_level::local, placed_timeout, extras);
+    const std::uint64_t part = replication::unstable::raw(space_).token_part(shard);
+    net::task<replication::result<placement::operation_reply>> request =
+        replication::unstable::raw(space_).call_raw(operation_, kind, {}, wanted.encode(),
+                                                    replication::consistency_level::local, placed_timeout,
+                                                    extras);
     wanted.commands.clear();
     const replication::result<placement::operation_reply> done = co_await std::move(request);
     if (kind != placement::operation_kind::query && done.outcome != replication::outcome::rejected) {
@@ -173,8 +176,8 @@ net::task<replication::key_page> placed_connection::list(std::string prefix, std
     const replication::consistency_level level = space_.options().is_cache
                                                      ? replication::consistency_level::local
                                                      : replication::consistency_level::majority;
-    replication::result<replication::key_page> page =
-        co_await space_.list_raw(nullptr, std::move(prefix), cursor, limit, level, placed_timeout, extras);
+    replication::result<replication::key_page> page = co_await replication::unstable::raw(space_).list_raw(
+        nullptr, std::move(prefix), cursor, limit, level, placed_timeout, extras);
     check_read(page);
     co_return std::move(page.value);
 }
@@ -222,10 +225,12 @@ net::task<> placed_connection::count_copies(std::uint32_t shard, replication::co
                                             net::nanoseconds timeout, std::size_t& copies) {
     // The replica first waits for the token. The level of a write without commands then covers all that it has.
     replication::causal_token token;
-    token.set_part(space_.token_part(shard), written_.part(space_.token_part(shard)));
+    token.set_part(replication::unstable::raw(space_).token_part(shard),
+                   written_.part(replication::unstable::raw(space_).token_part(shard)));
     const placement::request_options extras{.token = &token, .shard = shard};
-    net::task<replication::result<placement::operation_reply>> request = space_.call_raw(
-        operation_, placement::operation_kind::shrink, {}, raft_request().encode(), wanted, timeout, extras);
+    net::task<replication::result<placement::operation_reply>> request =
+        replication::unstable::raw(space_).call_raw(operation_, placement::operation_kind::shrink, {},
+                                                    raft_request().encode(), wanted, timeout, extras);
     const replication::result<placement::operation_reply> done = co_await std::move(request);
     copies = done.value.acknowledged.nodes.size();
 }

@@ -1,5 +1,7 @@
 #include <peer/placed/placed_keys.hpp>
 
+#include <phoenix/replication/unstable.hpp>
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -55,9 +57,9 @@ private:
 placed_keys::placed_keys(net::loop& here, replication::node& node, placed_layout layout, bool is_cache)
     : space_(node.open_keyspace(
           {.name = "keys", .shards = layout.shards, .factor = layout.factor, .is_cache = is_cache})),
-      operation_(space_.define_raw(
+      operation_(replication::unstable::raw(space_).define_raw(
           "resp.request", [this](const placement::operation_call& input) { return carry_out(input); })) {
-    space_.set_companions(
+    replication::unstable::raw(space_).set_companions(
         [&here](replication::object_store& objects) { return std::make_unique<shard_keys>(here, objects); });
 }
 

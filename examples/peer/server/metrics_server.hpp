@@ -1,6 +1,6 @@
 // Serves a registry of metrics to Prometheus, at http://ADDRESS/metrics, and the probes /livez and /readyz.
 //
-//   const metrics_server serving(here, node.metrics(), obstacle, net::endpoint::parse("127.0.0.1:9121"), cpus);
+//   const metrics_server serving(here, node.admin().metrics(), obstacle, net::endpoint::parse("127.0.0.1:9121"), cpus);
 //
 // The server has a thread and a loop of its own. For each scrape, it asks the program's loop to collect the metrics.
 // Formatting, compression and slow clients take no time from that loop. If it does not answer within two seconds, the

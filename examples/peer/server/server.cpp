@@ -150,7 +150,7 @@ net::task<bool> count_reachable(const replication::node& node, std::size_t wante
     const net::monotonic_time due = net::later(here.now(), timeout);
     for (;;) {
         reachable = 0;
-        for (const replication::member_lag& each : node.lag().members) {
+        for (const replication::member_lag& each : node.admin().lag().members) {
             reachable += each.reached != replication::member_route::unreachable ? 1 : 0;
         }
         if (reachable >= wanted || here.now() >= due) {
@@ -172,7 +172,8 @@ public:
     connection(service& all, net::loop& here, client_stream& peer, const net::endpoint& address,
                std::uint64_t generation)
         : reply_backlog(all.backlogs, all.options.backlog_bytes_max), all_(all), loop_(here), peer_(peer),
-          requests_(all.options.requests, &all.node.buffers()), reply_(2, all.options.backlog_bytes_max) {
+          requests_(all.options.requests, &replication::unstable::buffers(all.node)),
+          reply_(2, all.options.backlog_bytes_max) {
         reply_.share_large_values();
         state_.large = &requests_.large();
         // The client of a Unix socket has no address. Redis shows the path of the socket instead.
@@ -628,7 +629,7 @@ net::task<bool> connection::finish_proposals(request_parser::outcome& next) {
 
 net::task<> connection::answer_sync(node_id peer) {
     const replication::result<replication::transfer_status> result =
-        co_await all_.node.request_full_sync(peer);
+        co_await all_.node.admin().request_full_sync(peer);
     if (result) {
         reply_.integer(static_cast<std::int64_t>(result.value.objects));
     } else {
@@ -691,7 +692,7 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
     // This first attempt also asks the peers to sync their disks, which then work at the same time as this peer's.
     const bool is_met = co_await wait(0ns);
     std::int64_t here = 0;
-    if (is_durable && node.brief_status().durability) {
+    if (is_durable && node.status(replication::status_scope::brief).durability) {
         const net::nanoseconds timeout = asked.needs_local ? asked.at_most : net::nanoseconds(0);
         here = co_await commit_within(timeout);
     }
@@ -730,8 +731,9 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
         reply_.integer(here);
     }
     if (!counts_peers && !state_.needs_barrier) {
-        copies =
-            node.acknowledged(asked.mark, wanted).value.others; // more may have arrived during the commit
+        copies = node.admin()
+                     .acknowledged(asked.mark, wanted)
+                     .value.others; // more may have arrived during the commit
     }
     reply_.integer(static_cast<std::int64_t>(std::min(copies, copies_max)));
     co_return true;
@@ -887,11 +889,11 @@ net::task<bool> connection::flush() {
         if (!is_durable) {
             co_return false;
         }
-    } else if (state_.needs_commit && all_.node.is_disk_behind()) [[unlikely]] {
+    } else if (state_.needs_commit && all_.node.admin().is_disk_behind()) [[unlikely]] {
         state_.needs_commit = false;
         co_await commit_within(behind_pause_max);
     }
-    if (std::exchange(state_.has_unanswered_write, false) && all_.node.is_throttled()) [[unlikely]] {
+    if (std::exchange(state_.has_unanswered_write, false) && all_.node.admin().is_throttled()) [[unlikely]] {
         co_await watching_presence(all_.node.throttle());
     }
     if (state_.subscriptions != nullptr && std::exchange(state_.subscriptions->is_unconfirmed, false))
@@ -1098,7 +1100,7 @@ net::task<> serve_clients(std::span<net::listener> doors, executor& run, replica
                 options,
                 here.now() + options.opening_max,
                 net::turn_budget(here, long_request_bytes_a_turn)};
-    const replication::telemetry::registration metrics = node.metrics().add_collector(
+    const replication::telemetry::registration metrics = node.admin().metrics().add_collector(
         [&all](replication::telemetry::metric_writer& out) { all.write_metrics(out); });
     if (secure.context == nullptr) {
         co_await net::with_scope(&serve_doors, doors, secure, &all);

@@ -87,7 +87,7 @@ struct held_versions {
                            high.version, newer.holder, older.holder, older.rows.back().version, high.version);
     }
     return fmt::format("{} has version {}, but {} has version {} and no conversion from it. Run a release "
-                       "with the conversion until node::finalize_upgrade() has succeeded",
+                       "with the conversion until node_admin::finalize_upgrade() has succeeded",
                        older.holder, low.version, newer.holder, high.version);
 }
 

@@ -1,6 +1,7 @@
 #include "cluster/list_exchange.hpp"
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/status.hpp>
 
@@ -47,9 +48,9 @@ std::span<const codec::frame_kind> list_exchange::kinds() const noexcept {
 
 void list_exchange::attach(const node_context& node) {
     self_ = node.self.node;
-    others_ = &node.members;
-    node_ = &node.host;
-    node.host.set_source(*this);
+    others_ = &node.internals.members;
+    node_ = &node.internals.host;
+    node.internals.host.set_source(*this);
 }
 
 // --- Lists.

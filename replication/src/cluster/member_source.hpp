@@ -1,10 +1,10 @@
 // The interface between a node and the protocol that supplies its member list.
 //
 //   class list_exchange final : public protocol, public member_source { ... };
-//   node.host.set_source(*this);                    // in list_exchange::attach()
+//   node.internals.host.set_source(*this);                    // in list_exchange::attach()
 //
 // That protocol is called the source. A node with a source holds back each new link: only protocols that serve
-// non-members (protocol::serves_non_members) get the link until the source opens it. Links to peers without
+// non-members (builtin_protocol::serves_non_members) get the link until the source opens it. Links to peers without
 // codec::feature::raft_member_list are open from the start; the source can refuse them in link_up(). All functions are
 // called on the loop's thread.
 #pragma once
@@ -49,7 +49,7 @@ public:
     /// Closes a link. Calls protocol::link_down() of all protocols before it returns.
     virtual void close_link(link_id link, const std::string& why) = 0;
 
-    /// Like node::dial() and node::stop_dialling().
+    /// Like node_admin::dial() and node_admin::stop_dialling().
     virtual bool dial(const std::string& address) = 0;
     virtual bool stop_dialling(std::string_view address) = 0;
 

@@ -13,7 +13,7 @@ struct domain_settings {
     /// The options of the shard with the ordinary objects.
     replication::detail::shard_options shard = {};
 
-    // --- These refer to the node, and are valid until protocol::detach().
+    // --- These refer to the node, and are valid until builtin_protocol::detach().
 
     member_list* members = nullptr;
     clock_exchange* clocks = nullptr;

@@ -19,7 +19,7 @@ void keyspace_clients::accept(const object_type& type, write_body body, write_ch
                 return operation_effect();
             };
         const std::string name = "phoenix.client/" + space_.options().name + "/" + type.name();
-        writers_.emplace(type.id(), writer{space_.define_raw(name, operation)});
+        writers_.emplace(type.id(), writer{raw_keyspace::of(space_).define_raw(name, operation)});
     }
     writers_.at(type.id()).check = std::move(check);
 }
@@ -60,11 +60,11 @@ net::task<result<>> keyspace_clients::write(codec::client_write message, consist
     causal_token token;
     const request_options extras{.token = is_followed ? &token : nullptr};
     // The operation itself refuses to add data while the memory is full.
-    const auto written = co_await space_.call_raw(found->second.operation, operation_kind::shrink, key,
-                                                  std::move(argument), wanted, timeout, extras);
+    const auto written = co_await raw_keyspace::of(space_).call_raw(
+        found->second.operation, operation_kind::shrink, key, std::move(argument), wanted, timeout, extras);
     if (is_followed && (written || written.outcome == outcome::unconfirmed)) {
         const std::uint32_t shard = space_.shard_of(key);
-        const causal_token part = token.part(space_.token_part(shard));
+        const causal_token part = token.part(raw_keyspace::of(space_).token_part(shard));
         const bool has_arrived = co_await space_.watches_.reach(shard, part, deadline);
         if (written && !has_arrived) {
             co_return result<>::unconfirmed(errc::level_not_met,

@@ -2,6 +2,7 @@
 
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/rpc.hpp>
@@ -179,16 +180,17 @@ void placement_service::attach(const node_context& node) {
     if (others_ != nullptr) {
         throw_error(errc::invalid_options, "adding a placement_service: expected one that no node has used");
     }
-    replication::detail::placed_delta_options(node.domains.shard.delta, parts_->shared.options.log_bytes_max)
+    replication::detail::placed_delta_options(node.internals.domains.shard.delta,
+                                              parts_->shared.options.log_bytes_max)
         .validate();
-    parts_->shared.node = node.domains;
+    parts_->shared.node = node.internals.domains;
     for (auto& [id, space] : parts_->spaces) {
         space.machine.attach_disk();
     }
     node_self_ = &node.self;
-    others_ = &node.members;
+    others_ = &node.internals.members;
     parts_->shared.self = node.self;
-    parts_->shared.detector = &node.detector;
+    parts_->shared.detector = &node.internals.detector;
     parts_->shared.calls = node.calls.service();
     parts_->selecting = parts_->shared.calls->serve<codec::rpc_value>(
         inspection::select_method, std::bind_front(&parts::select_copy, parts_.get()));

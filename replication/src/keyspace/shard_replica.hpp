@@ -123,7 +123,7 @@ public:
     /// Adds this shard to the rows, objects and shards in the status of its node.
     void add_convergence(convergence_status& sum) const;
 
-    /// Does the part of node::request_full_sync() that concerns this shard.
+    /// Does the part of node_admin::request_full_sync() that concerns this shard.
     [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer) const;
 
 private:

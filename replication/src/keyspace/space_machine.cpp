@@ -441,8 +441,9 @@ space_inventory space_machine::take_inventory(const inventory_query& query) cons
 
 void space_machine::expect_node() const {
     if (shared().node.loop == nullptr) {
-        throw_error(errc::invalid_options, "using keyspace '" + options().name +
-                                               "': expected its service to be passed to node::add() first");
+        throw_error(errc::invalid_options,
+                    "using keyspace '" + options().name +
+                        "': expected its service to be passed to node_admin::add_service() first");
     }
 }
 

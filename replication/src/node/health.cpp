@@ -39,7 +39,7 @@ std::string to_string(const readiness& state) {
 }
 
 readiness readiness_probe::check() {
-    const node_status status = node_.brief_status();
+    const node_status status = node_.status(status_scope::brief);
     readiness found{.loading_obstacle = status.loading_obstacle};
     if (status.phase == codec::node_phase::loading) {
         found.reasons.push_back(unready_reason::loading);
@@ -52,7 +52,7 @@ readiness readiness_probe::check() {
     if (status.is_fenced) {
         found.reasons.push_back(unready_reason::fenced);
     }
-    if (const member_service* const members = node_.members()) {
+    if (const member_service* const members = node_.admin().members()) {
         // A missing list needs no check: a new node keeps loading while an absent peer may have one.
         const members_status list = members->status();
         if (list.is_leaving || (list.number != 0 && !list.is_member)) {
@@ -62,7 +62,7 @@ readiness readiness_probe::check() {
     if (status.phase == codec::node_phase::stopping) {
         found.reasons.push_back(unready_reason::stopping);
     }
-    if (node_.is_banned()) {
+    if (node_.admin().is_banned()) {
         found.reasons.push_back(unready_reason::banned);
     }
     return found;

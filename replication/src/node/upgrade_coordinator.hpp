@@ -38,7 +38,7 @@ public:
         changed_.set();
     }
 
-    /// See node::finalize_upgrade().
+    /// See node_admin::finalize_upgrade().
     [[nodiscard]] net::task<result<>> finalize(net::nanoseconds timeout);
 
     /// See node_status::upgrades.

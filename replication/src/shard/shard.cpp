@@ -276,7 +276,7 @@ std::string shard::loading_obstacle() const {
         return found;
     }
     return fmt::format("it has no data of its own, and waits for {}. If a peer will never come, drop it "
-                       "(PHOENIX.PEER REMOVE, node::stop_dialling; also from a fixed member list), or "
+                       "(PHOENIX.PEER REMOVE, node_admin::stop_dialling; also from a fixed member list), or "
                        "restart one node with --lenient-start "
                        "(loading_options::is_lenient)",
                        life_.awaited());

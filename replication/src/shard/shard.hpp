@@ -144,7 +144,7 @@ public:
         return progress().has_opened() && !is_loading() && !is_handing_over_ && !is_fenced_;
     }
 
-    /// See node::loading_obstacle().
+    /// See node_admin::loading_obstacle().
     [[nodiscard]] std::string loading_obstacle() const;
 
     /// See node::caught_up().

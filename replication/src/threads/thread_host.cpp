@@ -493,7 +493,7 @@ net::task<> thread_host::drain() {
         while (is_slice_over()) {
             co_await net::next_turn();
         }
-        while (node_->is_throttled() && !is_closed_) {
+        while (node_->admin().is_throttled() && !is_closed_) {
             co_await net::sleep_for(throttle_pause);
         }
         const std::size_t tasks = tasks_->size();
@@ -570,12 +570,13 @@ void thread_host::execute(const std::string& key, std::uint64_t thread, Write wr
     if (tasks_ == nullptr) {
         return report(key, thread, refusal());
     }
-    const std::uint64_t before = node_->objects().changes();
+    const std::uint64_t before = detail::node_access::objects(*node_).changes();
     // A function that throws may have made a part of its changes.
     const auto fail = [&](std::error_code error) {
-        report(key, thread,
-               {node_->objects().changes() == before ? outcome::rejected : outcome::unknown, error,
-                net::message_of(std::current_exception())});
+        report(
+            key, thread,
+            {detail::node_access::objects(*node_).changes() == before ? outcome::rejected : outcome::unknown,
+             error, net::message_of(std::current_exception())});
     };
     try {
         write();

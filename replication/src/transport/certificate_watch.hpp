@@ -28,7 +28,7 @@ public:
     /// Runs until it is cancelled. Precondition: the node has credentials.
     [[nodiscard]] net::task<> run();
 
-    /// See node::replace_credentials().
+    /// See node_admin::replace_credentials().
     void replace(const net::tls_credentials& credentials);
 
 private:

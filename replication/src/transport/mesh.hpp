@@ -123,7 +123,7 @@ public:
     /// Records the frames of all later connections. `recorder` must live until run() has ended.
     void set_recorder(frame_recorder& recorder) noexcept { state_.recorder = &recorder; }
 
-    /// See node::replace_credentials().
+    /// See node_admin::replace_credentials().
     void replace_credentials(const net::tls_credentials& credentials) { certificates_.replace(credentials); }
 
     /// Begins another incarnation of this node. All sessions end and are opened again.

@@ -94,7 +94,7 @@ public:
     void add_status(node_status& status) const;
     void add_inventory(const inventory_query& query, inventory& found) const;
 
-    /// Returns the first protocol::leaving_obstacle() that is not empty, if any.
+    /// Returns the first builtin_protocol::leaving_obstacle() that is not empty, if any.
     [[nodiscard]] std::string leaving_obstacle() const;
 
     /// True if some frames of the protocols have not been handed to the kernel yet.
@@ -131,9 +131,13 @@ private:
         traffic sent = {};
         std::uint64_t failures = 0;
 
-        [[nodiscard]] bool serves_admin_clients() const noexcept { return builtin != nullptr && builtin->serves_admin_clients(); }
+        [[nodiscard]] bool serves_admin_clients() const noexcept {
+            return builtin != nullptr && builtin->serves_admin_clients();
+        }
 
-        [[nodiscard]] bool serves_non_members() const noexcept { return builtin != nullptr && builtin->serves_non_members(); }
+        [[nodiscard]] bool serves_non_members() const noexcept {
+            return builtin != nullptr && builtin->serves_non_members();
+        }
 
         [[nodiscard]] bool gets_link(const link_peer& peer, bool is_held_back) const noexcept {
             return peer.is_admin_client() ? serves_admin_clients() : !is_held_back || serves_non_members();

@@ -144,7 +144,8 @@ private:
         const type_registry types;
         node self(machine.here(), types, own.options);
         if (own.cache) {
-            self.add(*own.services.emplace_back(std::make_unique<cache_service>(machine.here(), *own.cache)));
+            self.admin().add_service(
+                *own.services.emplace_back(std::make_unique<cache_service>(machine.here(), *own.cache)));
         }
         own.running = &self;
         const scope_exit guard([&own] { own.running = nullptr; });
@@ -405,7 +406,8 @@ BOOST_AUTO_TEST_CASE(a_removed_owner_serves_nothing_and_returns_empty) {
     lab.run_until([&] { return lab.at(2).running->status().links.size() == 1; });
     lab.world.run_for(2s);
     BOOST_TEST_REQUIRE(
-        testing::await_removal(lab.world, lab.machine(2), lab.at(2).running->remove_member(1)).is_ok());
+        testing::await_removal(lab.world, lab.machine(2), lab.at(2).running->admin().remove_member(1))
+            .is_ok());
     BOOST_TEST(lab.put(2, key, "new") == "ok");
     BOOST_TEST(lab[1].owner_of(key) == 1U);
     BOOST_TEST(lab.find(1, key) == "miss");

@@ -169,13 +169,15 @@ struct listed_lab : state_lab<second_release> {
             at(id).options.raft_members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
         }
         settle();
-        BOOST_TEST_REQUIRE(finish(1, node(1).members()->bootstrap()).is_ok());
+        BOOST_TEST_REQUIRE(finish(1, node(1).admin().members()->bootstrap()).is_ok());
         bootstrap();
         settle();
         apply(1, (*this)[1].limit.set(9));
     }
 
-    [[nodiscard]] result<std::uint64_t> leave(node_id id) { return finish(id, node(id).members()->leave()); }
+    [[nodiscard]] result<std::uint64_t> leave(node_id id) {
+        return finish(id, node(id).admin().members()->leave());
+    }
 };
 
 BOOST_AUTO_TEST_CASE(consensus_fields_survive_if_all_voters_leave_and_stop) {
@@ -212,12 +214,12 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) 
         lab.at(id).options.raft_members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
     }
     lab.settle();
-    BOOST_TEST_REQUIRE(lab.finish(2, lab.node(2).members()->bootstrap()).is_ok());
+    BOOST_TEST_REQUIRE(lab.finish(2, lab.node(2).admin().members()->bootstrap()).is_ok());
     lab.bootstrap(); // on node 1, which has no disk
     lab.settle();
     lab.apply(1, lab[1].limit.set(9));
     for (const node_id id : {2, 3}) {
-        BOOST_TEST(lab.finish(id, lab.node(id).members()->leave()).reason == "");
+        BOOST_TEST(lab.finish(id, lab.node(id).admin().members()->leave()).reason == "");
         lab.world.kill(lab.machine(id));
     }
     lab.settle();
@@ -241,7 +243,7 @@ BOOST_AUTO_TEST_CASE(founders_that_start_one_after_the_other_create_the_list_and
     }
     lab.settle();
     lab.apply(4, lab[4].limit.set(9));
-    BOOST_TEST(lab.node(4).members()->status().voters.size() == 4U);
+    BOOST_TEST(lab.node(4).admin().members()->status().voters.size() == 4U);
     BOOST_TEST(lab.node(4).agents().group().status().members.voters.size() == 4U);
 }
 

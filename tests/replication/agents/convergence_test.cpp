@@ -1,5 +1,6 @@
 // The convergence status, the lag and full syncs, for data in the shards of keyspaces and of agents' fields.
 #include <phoenix/replication/keyspace.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "shard/shard.hpp"
 #include "state_lab.hpp"
@@ -70,15 +71,18 @@ struct counter_lab : testing::state_lab<worker> {
 
     /// Empties the counter on one node, as if its changes had never arrived.
     void lose_on(node_id id) {
-        object_store& objects = where == home::agent
-                                    ? testing::store_of(*fields[id])
-                                    : spaces[id]->serving_copy(spaces[id]->shard_of("tea"))->objects();
+        object_store& objects =
+            where == home::agent
+                ? testing::store_of(*fields[id])
+                : unstable::raw(*spaces[id]).serving_copy(spaces[id]->shard_of("tea"))->objects();
         const stored_object& lost = objects.at(objects.table().find_present(0));
         objects.restore(lost.type().create(lost.key()));
         BOOST_TEST_REQUIRE(count_on(id) == 0);
     }
 
-    [[nodiscard]] convergence_status status_of(node_id id) { return node(id).brief_status().convergence; }
+    [[nodiscard]] convergence_status status_of(node_id id) {
+        return node(id).status(status_scope::brief).convergence;
+    }
 
     void expect_converged(bool is_expected) {
         for (node_id id = 1; id <= nodes; ++id) {
@@ -107,7 +111,7 @@ BOOST_AUTO_TEST_CASE(no_node_reports_convergence_while_two_replicas_cannot_compa
         BOOST_TEST(lab.status_of(lab.first).objects == 1U);
         BOOST_TEST(lab.status_of(lab.bystander).objects == 0U);
         BOOST_TEST(lab.status_of(lab.bystander).shards == 4U);
-        BOOST_TEST(lab.node(lab.first).lag().has_converged());
+        BOOST_TEST(lab.node(lab.first).admin().lag().has_converged());
 
         // The bystander keeps all of its links.
         lab.world.cut(lab.machine(lab.first), lab.machine(lab.second));
@@ -115,14 +119,14 @@ BOOST_AUTO_TEST_CASE(no_node_reports_convergence_while_two_replicas_cannot_compa
         lab.world.run_for(65s);
         BOOST_TEST_REQUIRE((lab.count_on(lab.first) == 7 && lab.count_on(lab.second) == 5));
         lab.expect_converged(false);
-        BOOST_TEST(!lab.node(lab.first).lag().has_converged());
-        BOOST_TEST(!lab.node(lab.second).lag().has_converged());
+        BOOST_TEST(!lab.node(lab.first).admin().lag().has_converged());
+        BOOST_TEST(!lab.node(lab.second).admin().lag().has_converged());
 
         lab.world.heal(lab.machine(lab.first), lab.machine(lab.second));
         lab.world.run_for(90s);
         BOOST_TEST(lab.count_on(lab.second) == 7);
         lab.expect_converged(true);
-        BOOST_TEST(lab.node(lab.first).lag().has_converged());
+        BOOST_TEST(lab.node(lab.first).admin().lag().has_converged());
     }
 }
 
@@ -141,7 +145,7 @@ BOOST_AUTO_TEST_CASE(a_difference_in_a_shard_shows_until_it_is_repaired) {
         counter_lab lab(where);
         lab.lose_on(lab.second);
         lab.settle();
-        lab.node(lab.first).repair_now();
+        lab.node(lab.first).admin().repair_now();
         lab.run_until([&] {
             return std::ranges::any_of(lab.status_of(lab.first).peers, [&](const peer_convergence& row) {
                 return row.peer.node == lab.second && row.state == agreement::different &&
@@ -161,7 +165,7 @@ BOOST_AUTO_TEST_CASE(a_full_sync_fetches_the_shards_that_both_nodes_have) {
     for (const home where : {home::keyspace, home::agent}) {
         counter_lab lab(where);
         const auto fetch = [&](node_id id, node_id from) {
-            return lab.value_of(id, lab.node(id).request_full_sync(from)).objects;
+            return lab.value_of(id, lab.node(id).admin().request_full_sync(from)).objects;
         };
         lab.lose_on(lab.second);
         BOOST_TEST(fetch(lab.second, lab.bystander) == 0U);
@@ -178,7 +182,7 @@ BOOST_AUTO_TEST_CASE(a_replica_without_its_copy_has_not_converged_and_fails_a_fu
     lab.world.run_for(65s);
     BOOST_TEST(lab.status_of(lab.first).converged_ratio() == 0);
     const result<transfer_status> synced =
-        lab.finish(lab.first, lab.node(lab.first).request_full_sync(lab.second));
+        lab.finish(lab.first, lab.node(lab.first).admin().request_full_sync(lab.second));
     BOOST_TEST((synced.error == errc::not_ready));
     BOOST_TEST(says(synced.reason, {"shard 0 of 'late'", "open the keyspace on both"}));
 }

@@ -42,13 +42,13 @@ constexpr auto append_entry = [](auto all) {
 };
 
 [[nodiscard]] std::string metrics_of(replication::node& self) {
-    auto all = self.metrics().collect();
+    auto all = self.admin().metrics().collect();
     std::erase_if(all, [](const auto& each) { return !each.name.starts_with("phoenix_field"); });
     return telemetry::to_string(all);
 }
 
 net::task<bool> found_again(replication::node* self) {
-    co_await self->bootstrap();
+    co_await self->admin().bootstrap();
     co_return true;
 }
 
@@ -301,7 +301,7 @@ BOOST_AUTO_TEST_CASE(a_former_member_leaves_the_group) {
     lab.world.kill(lab.machine(3));
     lab.settle();
     BOOST_TEST_REQUIRE(
-        testing::await_removal(lab.world, lab.machine(1), lab.node(1).remove_member(3)).is_ok());
+        testing::await_removal(lab.world, lab.machine(1), lab.node(1).admin().remove_member(3)).is_ok());
     lab.settle();
     BOOST_TEST(lab.node(1).agents().group().status().members.all().size() == 2U);
 }

@@ -108,8 +108,8 @@ struct agent_process {
           commits(
               std::make_shared<commit_exchange>(here, host.has_group ? std::optional(group) : std::nullopt)) {
         group.follow_members(0);
-        self.add(commits);
-        self.add(schema);
+        self.admin().add_service(commits);
+        self.admin().add_service(schema);
         server.serve(self.rpc());
     }
 
@@ -306,7 +306,7 @@ BOOST_AUTO_TEST_CASE(a_dispute_ends_when_the_last_node_that_disagrees_is_no_long
     const auto forget = [&](node_id gone) {
         return testing::await_removal(
             here.all, *one.machine,
-            one->self.remove_member(gone, departure::for_now, 1s, removal_mode::forced));
+            one->self.admin().remove_member(gone, departure::for_now, 1s, removal_mode::forced));
     };
     BOOST_TEST_REQUIRE(forget(2).is_ok());
     here.all.run_for(1ms);

@@ -2,6 +2,7 @@
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/testing.hpp>
 
 #include "../event_log.hpp"
 #include "state_lab.hpp"
@@ -117,7 +118,7 @@ struct factor_lab : testing::state_lab<worker> {
     /// Returns the number of calls of `change`.
     template <class Field, class Change>
     int update_slowly(Field& target, Change change, const std::function<void()>& meanwhile) {
-        node(user).cut(replicas[1]);
+        testing::cut(node(user), replicas[1]);
         world.run_for(10ms);
         int calls = 0;
         const auto& status = begin(user, target.update([&](auto& value) {
@@ -195,7 +196,7 @@ BOOST_FIXTURE_TEST_CASE(all_increments_of_a_hot_counter_succeed_on_all_nodes, fa
 
 BOOST_FIXTURE_TEST_CASE(a_borrower_that_stalls_holds_up_nobody_and_uses_no_dot_twice, factor_lab) {
     apply(user, on(user).tags.update(add("ann")));
-    node(others[1]).cut(replicas[1]);
+    testing::cut(node(others[1]), replicas[1]);
     const auto overtake = [&] {
         apply(others[1], on(others[1]).tags.update(add("cem"), 500ms));
     };
@@ -232,7 +233,7 @@ BOOST_FIXTURE_TEST_CASE(a_late_delta_does_not_bring_back_collected_increments, c
 }
 
 BOOST_FIXTURE_TEST_CASE(an_open_field_drops_the_tombstones_that_its_replica_has_collected, collecting_lab) {
-    node(user).cut(replicas[0]);
+    testing::cut(node(user), replicas[0]);
     apply(user, on(user).scores.update([](auto scores, crdt::timestamp now) {
         scores.put("ann", 1, now);
         scores.remove("bob", now);
@@ -264,7 +265,7 @@ BOOST_FIXTURE_TEST_CASE(a_field_that_is_removed_during_the_call_gets_no_deadline
 }
 
 BOOST_FIXTURE_TEST_CASE(updates_that_wait_for_a_borrower_keep_their_order, factor_lab) {
-    node(user).cut(replicas[1]);
+    testing::cut(node(user), replicas[1]);
     load borrower;
     machine(user).here().spawn(borrower.run(&on(user).hits, 100us));
     field<counter>& hits = on(replicas[0]).hits;
@@ -285,9 +286,9 @@ BOOST_FIXTURE_TEST_CASE(a_subscriber_misses_no_change_if_its_reads_use_a_lagging
     for (const int index : {0, 1}) {
         const node_id writer = replicas[index];
         const node_id lagging = replicas[1 - index];
-        node(user).cut(writer);
+        testing::cut(node(user), writer);
         apply(user, on(user).number.set(-1));
-        node(user).heal(writer);
+        testing::heal(node(user), writer);
         settle();
         int seen = 0;
         const subscription watching = on(user).number.on_change([&seen](int now) { seen = now; });
@@ -366,9 +367,9 @@ BOOST_FIXTURE_TEST_CASE(a_deletion_on_a_node_that_is_no_replica_frees_the_agent,
 
 BOOST_FIXTURE_TEST_CASE(a_node_without_a_link_to_a_replica_can_use_only_the_other_fields, factor_lab) {
     apply(user, on(user).paid.update(increment));
-    node(user).cut(replicas[0]);
+    testing::cut(node(user), replicas[0]);
     apply(user, on(user).hits.update(increment, all));
-    node(user).cut(replicas[1]);
+    testing::cut(node(user), replicas[1]);
     world.run_for(100ms);
     const result<> refused = finish(user, on(user).hits.update(increment, 100ms));
     BOOST_TEST((refused.outcome == outcome::rejected && refused.error == errc::unavailable));
@@ -399,7 +400,7 @@ BOOST_AUTO_TEST_CASE(open_fields_follow_their_shard_to_other_nodes) {
     }
     for (const node_id id : lab.replicas) {
         lab.world.run_for(100ms);
-        BOOST_TEST(lab.finish(id, lab.node(id).members()->leave()).reason == "");
+        BOOST_TEST(lab.finish(id, lab.node(id).admin().members()->leave()).reason == "");
         lab.world.kill(lab.machine(id));
     }
     lab.world.run_for(300ms);
@@ -415,12 +416,12 @@ BOOST_AUTO_TEST_CASE(open_fields_follow_their_shard_to_other_nodes) {
 BOOST_FIXTURE_TEST_CASE(a_token_names_the_updates_at_a_replica_that_the_node_has_left, factor_lab) {
     const node_id first = replicas[0];
     const node_id second = replicas[1];
-    node(first).cut(second);
-    node(user).cut(second);
+    testing::cut(node(first), second);
+    testing::cut(node(user), second);
     world.run_for(10ms);
     apply(user, on(user).hits.update(increment));
     world.isolate(machine(first));
-    node(user).heal(second);
+    testing::heal(node(user), second);
     world.run_for(1min);
     apply(user, on(user).hits.update(increment));
     // The second call stands for another client of the same agent.
@@ -437,7 +438,7 @@ BOOST_AUTO_TEST_CASE(a_token_is_refused_if_the_shard_has_left_before_an_update_w
     const node_id leaver = lab.replicas[0];
     agent<worker>& state = lab.on(leaver);
     lab.apply(leaver, state.number.set(1));
-    BOOST_TEST(lab.finish(leaver, lab.node(leaver).members()->leave()).is_ok());
+    BOOST_TEST(lab.finish(leaver, lab.node(leaver).admin().members()->leave()).is_ok());
     BOOST_TEST(says(error_of([&] { (void)state.token(); }), {"worker.number/7", "right after"}));
     BOOST_TEST(says(error_of([&] { (void)state.token(); }), {"right after"}));
 }
@@ -459,7 +460,7 @@ BOOST_AUTO_TEST_CASE(listings_deletions_deadlines_and_tokens_hold_while_shards_m
 
     std::optional<result<std::uint64_t>> left;
     lab.machine(leaver).here().spawn(
-        factor_lab::keep(lab.node(leaver).members()->leave(), &left, &lab.thrown));
+        factor_lab::keep(lab.node(leaver).admin().members()->leave(), &left, &lab.thrown));
     const auto is_moving = [&] {
         return std::ranges::count(lab.on(user).number.replicas(), leaver) == 0;
     };

@@ -957,7 +957,7 @@ BOOST_AUTO_TEST_CASE(a_missing_group_answers_nothing_and_all_nodes_may_found_it_
     BOOST_TEST(says(lab.text_of(1, lab[1].sequence.set(1)), {"rejected", "bootstrap()"}));
     BOOST_TEST(says(to_string(lab.finish(1, lab[1].snapshot())), {"rejected", "bootstrap()"}));
     for (const node_id id : {1, 2, 3}) {
-        lab.machine(id).here().spawn(lab.node(id).bootstrap());
+        lab.machine(id).here().spawn(lab.node(id).admin().bootstrap());
     }
     lab.settle();
     lab.apply(2, lab[2].sequence.set(1));

@@ -72,7 +72,7 @@ struct session_lab : testing::state_lab<session> {
     }
 
     [[nodiscard]] std::string metrics_of(node_id id) {
-        auto all = node(id).metrics().collect();
+        auto all = node(id).admin().metrics().collect();
         std::erase_if(all, [](const auto& each) { return !each.name.starts_with("phoenix_fields"); });
         return telemetry::to_string(all);
     }

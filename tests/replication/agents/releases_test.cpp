@@ -11,6 +11,7 @@
 #include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/rpc.hpp>
 #include <phoenix/replication/type_registry.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../node/sim_client.hpp"
 #include "cluster/format_catalog.hpp"
@@ -164,18 +165,20 @@ struct release_lab : testing::any_state_lab {
         return finish(id, hash_files());
     }
 
-    [[nodiscard]] std::string finalize(node_id id) { return text_of(id, node(id).finalize_upgrade(10s)); }
+    [[nodiscard]] std::string finalize(node_id id) {
+        return text_of(id, node(id).admin().finalize_upgrade(10s));
+    }
 
     template <class Feature>
     void put(node_id id, const std::string& key, const Feature& value) {
-        node(id).objects().edit<features<Feature>>("all",
-                                                   [&](auto map) { map.put(key, value, node(id).stamp()); });
+        unstable::objects(node(id)).edit<features<Feature>>(
+            "all", [&](auto map) { map.put(key, value, node(id).stamp()); });
         world.run_for(50ms);
     }
 
     template <class Feature>
     [[nodiscard]] Feature get(node_id id, const std::string& key) {
-        const Feature* const found = node(id).objects().read<features<Feature>>("all").find(key);
+        const Feature* const found = unstable::objects(node(id)).read<features<Feature>>("all").find(key);
         BOOST_TEST_REQUIRE((found != nullptr));
         return *found;
     }
@@ -190,7 +193,7 @@ BOOST_AUTO_TEST_CASE(value_gains_member) {
         lab.node(1).open<counter>("hits").update([](auto hits) { hits.increment(); });
         lab.deploy({3}, with_features<wider::feature>());
         lab.put(3, "beta", wider::feature{false, 20});
-        lab.node(1).objects().edit<features<first::feature>>("all", [&](auto map) {
+        unstable::objects(lab.node(1)).edit<features<first::feature>>("all", [&](auto map) {
             map.update("beta", [](first::feature& beta) { beta.on = true; }, lab.node(1).stamp());
         });
         lab.deploy({3}, with_features<first::feature>());
@@ -221,7 +224,7 @@ BOOST_AUTO_TEST_CASE(versioned_value) {
     release_lab lab(with_features<rule<1>>(), false);
     lab.deploy({3}, with_features<rule<2>>());
     lab.put(3, "api", rule<2>{{100, 20}});
-    lab.node(3).repair_now();
+    lab.node(3).admin().repair_now();
     lab.world.run_for(10s);
     BOOST_TEST(lab.get<rule<2>>(3, "api").numbers.at(1) == 20);
     BOOST_TEST(lab.node(3).status().convergence.converged_members == 2U);
@@ -776,15 +779,15 @@ BOOST_AUTO_TEST_CASE(repair_resumes_once_all_members_have_the_conversion) {
     release_lab lab(with_features<first::feature>());
     lab.deploy({1, 2}, with_conversion);
     lab.put(3, "dark", first::feature{true});
-    lab.node(1).repair_now();
+    lab.node(1).admin().repair_now();
     lab.settle();
     BOOST_TEST(lab.node(1).status().convergence.converged_members == 2U);
 
     lab.deploy({3}, with_conversion);
     features<second::feature> unsent;
     unsent.put({9, 1}, "beta", {100}, lab.node(1).stamp());
-    lab.node(1).objects().join_state(type_id("features", 2), "all", crdt::encode(unsent));
-    lab.node(1).repair_now();
+    unstable::objects(lab.node(1)).join_state(type_id("features", 2), "all", crdt::encode(unsent));
+    lab.node(1).admin().repair_now();
     lab.settle();
     BOOST_TEST(lab.get<second::feature>(3, "beta").percent == 100);
     lab.deploy({3}, with_features<first::feature>());
@@ -800,7 +803,8 @@ BOOST_AUTO_TEST_CASE(a_removed_member_does_not_hold_up_an_upgrade) {
     lab.deploy({1, 2}, with_conversion);
     lab.world.kill(lab.machine(3));
     lab.settle();
-    BOOST_TEST(testing::await_removal(lab.world, lab.machine(1), lab.node(1).remove_member(3)).is_ok());
+    BOOST_TEST(
+        testing::await_removal(lab.world, lab.machine(1), lab.node(1).admin().remove_member(3)).is_ok());
     lab.settle();
     BOOST_TEST(lab.finalize(2) == "ok");
 }
@@ -924,7 +928,7 @@ BOOST_AUTO_TEST_CASE(a_write_that_the_previous_version_cannot_express_is_undone)
         lab.put(1, key, second::feature{100});
         lab.put(1, "local", second::feature{100});
         lab.put(2, "remote " + std::to_string(key.size()), second::feature{100});
-        object_store& objects = lab.node(1).objects();
+        object_store& objects = unstable::objects(lab.node(1));
         const auto put = [&](int percent) {
             objects.edit<features<second::feature>>(
                 "all", [&](auto map) { map.put("local", {percent}, objects.stamp()); });
@@ -934,7 +938,7 @@ BOOST_AUTO_TEST_CASE(a_write_that_the_previous_version_cannot_express_is_undone)
         BOOST_TEST(says(error_of([&] { put(20); }), {"features", "finalize_upgrade"}));
         lab.world.run_for(100ms);
         for (const node_id id : {1, 2}) {
-            BOOST_TEST((lab.node(id).objects().read<features<second::feature>>("all") == before));
+            BOOST_TEST((unstable::objects(lab.node(id)).read<features<second::feature>>("all") == before));
         }
     }
 }
@@ -977,7 +981,7 @@ BOOST_AUTO_TEST_CASE(a_conversion_that_fails_on_a_field_ends_no_node) {
     lab.deploy({1, 2, 3}, with_converted_fields([](const first::feature&) -> second::feature {
                    throw std::out_of_range("too old");
                }));
-    BOOST_TEST(says(lab.text_of(1, lab.node(1).finalize_upgrade(3s)), {"unconfirmed"}));
+    BOOST_TEST(says(lab.text_of(1, lab.node(1).admin().finalize_upgrade(3s)), {"unconfirmed"}));
     for (const std::string name : {"profile", "settings"}) {
         BOOST_TEST(lab.at(1).has_said(name + "/7 is not converted yet"));
     }

@@ -162,7 +162,7 @@ public:
 
     /// Bootstraps the group, and waits until all nodes are in it.
     void bootstrap() {
-        machine(1).here().spawn(node(1).bootstrap());
+        machine(1).here().spawn(node(1).admin().bootstrap());
         for (node_id id = 1; id <= machines_.size(); ++id) {
             raft::group group = node(id).agents().group();
             run_until([&] { return group.status().members.all().size() == machines_.size(); });

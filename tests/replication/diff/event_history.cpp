@@ -1,5 +1,7 @@
 #include "event_history.hpp"
 
+#include <phoenix/replication/unstable.hpp>
+
 #include "../node/sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -127,7 +129,7 @@ private:
     /// The new subscribers begin with corrupt states. Only a replacement can take the wrong writes back.
     void corrupt() {
         lab_.all.run_for(15s);
-        at(0).repair_now();
+        at(0).admin().repair_now();
         lab_.all.run_for(3s);
         for (const event_subject& each : subjects_) {
             each.edit(at(0), keys_[0], random_, true);
@@ -136,7 +138,7 @@ private:
         lab_.all.run_for(1ms);
         const std::size_t changes = events_[change_kind::changed];
         const std::uint64_t repaired = at(0).status().convergence.repaired;
-        at(0).repair_now();
+        at(0).admin().repair_now();
         wait_for("repairs", [&] {
             return peers_[0]->has_said("changed by itself") && at(0).status().convergence.repaired > repaired;
         });
@@ -147,7 +149,7 @@ private:
     void remove_all() {
         lab_.all.run_for(1s);
         const std::uint64_t collected = at(1).status().gc.collected_objects;
-        object_store& objects = at(0).objects();
+        object_store& objects = unstable::objects(at(0));
         for (std::size_t index = 0; (index = objects.table().find_present(index)) != no_index; ++index) {
             objects.remove(index);
         }

@@ -4,6 +4,7 @@
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../node/sim_lab.hpp"
 
@@ -258,7 +259,7 @@ BOOST_AUTO_TEST_CASE(expiry_waits_for_a_named_peer_that_may_have_joined_during_t
     here.all.start(here.machine(3));
     here.all.run_for(20s);
     BOOST_TEST(here[1]->open<page>("session")->size() == 1U);
-    BOOST_TEST(here[1]->stable_time() > 0U);
+    BOOST_TEST(here[1]->admin().stable_time() > 0U);
 }
 
 BOOST_AUTO_TEST_CASE(an_address_that_never_answers_delays_expiry_only_within_the_bound) {
@@ -289,7 +290,7 @@ BOOST_AUTO_TEST_CASE(above_the_bound_a_majority_goes_on_although_its_clocks_disa
         here.all.start(here.machine(1));
         here.all.start(here.machine(2));
         here.all.run_for(30s);
-        BOOST_TEST(here[1]->is_time_provisional());
+        BOOST_TEST(here[1]->admin().is_time_provisional());
         here.exceed_bound(1);
         BOOST_TEST(here.gc(1).excluded == ids{3});
         BOOST_TEST(here[1]->status().objects == 1U);
@@ -337,7 +338,8 @@ BOOST_AUTO_TEST_CASE(cache_with_peer_down) {
         }
         BOOST_TEST(here.gc(2).excluded == ids{down});
         BOOST_TEST(here[2].has_said("a majority goes on without node " + std::to_string(down)));
-        BOOST_TEST(here[2]->acknowledged(here[2]->mark(), consistency_level::all).value.missing == ids{down});
+        BOOST_TEST(here[2]->admin().acknowledged(here[2]->mark(), consistency_level::all).value.missing ==
+                   ids{down});
         here.all.start(here.machine(down));
         here.all.run_for(5s);
         BOOST_TEST(here.gc(2).excluded.empty());
@@ -380,7 +382,7 @@ BOOST_AUTO_TEST_CASE(a_program_that_is_short_of_memory_lowers_the_bound) {
     store(here[1], "page", 1UL << 20, 1s);
     here.all.run_for(20s);
     BOOST_TEST(here.gc(1).excluded.empty());
-    here[1]->set_memory_gauge([] { return 13UL << 20; });
+    unstable::set_memory_gauge(*here[1], [] { return 13UL << 20; });
     here.all.run_for(3s);
     BOOST_TEST(here.gc(1).excluded == ids{3});
 }
@@ -390,12 +392,12 @@ BOOST_AUTO_TEST_CASE(a_member_that_may_be_restarting_is_excluded_only_if_memory_
         options.memory_max = 16UL << 20;
         options.gc.absence_min = 60s;
     });
-    here[1]->set_memory_gauge([] { return 13UL << 20; });
+    unstable::set_memory_gauge(*here[1], [] { return 13UL << 20; });
     here.all.kill(here.machine(3));
     store(here[1], "page", 1UL << 20, 1s);
     here.all.run_for(20s);
     BOOST_TEST(here.gc(1).excluded.empty());
-    here[1]->set_memory_gauge([] { return 15UL << 20; });
+    unstable::set_memory_gauge(*here[1], [] { return 15UL << 20; });
     here.all.run_for(3s);
     BOOST_TEST(here.gc(1).excluded == ids{3});
 }

@@ -4,6 +4,7 @@
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../node/sim_lab.hpp"
 
@@ -515,7 +516,7 @@ BOOST_AUTO_TEST_CASE(increments_of_an_overtaken_process_still_count_after_its_sh
     BOOST_TEST(shares(here[1]) == 1U);
     here.let_return();
     BOOST_TEST(counted(successor) == 111);
-    BOOST_TEST(!successor->is_fenced());
+    BOOST_TEST(!successor->admin().is_fenced());
     // The old process of node 3 was superseded and gets no more changes, so it must not serve its old data.
     BOOST_TEST(here[3]->is_loading());
     add(here[1], "basket");
@@ -537,7 +538,7 @@ BOOST_AUTO_TEST_CASE(no_node_reloads_when_a_standalone_node_joins_after_forgetti
     here.all.run_for(2s);
     BOOST_TEST(alone->status().objects == 1U);
     here.peers.push_back(&alone);
-    here.all.after(0s, [&] { alone.machine().here().post([&] { alone->dial("10.0.0.1:7000"); }); });
+    here.all.after(0s, [&] { alone.machine().here().post([&] { alone->admin().dial("10.0.0.1:7000"); }); });
     here.all.run_for(10s);
     BOOST_TEST(here.all_have(1));
     for (const sim_peer* const each : here.peers) {
@@ -583,10 +584,10 @@ BOOST_AUTO_TEST_CASE(a_map_whose_last_key_was_removed_is_forgotten) {
     trio here;
     auto prices = here[1]->open<price_list>("prices");
     prices.update([&](price_list& all, const auto& self) {
-        return all.put(self, "tea", 3, here[1]->objects().stamp());
+        return all.put(self, "tea", 3, unstable::objects(*here[1]).stamp());
     });
     prices.update([&](price_list& all, const auto& self) {
-        return all.remove(self, "tea", here[1]->objects().stamp());
+        return all.remove(self, "tea", unstable::objects(*here[1]).stamp());
     });
     here.all.run_for(70s);
     BOOST_TEST(here.all_have(0));
@@ -663,10 +664,10 @@ BOOST_AUTO_TEST_CASE(forgetting_metadata_inside_an_object_increments_the_rebuild
     add(here[2], "basket", "rum");
     here.all.run_for(1s);
     here[1]->open<names>("basket").update([](auto set) { set.remove("rum"); });
-    const std::uint64_t before = here[1]->objects().table().rebuilds();
+    const std::uint64_t before = unstable::objects(*here[1]).table().rebuilds();
     here.all.run_for(70s);
     BOOST_TEST(here[1]->open<names>("basket")->context().count() == 1U);
-    BOOST_TEST(here[1]->objects().table().rebuilds() > before);
+    BOOST_TEST(unstable::objects(*here[1]).table().rebuilds() > before);
 }
 
 BOOST_AUTO_TEST_CASE(writes_reuse_no_dots_after_an_object_is_replaced_by_a_copy_without_its_history) {
@@ -676,7 +677,7 @@ BOOST_AUTO_TEST_CASE(writes_reuse_no_dots_after_an_object_is_replaced_by_a_copy_
     here[1]->open<names>("basket").remove();
     here[1]->open<tally>("hits").remove();
     here.all.run_for(1s);
-    object_store& objects = here[1]->objects();
+    object_store& objects = unstable::objects(*here[1]);
     objects.restore(objects.types().at<names>().id(), "basket", crdt::encode(names()));
     objects.restore(objects.types().at<tally>().id(), "hits", crdt::encode(tally()));
     add(here[1], "basket", "new");
@@ -689,7 +690,7 @@ BOOST_AUTO_TEST_CASE(writes_reuse_no_dots_after_an_object_is_replaced_by_a_copy_
 BOOST_AUTO_TEST_CASE(a_node_that_has_skipped_objects_keeps_others_from_forgetting) {
     trio here;
     add(here[1], "basket");
-    here[3]->objects().skip_type(here[3]->objects().types().at<names>().id());
+    unstable::objects(*here[3]).skip_type(unstable::objects(*here[3]).types().at<names>().id());
     here[1]->open<names>("basket").remove();
     here.all.run_for(5s);
     BOOST_TEST(here[1]->status().gc.blocked_by == 3U);

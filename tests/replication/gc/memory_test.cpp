@@ -3,6 +3,7 @@
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../../net/heap_in_use.hpp"
 #include "../node/sim_lab.hpp"
@@ -96,7 +97,7 @@ BOOST_FIXTURE_TEST_CASE(a_burst_of_new_objects_ends_at_the_limit_and_removals_ma
     BOOST_TEST(full.is_full);
     BOOST_TEST(full.objects_used / value_bytes == count);
     const type_memory largest = *std::ranges::max_element(full.types, {}, &type_memory::bytes);
-    BOOST_TEST(largest.type == (*peer)->objects().types().at<names>().name());
+    BOOST_TEST(largest.type == unstable::objects(*(*peer)).types().at<names>().name());
     BOOST_TEST(largest.objects == count);
     for (std::size_t number = 0; number < count; ++number) {
         BOOST_TEST((*peer)->open<names>(std::to_string(number)).remove());
@@ -115,7 +116,7 @@ BOOST_FIXTURE_TEST_CASE(a_full_set_can_shrink_and_a_batch_is_not_cut_short, limi
     (*peer)->open<names>("all").shrink([](auto set) { set.remove(text_number(0)); });
     (*peer)->batch([&] { BOOST_TEST((put("a", 0) && put("b", 0) && put("c", 0))); });
     (*peer)->batch([&] { BOOST_TEST(!put("d", 0)); });
-    (*peer)->set_memory_gauge([] { return std::size_t{0}; });
+    unstable::set_memory_gauge(*(*peer), [] { return std::size_t{0}; });
     BOOST_TEST(put("d", 0));
 }
 

@@ -351,7 +351,7 @@ BOOST_AUTO_TEST_CASE(a_takeover_waits_for_a_node_that_may_have_the_only_copy_of_
     lab.world.isolate(lab.machine(3));
     lab.world.heal(lab.machine(1), lab.machine(2));
     lab.restart(1, 15s);
-    BOOST_TEST(await_removal(lab.world, lab.machine(1), lab[1].remove_member(3)).is_ok());
+    BOOST_TEST(await_removal(lab.world, lab.machine(1), lab[1].admin().remove_member(3)).is_ok());
     lab.world.run_for(3s);
     BOOST_TEST(lab.tea(1)->value() == 100);
     BOOST_TEST(lab[1].status().gc.fold_blocked_by == 3U);
@@ -388,11 +388,11 @@ BOOST_AUTO_TEST_CASE(the_first_member_takes_over_from_a_node_that_was_removed_fo
     lab.fill(1, 100);
     lab.world.kill(lab.machine(1));
     lab.world.run_for(7s);
-    BOOST_TEST(await_removal(lab.world, lab.machine(3), lab[3].remove_member(1)).is_ok());
+    BOOST_TEST(await_removal(lab.world, lab.machine(3), lab[3].admin().remove_member(1)).is_ok());
     lab.world.run_for(3s);
     BOOST_TEST(lab.rights(2) == 0);
-    BOOST_TEST(
-        await_removal(lab.world, lab.machine(3), lab[3].remove_member(1, departure::for_good)).is_ok());
+    BOOST_TEST(await_removal(lab.world, lab.machine(3), lab[3].admin().remove_member(1, departure::for_good))
+                   .is_ok());
     lab.world.run_for(3s);
     BOOST_TEST(lab.rights(2) == 100);
     BOOST_TEST(lab.rights(3) == 0);
@@ -500,9 +500,9 @@ BOOST_AUTO_TEST_CASE(rights_and_shares_of_fields_survive_restarts_and_moves_of_t
     lab.apply(others[0], lab[others[0]].everywhere.update(sell));
     // Until it is forgotten, the dropped node may have writes that the other replica lacks.
     node& first = *lab.at(others[0]).running;
-    BOOST_TEST(
-        await_removal(lab.world, lab.machine(others[0]), first.remove_member(user, departure::for_good))
-            .is_ok());
+    BOOST_TEST(await_removal(lab.world, lab.machine(others[0]),
+                             first.admin().remove_member(user, departure::for_good))
+                   .is_ok());
     lab.world.run_for(30s);
     lab.apply(others[0], lab[others[0]].placed.update(sell));
 }

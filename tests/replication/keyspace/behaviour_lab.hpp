@@ -5,6 +5,8 @@
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/keyspace.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -115,11 +117,10 @@ public:
     }
 
     void accept_clients(client_check check) override {
-        set_client_handler<words>(node_,
-                                 [this, check](const codec::client_write& write) {
-                                     check(write);
-                                     apply_client_write<words>(node_, write);
-                                 });
+        set_client_handler<words>(node_, [this, check](const codec::client_write& write) {
+            check(write);
+            apply_client_write<words>(node_, write);
+        });
     }
 
     [[nodiscard]] std::pair<std::string, std::string> client_names() const override { return {}; }
@@ -128,7 +129,7 @@ public:
 
     [[nodiscard]] bool is_replica_of(const std::string& /*key*/) const override { return true; }
 
-    [[nodiscard]] std::size_t objects() const override { return node_.objects().size(); }
+    [[nodiscard]] std::size_t objects() const override { return unstable::objects(node_).size(); }
 
 private:
     net::task<result<>> reach(const causal_token* token) {
@@ -318,7 +319,8 @@ public:
     }
 
     void settle() {
-        until_all([this](node_id id) { return at(id).is_settled() && !node_at(id).is_time_provisional(); });
+        until_all(
+            [this](node_id id) { return at(id).is_settled() && !node_at(id).admin().is_time_provisional(); });
     }
 
     /// Lets changes spread.
@@ -363,7 +365,7 @@ public:
     void set_cut_off(node_id id, bool is_cut) const {
         for (const node_id other : ids()) {
             if (other != id) {
-                is_cut ? node_at(id).cut(other) : node_at(id).heal(other);
+                is_cut ? testing::cut(node_at(id), other) : testing::heal(node_at(id), other);
             }
         }
     }

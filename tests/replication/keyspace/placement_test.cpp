@@ -1,4 +1,6 @@
 #include <phoenix/net/deadline.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"
@@ -322,7 +324,7 @@ BOOST_AUTO_TEST_CASE(any_node_reads_and_writes_any_key_but_only_the_replicas_kee
         BOOST_TEST(metrics.value("phoenix_placement_objects", {{"space", "lab"}}) == (is_holder ? 1 : 0));
         BOOST_TEST((metrics.value("phoenix_placement_forwarded_total") == 0) == is_holder);
         BOOST_TEST(metrics.value("phoenix_placement_writes_total", {{"outcome", "applied"}}) == 1);
-        BOOST_TEST(here.peer(id)->objects().size() == 0U);
+        BOOST_TEST(unstable::objects(*here.peer(id)).size() == 0U);
         BOOST_TEST(here.peer(id).warnings == 0U);
     }
 }
@@ -442,7 +444,7 @@ BOOST_AUTO_TEST_CASE(requests_avoid_a_suspected_holder) {
     const std::string key = here.key_held_by({2, 3, 4}, {1, 2, 3, 4});
     const node_id preferred = here.preferred(key, {2, 3, 4});
     here.world().isolate(here.machine(preferred));
-    here.run_until([&] { return here.peer(1)->is_suspected(preferred); });
+    here.run_until([&] { return here.peer(1)->admin().is_suspected(preferred); });
     BOOST_TEST(here.peer(1).is_linked(preferred));
     BOOST_TEST(static_cast<bool>(here.increment(1, key)));
 }
@@ -754,7 +756,7 @@ BOOST_AUTO_TEST_CASE(idle_shards_send_nothing_and_still_collect_and_repair) {
     here[1].space.repair_now();
     expect_repairs(2, 5s, 1);
     damage(1, "key:2");
-    here.peer(2)->repair_now();
+    here.peer(2)->admin().repair_now();
     expect_repairs(1, 5s, 1);
     here.expect_silence();
 
@@ -787,7 +789,7 @@ BOOST_AUTO_TEST_CASE(a_shard_sleeps_until_a_deadline_and_expiry_also_works_throu
     BOOST_TEST(here[3].space.status().objects == 1U);
 
     here.expect_silence();
-    here.peer(1)->cut(3);
+    testing::cut(*here.peer(1), 3);
     here.world().run_for(50s);
     BOOST_TEST(here[3].space.status().objects == 0U);
     BOOST_TEST(here[1].space.status().counters.expired_objects == 2U);
@@ -866,9 +868,9 @@ BOOST_AUTO_TEST_CASE(a_request_that_no_holder_accepts_names_the_awaited_members)
 
     keyspace& unused = here[2].space;
     BOOST_CHECK_EXCEPTION((void)unused.remove<word_set>("k", consistency_level::local, 1s), std::system_error,
-                          is_invalid("node::add()"));
+                          is_invalid("node_admin::add_service()"));
     BOOST_CHECK_EXCEPTION((void)here.finish(2, unused.read<word_set>("k", consistency_level::local, 1s)),
-                          std::system_error, is_invalid("node::add()"));
+                          std::system_error, is_invalid("node_admin::add_service()"));
 }
 
 BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
@@ -933,7 +935,7 @@ BOOST_AUTO_TEST_CASE(placed_objects_count_against_the_memory_limit_until_they_sh
     BOOST_TEST(!put(1, stored[0], 500'000));
     BOOST_TEST(lab.peer(2)->status().memory.is_full);
     lab.add();
-    lab.run_until([&] { return !lab.peer(2)->objects().is_memory_full(); });
+    lab.run_until([&] { return !unstable::objects(*lab.peer(2)).is_memory_full(); });
 }
 
 BOOST_AUTO_TEST_CASE(a_lagging_replica_slows_the_writers_down) {
@@ -944,12 +946,12 @@ BOOST_AUTO_TEST_CASE(a_lagging_replica_slows_the_writers_down) {
     const net::nanoseconds began = here.world().elapsed();
     BOOST_TEST(here.increment(1, "key", consistency_level::local).is_ok());
     here.world().run_for(200ms);
-    BOOST_TEST(here.peer(1)->is_throttled());
+    BOOST_TEST(here.peer(1)->admin().is_throttled());
     BOOST_TEST(here.read(1, "key", consistency_level::local) == 1);
     BOOST_TEST((here.world().elapsed() - began) / 100ms == 2);
     BOOST_TEST(here.increment(1, "key", consistency_level::local).is_ok());
     BOOST_TEST((here.world().elapsed() - began) / 100ms == 6);
-    BOOST_TEST(!here.peer(1)->is_throttled());
+    BOOST_TEST(!here.peer(1)->admin().is_throttled());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -1,4 +1,7 @@
 // Tokens, cursors and subscriptions of keyspaces while the replicas change, and the limits of requests.
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
+
 #include "behaviour_lab.hpp"
 
 namespace phoenix::replication::testing::behaviour {
@@ -57,7 +60,7 @@ BOOST_AUTO_TEST_CASE(a_subscriber_does_not_go_back_in_time_at_a_lagging_replica)
     lab.world.clog(lab.machine(first), lab.machine(second));
     BOOST_TEST(lab.add(first, lab.key, "tea").is_ok());
     lab.pause();
-    lab.node_at(lab.user).cut(first);
+    testing::cut(lab.node_at(lab.user), first);
     lab.world.run_for(1s);
     lab.world.unclog(lab.machine(first), lab.machine(second));
     BOOST_TEST(lab.add(second, lab.key, "rum").is_ok());
@@ -74,7 +77,7 @@ BOOST_AUTO_TEST_CASE(a_subscriber_leaves_a_dead_replica_and_learns_that_a_write_
     event_log events;
     const subscription watching = lab.at(lab.user).on_change(lab.key, events.handler());
     lab.world.run_for(3s);
-    lab.node_at(second).cut(first);
+    testing::cut(lab.node_at(second), first);
     BOOST_TEST(lab.add(first, lab.key, "tea").is_ok());
     lab.pause();
     lab.world.isolate(lab.machine(first));
@@ -114,26 +117,28 @@ BOOST_AUTO_TEST_CASE(listings_and_subscriptions_cover_more_objects_than_one_turn
         return "{t}" + std::to_string(number);
     };
     const std::uint64_t fill =
-        placed_at(lab, lab.replicas[0]).space.define_raw("fill", [&](const placement::operation_call& call) {
-            for (std::size_t number = 0; number < 4200; ++number) {
-                object<words>(call.objects, call.changes, name(number)).update([](auto all) {
-                    all.add("tea");
-                });
-            }
-            return placement::operation_effect{.value = crdt::encode(call.objects.size())};
-        });
-    const auto filled = lab.finish(lab.user, space.call_raw(fill, placement::operation_kind::update, lab.key,
-                                                            {}, consistency_level::all, 1s));
+        unstable::raw(placed_at(lab, lab.replicas[0]).space)
+            .define_raw("fill", [&](const placement::operation_call& call) {
+                for (std::size_t number = 0; number < 4200; ++number) {
+                    object<words>(call.objects, call.changes, name(number)).update([](auto all) {
+                        all.add("tea");
+                    });
+                }
+                return placement::operation_effect{.value = crdt::encode(call.objects.size())};
+            });
+    const auto filled =
+        lab.finish(lab.user, unstable::raw(space).call_raw(fill, placement::operation_kind::update, lab.key,
+                                                           {}, consistency_level::all, 1s));
     BOOST_TEST(crdt::decode<std::size_t>(filled.value_or_throw().value) == 4200U);
     BOOST_TEST(lab.finish(lab.user, lab.at(lab.user).list("", 0, 9999)).value.keys.size() == 4200U);
 
     std::size_t calls = 0;
     std::vector<subscription> all;
     all.push_back(space.on_change_prefix<words>("{t}41", [&](const words& found) { calls += found.size(); }));
-    const object_type& type = *lab.node_at(lab.user).objects().types().all().front();
+    const object_type& type = *unstable::objects(lab.node_at(lab.user)).types().all().front();
     while (all.size() <= 1100) {
-        all.push_back(space.watch_raw(type, name(all.size()),
-                                      [&](const change& seen) { calls += seen.state<words>()->size(); }));
+        all.push_back(unstable::raw(space).watch_raw(
+            type, name(all.size()), [&](const change& seen) { calls += seen.state<words>()->size(); }));
     }
     lab.pause();
     BOOST_TEST(calls == 111U + 1100U);

@@ -1,6 +1,7 @@
 // The shards of a keyspace share their node's journal, and survive restarts and disk trouble.
 #include <phoenix/net/file.hpp>
 #include <phoenix/replication/inspection.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "keyspace/placement_service.hpp"
@@ -114,7 +115,8 @@ public:
     /// Makes ordinary writes, which push older records out of the journal.
     void churn(node_id id, int rounds = 10) {
         for (int round = 0; round < rounds; ++round) {
-            peer(id)->objects().edit<text_set>("filler", [](auto set) { set.add(std::string(30'000, 'x')); });
+            unstable::objects(*peer(id)).edit<text_set>("filler",
+                                                        [](auto set) { set.add(std::string(30'000, 'x')); });
             world().run_for(100ms);
         }
     }
@@ -225,7 +227,8 @@ private:
 }
 
 [[nodiscard]] net::task<> receive_shard(placement::keyspace* space, node_id from) {
-    [[maybe_unused]] const auto synced = co_await space->serving_copy(0)->request_full_sync(from);
+    [[maybe_unused]] const auto synced =
+        co_await unstable::raw(*space).serving_copy(0)->request_full_sync(from);
 }
 
 /// Copies the files of the root directory.
@@ -414,12 +417,12 @@ BOOST_AUTO_TEST_CASE(a_copy_that_cannot_write_a_snapshot_does_not_pin_the_journa
     }
     BOOST_TEST(lab.snapshots(2).empty());
     BOOST_TEST(lab.disk(2).journal_bytes < 600'000U);
-    const batch_vector before = lab.space(2).serving_copy(0)->delta().joined();
+    const batch_vector before = unstable::raw(lab.space(2)).serving_copy(0)->delta().joined();
     lab.lose_power();
     lab.start(2);
-    lab.wait_until([&] { return lab.space(2).serving_copy(0) != nullptr; });
+    lab.wait_until([&] { return unstable::raw(lab.space(2)).serving_copy(0) != nullptr; });
     BOOST_TEST(lab.held(2) == 52U);
-    BOOST_TEST(before.leq(lab.space(2).serving_copy(0)->delta().joined()));
+    BOOST_TEST(before.leq(unstable::raw(lab.space(2)).serving_copy(0)->delta().joined()));
 }
 
 BOOST_AUTO_TEST_CASE(a_half_filled_copy_does_not_open_without_its_source) {

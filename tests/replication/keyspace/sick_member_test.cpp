@@ -1,4 +1,6 @@
 // A member that is down, or whose disk has trouble, neither fills the memory of the others nor fails their writes.
+#include <phoenix/replication/unstable.hpp>
+
 #include "behaviour_lab.hpp"
 #include "shard/shard.hpp"
 
@@ -214,7 +216,7 @@ BOOST_AUTO_TEST_CASE(the_logs_of_the_shards_stay_within_the_bound_beside_a_dead_
             BOOST_TEST(lab.add(lab.user, std::to_string(index), std::string(pinned_max, 'x')).is_ok());
             lab.world.run_for(500ms);
         }
-        BOOST_TEST(lab.placed(lab.user).space.serving_copy(0)->delta().log().bytes() <=
+        BOOST_TEST(unstable::raw(lab.placed(lab.user).space).serving_copy(0)->delta().log().bytes() <=
                    options.gc.pinned_bytes_max);
     }
 }

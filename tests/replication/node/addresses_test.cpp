@@ -260,11 +260,11 @@ BOOST_AUTO_TEST_CASE(addresses_are_added_and_removed_while_a_node_runs) {
     const sim_peer& two = here.add(here.options(2));
     here.all.run_for(1s);
     BOOST_TEST(one.links() == 0U);
-    BOOST_TEST(one->dial("10.0.0.2:7000"));
-    BOOST_TEST(!one->dial("10.0.0.2:7000"));
+    BOOST_TEST(one->admin().dial("10.0.0.2:7000"));
+    BOOST_TEST(!one->admin().dial("10.0.0.2:7000"));
     BOOST_TEST(here.all.run_until([&] { return one.is_linked(2); }, 5s));
-    BOOST_TEST(one->stop_dialling("10.0.0.2:7000"));
-    BOOST_TEST(!one->stop_dialling("10.0.0.2:7000"));
+    BOOST_TEST(one->admin().stop_dialling("10.0.0.2:7000"));
+    BOOST_TEST(!one->admin().stop_dialling("10.0.0.2:7000"));
     BOOST_TEST(one->status().targets.empty());
     here.all.run_for(60s);
     BOOST_TEST(one.is_linked(2));
@@ -366,7 +366,8 @@ BOOST_AUTO_TEST_CASE(subscribers_are_told_of_peers_that_join_and_leave) {
     here.all.run_for(1s);
     std::vector<peer_event> seen;
     {
-        const subscription watching = one->on_peer([&](const peer_event& each) { seen.push_back(each); });
+        const subscription watching =
+            one->admin().on_peer([&](const peer_event& each) { seen.push_back(each); });
         const sim_peer& two = here.add(here.options(2, {"10.0.0.1:7000"}));
         here.all.run_for(5s);
         BOOST_TEST_REQUIRE(seen.size() == 1U);

@@ -1,6 +1,8 @@
 // A node with fewer types or lower limits neither stops a cluster nor makes it confirm writes that can be lost.
 #include <phoenix/net/scope.hpp>
 #include <phoenix/replication/consistency.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../store/tally.hpp"
 #include "sim_lab.hpp"
@@ -39,7 +41,7 @@ void add_text(const sim_peer& peer, const std::string& text) {
 }
 
 [[nodiscard]] bool has_default_limit(const sim_peer& peer) {
-    return peer->objects().delta_bytes_max() == codec::limits().object_bytes_max;
+    return unstable::objects(*peer).delta_bytes_max() == codec::limits().object_bytes_max;
 }
 
 net::task<> await_disk(node* writer, std::optional<bool>* is_durable) {
@@ -90,7 +92,7 @@ struct admission_lab : sim_lab {
     [[nodiscard]] bool is_replicated(const sim_peer& peer) {
         const write_mark mark = peer->mark();
         all.run_for(2s);
-        return peer->acknowledged(mark, consistency_level::others(1)).is_ok();
+        return peer->admin().acknowledged(mark, consistency_level::others(1)).is_ok();
     }
 };
 
@@ -138,7 +140,7 @@ BOOST_FIXTURE_TEST_CASE(a_refused_node_does_not_get_in_through_a_member_that_res
     const sim_peer& small = add_small_node(3, {1, 2});
     settle();
     BOOST_TEST(small.has_said("expected object_bytes_max of at least 1073741824, found 4096"));
-    two->cut(1);
+    testing::cut(*two, 1);
     restart(one);
     BOOST_TEST(small.links() == 0U);
     BOOST_TEST(has_default_limit(one));
@@ -150,7 +152,7 @@ BOOST_FIXTURE_TEST_CASE(a_newcomer_cannot_bring_a_restrictive_member_along, admi
     const sim_peer& three = add_node(3, {2});
     settle();
     BOOST_TEST(three.is_linked(2));
-    three->dial("10.0.0.1:7000");
+    three->admin().dial("10.0.0.1:7000");
     settle();
     BOOST_TEST(one.has_said("at one of the members that it brings along"));
     BOOST_TEST(has_default_limit(one));
@@ -161,10 +163,10 @@ BOOST_FIXTURE_TEST_CASE(members_can_be_upgraded_and_rolled_back_even_if_they_sta
     sim_peer& two = add_node(2, {1});
     settle();
     one.add_types = two.add_types = add_second_tally;
-    two->cut(1);
+    testing::cut(*two, 1);
     restart(one);
     add_text(one, "alone");
-    two->heal(1);
+    testing::heal(*two, 1);
     settle();
     BOOST_TEST(one.is_linked(2));
     restart(two);

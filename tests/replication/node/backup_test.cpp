@@ -1,6 +1,7 @@
 // Backups of a running cluster, and restores into it and into a new one.
 #include <phoenix/crdt/rw_set.hpp>
 #include <phoenix/replication/backup.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../persistence/cancellation.hpp"
 #include "../persistence/whole_files.hpp"
@@ -449,8 +450,9 @@ BOOST_AUTO_TEST_CASE(a_replica_refuses_a_late_write_of_an_earlier_restore) {
     crdt::write_value(late, false);
     late.write_varint(17); // its ticket
     const std::uint64_t operation = crdt::bytes_hash(std::string("phoenix.restore carts"));
-    const auto written = lab.await(lab.carts().call_raw(operation, placement::operation_kind::update,
-                                                        "cart:1", late.take(), consistency_level::local, 1s));
+    const auto written = lab.await(unstable::raw(lab.carts())
+                                       .call_raw(operation, placement::operation_kind::update, "cart:1",
+                                                 late.take(), consistency_level::local, 1s));
     BOOST_TEST((written.error == errc::conflict));
 }
 

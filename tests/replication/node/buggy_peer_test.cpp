@@ -9,6 +9,8 @@
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/status.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "base/number_max.hpp"
 #include "sim_lab.hpp"
@@ -95,7 +97,7 @@ struct buggy_trio {
         return crdt::encode(state);
     }
 
-    [[nodiscard]] std::uint64_t set_type() const { return one->objects().types().at<words>().id(); }
+    [[nodiscard]] std::uint64_t set_type() const { return unstable::objects(*one).types().at<words>().id(); }
 
     /// Returns a report in which node 3 acknowledges one batch more than node 1 has made.
     [[nodiscard]] codec::frame high_acknowledgement() const {
@@ -120,9 +122,10 @@ struct buggy_trio {
     void expect_service() {
         for (const auto& [writer, other] : {std::pair(&one, 2U), std::pair(&two, 1U)}) {
             write(*writer, "more");
-            BOOST_TEST(std::ranges::count(
-                           (*writer)->acknowledged((*writer)->mark(), consistency_level::all).value.nodes,
-                           node_id(other)) == 1);
+            BOOST_TEST(
+                std::ranges::count(
+                    (*writer)->admin().acknowledged((*writer)->mark(), consistency_level::all).value.nodes,
+                    node_id(other)) == 1);
         }
     }
 
@@ -140,11 +143,11 @@ BOOST_FIXTURE_TEST_CASE(wire_ack_one_too_high, buggy_trio) {
     send(1, high_acknowledgement());
     BOOST_TEST(one.has_said("reported batch 2 of node 1/"));
     // Node 2 cannot know better, and relays the claim.
-    one->cut(3);
+    testing::cut(*one, 3);
     send(2, high_acknowledgement());
-    two->cut(3);
+    testing::cut(*two, 3);
     write(one, "second");
-    BOOST_TEST(one->acknowledged(one->mark(), consistency_level::all).value.missing ==
+    BOOST_TEST(one->admin().acknowledged(one->mark(), consistency_level::all).value.missing ==
                std::vector<node_id>{3});
     BOOST_TEST((one->self() == before));
     BOOST_TEST(!two.has_said("reported batch"));
@@ -166,7 +169,7 @@ BOOST_FIXTURE_TEST_CASE(an_unmade_batch_cannot_be_confirmed_as_durable, buggy_tr
     send(1, codec::encode(codec::durable_batches{{{to_wire(one->self()), 2}}}));
     write(one, "second");
     lab.all.run_for(2s);
-    BOOST_TEST(!one->acknowledged(one->mark(), consistency_level::all.durable()).is_ok());
+    BOOST_TEST(!one->admin().acknowledged(one->mark(), consistency_level::all.durable()).is_ok());
 }
 
 BOOST_FIXTURE_TEST_CASE(wire_stamp_returns_from_journal, buggy_trio) {
@@ -192,7 +195,7 @@ BOOST_AUTO_TEST_CASE(a_node_outlives_any_incarnation_that_a_peer_makes_up) {
         const std::uint64_t claimed[] = {all.one->self().incarnation + 1,
                                          incarnation_max_at(all.two->cluster_time()), number_max};
         all.send(2, codec::encode(codec::members{{{.node = 1, .incarnation = claimed[choice]}}}));
-        BOOST_TEST(!all.one->is_fenced());
+        BOOST_TEST(!all.one->admin().is_fenced());
         all.lab.all.run_for(3s);
         all.expect_service();
         all.restart();
@@ -203,12 +206,12 @@ BOOST_AUTO_TEST_CASE(a_node_outlives_any_incarnation_that_a_peer_makes_up) {
 BOOST_FIXTURE_TEST_CASE(a_process_is_overtaken_only_while_the_later_one_runs, buggy_trio) {
     const sim_peer& later = lab.add(options(1));
     lab.all.run_for(40s);
-    BOOST_TEST((one->is_fenced() && !later->is_fenced()));
+    BOOST_TEST((one->admin().is_fenced() && !later->admin().is_fenced()));
     lab.all.isolate(one.machine());
     lab.all.run_for(40s);
     lab.all.rejoin(one.machine());
     lab.all.run_for(10s);
-    BOOST_TEST((one->is_fenced() && !later->is_fenced()));
+    BOOST_TEST((one->admin().is_fenced() && !later->admin().is_fenced()));
     lab.all.kill(later.machine());
     lab.all.run_for(12s);
     expect_service();
@@ -240,7 +243,7 @@ BOOST_FIXTURE_TEST_CASE(an_invalid_entry_is_named_and_leaves_the_nodes_equal, bu
 BOOST_FIXTURE_TEST_CASE(a_type_is_skipped_only_if_some_node_has_announced_it, buggy_trio) {
     send(1, batch(0x77));
     BOOST_TEST(one.has_said(R"(key "good" with the unknown type 0x0000000000000077)"));
-    BOOST_TEST(one->objects().skipped_types().empty());
+    BOOST_TEST(unstable::objects(*one).skipped_types().empty());
     send(2, codec::encode(
                 codec::members{{{.node = 3, .incarnation = buggy->self().incarnation, .skipped = {0x77}}}}));
     send(2, batch(0x77));
@@ -252,7 +255,7 @@ BOOST_FIXTURE_TEST_CASE(a_falsely_announced_type_does_not_outlast_its_member, bu
     send(1, codec::encode(
                 codec::members{{{.node = 3, .incarnation = buggy->self().incarnation, .skipped = {0x77}}}}));
     send(1, batch(0x77));
-    BOOST_TEST_REQUIRE(!one->objects().skipped_types().empty());
+    BOOST_TEST_REQUIRE(!unstable::objects(*one).skipped_types().empty());
     lab.all.kill(buggy.machine());
     lab.all.run_for(10s);
     BOOST_TEST(one.forget(3).is_ok());
@@ -304,7 +307,7 @@ BOOST_FIXTURE_TEST_CASE(a_barrier_in_the_name_of_another_node_does_not_block_for
     send(1, codec::encode(codec::barrier{.about = to_wire(two->self()), .version = number_max}));
     one->open<words>("words").remove();
     lab.all.run_for(5s);
-    BOOST_TEST(one->objects().size() == 0U);
+    BOOST_TEST(unstable::objects(*one).size() == 0U);
 }
 
 BOOST_FIXTURE_TEST_CASE(presence_entries_return_after_a_relay_has_made_up_a_heartbeat, buggy_trio) {

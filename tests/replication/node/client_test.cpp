@@ -6,6 +6,7 @@
 #include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/inspection.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../store/tally.hpp"
 #include "member_lab.hpp"
@@ -308,7 +309,7 @@ BOOST_AUTO_TEST_CASE(a_client_frees_a_large_set_that_was_removed) {
     guest.catch_up();
     BOOST_TEST(guest.succeeds(guest->open<words>("large").remove()));
     lab.all.run_for(100ms);
-    const crdt::reclaimer& garbage = const_cast<object_store&>(guest->objects()).reclaimer();
+    const crdt::reclaimer& garbage = const_cast<object_store&>(unstable::objects(*guest)).reclaimer();
     BOOST_TEST((garbage.empty() && garbage.steps() > 4));
 }
 
@@ -384,11 +385,11 @@ BOOST_AUTO_TEST_CASE(a_rejected_write_changes_nothing_and_names_the_reason) {
     BOOST_TEST(rejects(guest->open<crdt::pn_counter>("hits").update(increment{}), "upgrade members"));
     BOOST_TEST(rejects(shelf.expire_after(1s), "crdt::expiring"));
     BOOST_TEST(rejects(shelf.update(add_word{std::string(2'000'000, 'x')}), "at most"));
-    lab.member(1).objects().set_disk_full(true);
+    unstable::objects(lab.member(1)).set_disk_full(true);
     BOOST_TEST(is_rejected(guest.finish(shelf.update(add_word{"tea"})), errc::unavailable, "disk"));
     set_client_handler<words>(lab.member(1), {});
     BOOST_TEST(rejects(shelf.remove(), "accept_client_writes"));
-    BOOST_TEST(lab.member(1).objects().changes() == 0U);
+    BOOST_TEST(unstable::objects(lab.member(1)).changes() == 0U);
     BOOST_TEST((lab.member(1).status().clients.rejected_writes == 6 && guest->status().copies == 1));
 }
 
@@ -469,8 +470,8 @@ BOOST_AUTO_TEST_CASE(a_repair_changes_only_the_client) {
         guest.catch_up();
         BOOST_TEST(guest.repair() == 0U);
 
-        const std::uint64_t changes = lab.member(1).objects().changes();
-        auto& copy = const_cast<object_store&>(guest->objects());
+        const std::uint64_t changes = unstable::objects(lab.member(1)).changes();
+        auto& copy = const_cast<object_store&>(unstable::objects(*guest));
         const std::uint64_t type = copy.types().at<words>().id();
         copy.restore(type, "large", crdt::encode(words()));
         for (int index = 170; index < 210; ++index) {
@@ -479,7 +480,7 @@ BOOST_AUTO_TEST_CASE(a_repair_changes_only_the_client) {
         lab.all.run_for(7s);
         BOOST_TEST(guest->status().repaired == 41U, guest->status().last_failure);
         BOOST_TEST((guest->open<words>("large")->size() == 500 && guest->open<words>("170")->size() == 1));
-        BOOST_TEST((guest->status().objects == 201 && lab.member(1).objects().changes() == changes));
+        BOOST_TEST((guest->status().objects == 201 && unstable::objects(lab.member(1)).changes() == changes));
     }
 }
 
@@ -491,7 +492,7 @@ BOOST_AUTO_TEST_CASE(a_repair_keeps_the_objects_of_a_type_that_members_stop_comp
     sim_client guest(lab.all, client_types());
     guest.catch_up();
     lab.all.run_for(100ms);
-    auto& copy = const_cast<object_store&>(guest->objects());
+    auto& copy = const_cast<object_store&>(unstable::objects(*guest));
     const std::uint64_t type = copy.types().at<words>().id();
     copy.join(type, "0", crdt::encode(words().add({9, 9}, "forged")));
 
@@ -499,8 +500,9 @@ BOOST_AUTO_TEST_CASE(a_repair_keeps_the_objects_of_a_type_that_members_stop_comp
     const std::uint64_t before = guest->status().received_bytes;
     guest.machine().here().post([&] { guest->repair_now(); });
     BOOST_REQUIRE(lab.all.run_until([&] { return guest->status().received_bytes > before; }, 1s));
-    lab.member(1).objects().select_versions([&](std::uint64_t id) { return id == type ? 4U : 0U; },
-                                            [](const object_type&) { return true; });
+    unstable::objects(lab.member(1))
+        .select_versions([&](std::uint64_t id) { return id == type ? 4U : 0U; },
+                         [](const object_type&) { return true; });
     lab.all.run_for(3s);
     BOOST_TEST(guest->status().objects == 10U);
     BOOST_TEST(guest->open<words>("0")->size() == 1U);
@@ -648,7 +650,7 @@ BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behi
         const node_status status = (*each)->status();
         BOOST_TEST((*each)->open<visits>("hits")->value() == 1000);
         BOOST_TEST((status.objects == 1 && status.clients.linked == 0));
-        BOOST_TEST((*each)->acknowledged({}, consistency_level::all).value.nodes.size() == 3U);
+        BOOST_TEST((*each)->admin().acknowledged({}, consistency_level::all).value.nodes.size() == 3U);
     }
 }
 
@@ -656,10 +658,10 @@ BOOST_AUTO_TEST_CASE(a_member_whose_memory_is_full_accepts_only_removals) {
     const client_lab here;
     here.put(1, "basket");
     node& member = here.member(1);
-    member.objects().set_exceeded_share(1);
+    unstable::objects(member).set_exceeded_share(1);
     const auto send = [&](const words::operation& operation) {
         codec::client_write write;
-        write.type = member.objects().types().at<words>().id();
+        write.type = unstable::objects(member).types().at<words>().id();
         write.key = "basket";
         write.action = codec::client_action::apply;
         write.operation = crdt::encode(operation);
@@ -679,7 +681,7 @@ BOOST_AUTO_TEST_CASE(an_idle_client_frees_a_removed_large_set) {
     guest.catch_up();
     BOOST_TEST(lab.member(1).open<words>("large").remove());
     lab.all.run_for(100ms);
-    const crdt::reclaimer& garbage = const_cast<object_store&>(guest->objects()).reclaimer();
+    const crdt::reclaimer& garbage = const_cast<object_store&>(unstable::objects(*guest)).reclaimer();
     BOOST_TEST((garbage.empty() && garbage.steps() > 5));
 }
 

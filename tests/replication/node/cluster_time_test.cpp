@@ -1,6 +1,7 @@
 // No single clock decides the cluster time, and a provisional time destroys nothing.
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/lww_register.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "sim_lab.hpp"
 
@@ -40,7 +41,7 @@ void fill(const sim_peer& peer, const std::string& key, std::chrono::seconds lif
 }
 
 [[nodiscard]] bool stores(const sim_peer& peer, const std::string& key) {
-    return !peer->objects().read<basket>(key).is_removed();
+    return !unstable::objects(*peer).read<basket>(key).is_removed();
 }
 
 /// Three nodes with disks, and a session that lives for 30 minutes.
@@ -106,7 +107,7 @@ struct fleet : sim_lab {
     void expect_end(const std::string& key, net::nanoseconds end) const {
         for (const sim_peer* const each : peers) {
             BOOST_TEST(each->links() == 2U);
-            BOOST_TEST(!(*each)->is_time_provisional());
+            BOOST_TEST(!(*each)->admin().is_time_provisional());
             const auto left_us = static_cast<std::int64_t>((*each)->open<basket>(key).deadline().value_or(0) -
                                                            (*each)->cluster_time());
             BOOST_TEST(std::abs(left_us - (end - all.elapsed()) / 1us) < 2'000'000);
@@ -152,7 +153,7 @@ BOOST_AUTO_TEST_CASE(cluster_time_splits_first) {
         here.set_clocks({1}, wrong);
         here.start({1});
         here.start({2});
-        BOOST_TEST(here[2]->is_time_provisional());
+        BOOST_TEST(here[2]->admin().is_time_provisional());
         BOOST_TEST(sees(here[1], "session"));
         here.start({3});
         here.expect_session();
@@ -191,8 +192,8 @@ BOOST_AUTO_TEST_CASE(a_majority_confirms_the_time_without_the_absent_member) {
     fleet here;
     here.power_off({1, 2, 3});
     here.start({1, 2});
-    BOOST_TEST(!here[1]->is_time_provisional());
-    BOOST_TEST(!here[2]->is_time_provisional());
+    BOOST_TEST(!here[1]->admin().is_time_provisional());
+    BOOST_TEST(!here[2]->admin().is_time_provisional());
 }
 
 BOOST_AUTO_TEST_CASE(one_disk_keeps_the_time_for_nodes_without_disks) {
@@ -241,7 +242,7 @@ BOOST_AUTO_TEST_CASE(deadlines_that_were_set_with_a_wrong_time_are_corrected) {
             const net::nanoseconds end = here.all.elapsed() + 1min;
             here.heal();
             here.expect_end("new", end);
-            BOOST_TEST(!here[3]->is_fenced());
+            BOOST_TEST(!here[3]->admin().is_fenced());
         }
     }
 }
@@ -249,7 +250,7 @@ BOOST_AUTO_TEST_CASE(deadlines_that_were_set_with_a_wrong_time_are_corrected) {
 BOOST_AUTO_TEST_CASE(a_stamp_of_a_fast_clock_does_not_win_against_later_writes) {
     const auto write = [](const sim_peer& peer, const std::string& text) {
         peer->open<title>("title").update([&](title& state, const crdt::replica_id& self) {
-            return state.set(self, text, peer->objects().stamp());
+            return state.set(self, text, unstable::objects(*peer).stamp());
         });
     };
     fleet here;
@@ -283,7 +284,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_took_itself_for_the_whole_cluster_is_outvoted) 
     here.set_clocks({3}, 1h);
     here.all.isolate(here[3].machine());
     here.start({3});
-    BOOST_TEST(!here[3]->is_time_provisional());
+    BOOST_TEST(!here[3]->admin().is_time_provisional());
     here.heal();
     here.expect_session();
 }

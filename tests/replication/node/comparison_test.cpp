@@ -1,6 +1,7 @@
 // A visitor (a program that is not a member) finds out which objects differ between two running nodes. The visit does
 // not disturb the nodes.
 #include <phoenix/replication/inspection.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../delta/lab.hpp"
 #include "keyspace/placement_service.hpp"
@@ -43,12 +44,12 @@ public:
     [[nodiscard]] node& operator[](std::size_t index) { return **peers_[index]; }
 
     void add(std::size_t at, const std::string& key, const std::string& element) {
-        (*this)[at].objects().edit<text_set>(key, [&](auto set) { set.add(element); });
+        unstable::objects((*this)[at]).edit<text_set>(key, [&](auto set) { set.add(element); });
     }
 
     /// Empties the set `key` on one node, as if its elements had never arrived.
     void lose(std::size_t at, const std::string& key) {
-        object_store& objects = (*this)[at].objects();
+        object_store& objects = unstable::objects((*this)[at]);
         objects.restore(objects.types().at<text_set>().id(), key, crdt::encode(text_set()));
     }
 
@@ -138,8 +139,8 @@ BOOST_AUTO_TEST_CASE(the_shards_that_both_nodes_hold_are_compared) {
     std::vector<std::pair<std::string, std::uint32_t>> common;
     for (std::size_t space = 0; space < 2; ++space) {
         for (std::uint32_t number = 0; number < shards; ++number) {
-            auto* const first = spaces[0][space]->serving_copy(number);
-            auto* const second = spaces[1][space]->serving_copy(number);
+            auto* const first = unstable::raw(*spaces[0][space]).serving_copy(number);
+            auto* const second = unstable::raw(*spaces[1][space]).serving_copy(number);
             if (first == nullptr || second == nullptr) {
                 continue;
             }

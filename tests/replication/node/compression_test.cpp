@@ -5,6 +5,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "sim_lab.hpp"
 
@@ -65,10 +66,12 @@ net::task<> run_compressing_node(net::sim::node& self, course& its) {
     }
     its.nodes.at(options.id - 1) = &peer;
     const net::monotonic_time begun = self.here().now();
-    const subscription watching = peer.on_change([&](const change&) {
-        its.arrived = peer.objects().size();
-        its.time = self.here().now() - begun;
-    }, change_source::remote);
+    const subscription watching = peer.on_change(
+        [&](const change&) {
+            its.arrived = unstable::objects(peer).size();
+            its.time = self.here().now() - begun;
+        },
+        change_source::remote);
     co_await peer.run();
 }
 

@@ -3,6 +3,7 @@
 #include <phoenix/crdt/laws.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/replication/client.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "sim_lab.hpp"
 
@@ -62,7 +63,7 @@ void for_each_object(node& owner, auto visit) {
 [[nodiscard]] std::size_t stored_bytes(node& owner) {
     std::size_t bytes = 0;
     for_each_object(owner, [&]<class T, class Stored>(const object<T, Stored>& each) {
-        bytes += crdt::encode(owner.objects().read<Stored>(each.key())).size();
+        bytes += crdt::encode(unstable::objects(owner).read<Stored>(each.key())).size();
     });
     return bytes;
 }

@@ -1,5 +1,6 @@
 // Batches on long and slow links, and in large clusters: their copies, their staleness and their acks.
 #include <phoenix/crdt/register.hpp>
+#include <phoenix/replication/testing.hpp>
 
 #include "sim_lab.hpp"
 
@@ -70,7 +71,7 @@ public:
     std::int64_t load(net::nanoseconds length, net::nanoseconds interval, std::size_t keys = 10) {
         std::int64_t highest = 0;
         for (net::nanoseconds passed{0}; passed < length; passed += interval) {
-            if (!(*this)[1]->is_throttled()) {
+            if (!(*this)[1]->admin().is_throttled()) {
                 write(keys);
             }
             all.run_for(interval);
@@ -79,7 +80,9 @@ public:
         return highest;
     }
 
-    [[nodiscard]] delta_counters counters(std::size_t id) const { return (*this)[id]->brief_status().delta; }
+    [[nodiscard]] delta_counters counters(std::size_t id) const {
+        return (*this)[id]->status(status_scope::brief).delta;
+    }
 
     std::size_t writes = 0;
 
@@ -217,10 +220,10 @@ BOOST_AUTO_TEST_CASE(values_that_are_sent_in_parts_are_skipped_too) {
 
 BOOST_AUTO_TEST_CASE(a_returning_peer_gets_the_changed_keys_and_not_their_history) {
     wide_mesh lab(2, 1ms);
-    lab[1]->cut(2);
+    testing::cut(*lab[1], 2);
     lab.load(10s, 10ms);
     const std::uint64_t before = lab.all.counted().bytes;
-    lab[1]->heal(2);
+    testing::heal(*lab[1], 2);
     lab.all.run_for(5s);
     BOOST_TEST(lab.get(2, "clock") == lab.get(1, "clock"));
     BOOST_TEST(lab.all.counted().bytes - before < lab.writes * wide_mesh::value_bytes / 10);
@@ -234,7 +237,7 @@ BOOST_AUTO_TEST_CASE(blocks_stay_whole_and_fresh_on_a_slow_link) {
 
 BOOST_AUTO_TEST_CASE(the_blocks_of_another_node_stay_whole) {
     block_mesh lab(3, 100'000);
-    lab[2]->cut(3);
+    testing::cut(*lab[2], 3);
     lab.run_blocks(2, 3);
     BOOST_TEST(lab.counters(3).transfers_joined > 0U);
     BOOST_TEST(std::stoi(lab.get(3, "first")) > 200);
@@ -277,9 +280,9 @@ BOOST_AUTO_TEST_CASE(a_throttled_writer_fills_the_link_and_keeps_the_lag_near_it
 
 BOOST_AUTO_TEST_CASE(a_peer_that_catches_up_after_an_absence_holds_up_no_writer) {
     wide_mesh lab(2, 1ms, wide_mesh::slow, with_lag_max());
-    lab[1]->cut(2);
+    testing::cut(*lab[1], 2);
     lab.load(5s, 10ms, 1000);
-    lab[1]->heal(2);
+    testing::heal(*lab[1], 2);
     lab.load(4s, 100ms, 1000);
     BOOST_TEST(lab[1].is_linked(2));
     BOOST_TEST(lab.writes == 540U);

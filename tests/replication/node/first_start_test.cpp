@@ -1,6 +1,7 @@
 // A node without data of its own opens only on evidence: a loaded peer's data, or the word of all peers that they are
 // empty, too.
 #include <phoenix/replication/status.hpp>
+#include <phoenix/replication/testing.hpp>
 
 #include "sim_lab.hpp"
 
@@ -56,7 +57,8 @@ struct starting_nodes : sim_lab {
     }
 
     [[nodiscard]] static bool waits_for(const sim_peer& at, const std::string& whom) {
-        return at->is_loading() && at->loading_obstacle().find("waits for " + whom) != std::string::npos;
+        return at->is_loading() &&
+               at->admin().loading_obstacle().find("waits for " + whom) != std::string::npos;
     }
 
     std::vector<sim_peer*> nodes;
@@ -69,20 +71,20 @@ BOOST_FIXTURE_TEST_CASE(trap_ready_while_empty, starting_nodes) {
     const sim_peer& two = add_naming({1, 2});
     BOOST_TEST_REQUIRE(all_open_within(3s));
     count_hit(two);
-    two->cut(1);
+    testing::cut(*two, 1);
     one.options.peers = {"two.internal:7000"};
     restart(one);
     all.run_for(5min);
     BOOST_TEST_REQUIRE(waits_for(one, "two.internal:7000 ("));
-    BOOST_TEST(one->status().loading_obstacle == one->loading_obstacle());
+    BOOST_TEST(one->status().loading_obstacle == one->admin().loading_obstacle());
     BOOST_TEST(one.has_said("keeps loading, because it has no data of its own, and waits for two.internal"));
     readiness_probe probe(one.machine().here(), *one);
-    BOOST_TEST(to_string(probe.check()) == "loading: " + one->loading_obstacle());
+    BOOST_TEST(to_string(probe.check()) == "loading: " + one->admin().loading_obstacle());
     count_hit(one);
     BOOST_TEST(hits(one) == 1U);
 
     all.name_host(two.machine(), "two.internal");
-    two->heal(1);
+    testing::heal(*two, 1);
     BOOST_TEST_REQUIRE(all_open_within(10s));
     BOOST_TEST(hits(one) == 2U);
     BOOST_TEST(to_string(probe.check()) == "ready");
@@ -207,7 +209,7 @@ BOOST_FIXTURE_TEST_CASE(names_that_all_lead_back_to_the_node_are_no_evidence, st
     all.name_host(one.machine(), "two.internal");
     all.run_for(1min);
     BOOST_TEST(waits_for(one, "the peers whose addresses lead back"));
-    one->stop_dialling("two.internal:7000");
+    one->admin().stop_dialling("two.internal:7000");
     BOOST_TEST(all_open_within(4s));
 }
 

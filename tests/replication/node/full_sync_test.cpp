@@ -1,6 +1,8 @@
 // Full syncs on request, and the ratio of converged members.
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/replication/result.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../telemetry/scrape.hpp"
 #include "sim_lab.hpp"
@@ -61,14 +63,14 @@ struct sync_lab : sim_lab {
 
     /// Empties an object of node 1, as if its changes had never arrived.
     void lose(const std::string& key) const {
-        object_store& objects = at(1)->objects();
+        object_store& objects = unstable::objects(*at(1));
         objects.restore(objects.types().at<basket>().id(), key, crdt::encode(basket()));
     }
 
     /// Makes node 1 request a full sync.
     pending_sync start(node_id peer, net::nanoseconds timeout = 10min) const {
         auto pending = std::make_shared<std::optional<result<transfer_status>>>();
-        at(1).machine().here().spawn(keep_result(at(1)->request_full_sync(peer), timeout, pending));
+        at(1).machine().here().spawn(keep_result(at(1)->admin().request_full_sync(peer), timeout, pending));
         return pending;
     }
 
@@ -130,10 +132,10 @@ BOOST_AUTO_TEST_CASE(a_second_request_is_refused_while_the_first_goes_on) {
 BOOST_AUTO_TEST_CASE(a_broken_link_is_reported_and_the_next_full_sync_starts_anew) {
     sync_lab nodes;
     const pending_sync first = nodes.start_and_reach_middle();
-    nodes.at(2)->cut(1);
+    testing::cut(*nodes.at(2), 1);
     BOOST_TEST(nodes.finish(first).starts_with("the link to node 2 ended"));
     BOOST_TEST((nodes.last.error == errc::closed && nodes.last.outcome == outcome::unknown));
-    nodes.at(2)->heal(1);
+    testing::heal(*nodes.at(2), 1);
     nodes.all.run_for(15s);
     BOOST_TEST(nodes.sync(2) == "received 10 objects");
 }
@@ -214,7 +216,7 @@ BOOST_AUTO_TEST_CASE(an_object_that_is_too_large_fails_the_sync_but_leaves_the_n
     }
     BOOST_TEST(nodes.sync(2).starts_with("expected all data from node 2"));
     BOOST_TEST((nodes.last.error == errc::incomplete));
-    BOOST_TEST(nodes.at(1)->objects().skipped_types().empty());
+    BOOST_TEST(unstable::objects(*nodes.at(1)).skipped_types().empty());
 }
 
 BOOST_AUTO_TEST_CASE(only_linked_members_that_were_found_equal_count_as_converged) {
@@ -226,9 +228,9 @@ BOOST_AUTO_TEST_CASE(only_linked_members_that_were_found_equal_count_as_converge
         return found;
     };
     BOOST_TEST(ratio() == 0);
-    nodes.at(1)->repair_now(2);
+    nodes.at(1)->admin().repair_now(2);
     BOOST_TEST(ratio() == 0.5);
-    nodes.at(1)->repair_now();
+    nodes.at(1)->admin().repair_now();
     BOOST_TEST(ratio() == 1);
     nodes.all.kill(nodes.at(3).machine());
     BOOST_TEST(ratio() == 0.5);

@@ -3,6 +3,7 @@
 #include <phoenix/replication/causal.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/builtin_protocol.hpp>
+#include <phoenix/replication/testing.hpp>
 
 #include "../from_environment.hpp"
 #include "member_lab.hpp"
@@ -102,11 +103,11 @@ BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
     const host& first = here[1];
     here.all.cut(*first.machine, *here[3].machine);
     first.write("last");
-    first.self->cut(2);
+    testing::cut(*first.self, 2);
     BOOST_TEST(is_outcome(here.finish(first, first.members->leave(1s)), unknown, "too few members have"));
     BOOST_CHECK_THROW(first.write("late"), std::system_error);
 
-    first.self->heal(2);
+    testing::heal(*first.self, 2);
     BOOST_TEST(here.finish(first, first.members->leave()).is_ok());
     BOOST_TEST(here[3].holds("last"));
     here.all.stop(*first.machine);
@@ -518,13 +519,13 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_that_stops_while_it_is_listed_hands_over_lat
     const host& leaving = here[3];
     here.all.kill(*here[2].machine);
     BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(1s)), unknown, "the voters"));
-    here[1].self->cut(3);
-    here[1].self->cut(4);
+    testing::cut(*here[1].self, 3);
+    testing::cut(*here[1].self, 4);
     here[4].write("later");
     here.all.run_for(100ms);
     here.all.kill(*here[4].machine);
     here.all.run_for(100ms);
-    here.all.after(1500ms, [&] { here[1].self->heal(3); });
+    here.all.after(1500ms, [&] { testing::heal(*here[1].self, 3); });
     here.all.stop(*leaving.machine);
     here.all.run_for(3s);
     BOOST_TEST(here[1].holds("later"));

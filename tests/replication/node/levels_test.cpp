@@ -208,7 +208,7 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_without_a_disk_does_not_count_for_what_it_
     const write_mark mark = lab[1]->mark();
     lab.restart(3);
     const auto counts_again = [&] {
-        return lab[1]->acknowledged(mark, consistency_level::all).is_ok();
+        return lab[1]->admin().acknowledged(mark, consistency_level::all).is_ok();
     };
     BOOST_TEST_REQUIRE(lab.all.run_until([&] { return !counts_again(); }, 5s));
     BOOST_TEST(lab.hits(3) == 0U);
@@ -226,7 +226,7 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_stops_counting_before_its_first_report_is_
     lab.all.clog(lab.machine(2), lab.machine(3));
     lab.all.run_for(5ms);
     BOOST_TEST_REQUIRE(lab.hits(3) == 0U);
-    BOOST_TEST(lab[1]->acknowledged(mark, consistency_level::all).reason ==
+    BOOST_TEST(lab[1]->admin().acknowledged(mark, consistency_level::all).reason ==
                "level not met: acknowledged by 1, 2; missing 3");
 }
 
@@ -276,7 +276,7 @@ BOOST_AUTO_TEST_CASE(only_nodes_with_a_disk_count_for_a_durable_level_before_the
     lab.restart(3);
     lab.until_open(3);
     lab.all.run_for(1s);
-    BOOST_TEST(lab[1]->acknowledged({}, consistency_level::all.durable()).reason ==
+    BOOST_TEST(lab[1]->admin().acknowledged({}, consistency_level::all.durable()).reason ==
                "level not met: acknowledged by 1, 2; missing 3");
 }
 

@@ -1,5 +1,6 @@
 // Nodes with many links send fewer frames on each of them (base/pacing.hpp), and keep their guarantees.
 #include <phoenix/replication/presence.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../telemetry/scrape.hpp"
 #include "sim_lab.hpp"
@@ -53,18 +54,18 @@ private:
 } // namespace
 
 BOOST_FIXTURE_TEST_CASE(idle_links_cause_no_suspicion_and_no_handshakes_but_silence_is_noticed, star) {
-    const std::uint64_t dialled = hub()->brief_status().sessions.dialled;
+    const std::uint64_t dialled = hub()->status(status_scope::brief).sessions.dialled;
     const auto is_any_suspected = [this] {
-        return hub()->is_suspected(1) || leaf(1)->is_suspected(100);
+        return hub()->admin().is_suspected(1) || leaf(1)->admin().is_suspected(100);
     };
     BOOST_TEST(!all.run_until(is_any_suspected, 10s));
-    BOOST_TEST(hub()->brief_status().sessions.dialled == dialled);
-    BOOST_TEST(!leaf(1)->brief_status().is_time_provisional);
+    BOOST_TEST(hub()->status(status_scope::brief).sessions.dialled == dialled);
+    BOOST_TEST(!leaf(1)->status(status_scope::brief).is_time_provisional);
 
     all.cut(hub().machine(), leaf(1).machine());
     all.run_for(2s);
-    BOOST_TEST(hub()->is_suspected(1));
-    BOOST_TEST(leaf(1)->is_suspected(100));
+    BOOST_TEST(hub()->admin().is_suspected(1));
+    BOOST_TEST(leaf(1)->admin().is_suspected(100));
 }
 
 BOOST_FIXTURE_TEST_CASE(late_peers_keep_their_links_only_while_many_links_are_new, star) {
@@ -89,8 +90,8 @@ BOOST_FIXTURE_TEST_CASE(a_withheld_change_of_the_members_precedes_the_next_batch
     BOOST_TEST(hub().forget(1).is_ok());
     all.run_for(1ms);
     BOOST_TEST(hub().forget(2).is_ok());
-    hub()->objects().edit<crdt::grow_counter>("hits", [](auto counter) { counter.increment(); });
-    BOOST_TEST(all.run_until([this] { return leaf(3)->objects().size() == 1; }, 100ms));
+    unstable::objects(*hub()).edit<crdt::grow_counter>("hits", [](auto counter) { counter.increment(); });
+    BOOST_TEST(all.run_until([this] { return unstable::objects(*leaf(3)).size() == 1; }, 100ms));
     BOOST_TEST(former() == 2);
 }
 

@@ -1,6 +1,7 @@
 // node::mark() identifies all of a node's writes so far. until_acknowledged() finds the nodes that have them.
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "node_lab.hpp"
 
@@ -104,13 +105,13 @@ net::task<> stop_while_loading(node_lab& here, node_log& /*log*/) {
 /// Adds a name to `count` new sets, and records how many objects were pending before.
 net::task<> add_sets(node* to, int count, std::vector<std::size_t>* pending) {
     co_await net::yield();
-    pending->push_back(to->objects().pending());
+    pending->push_back(unstable::objects(*to).pending());
     to->batch([&] {
         for (int each = 0; each < count; ++each) {
-            const std::string key = "set " + std::to_string(to->objects().size());
+            const std::string key = "set " + std::to_string(unstable::objects(*to).size());
             to->open<names>(key).update([](auto set) { set.add("ann"); });
         }
-        BOOST_TEST(to->objects().pending() == pending->back() + count);
+        BOOST_TEST(unstable::objects(*to).pending() == pending->back() + count);
     });
 }
 

@@ -62,10 +62,10 @@ net::task<> run_host(net::loop& here, host* own) {
         own->placed = &placed.emplace(self, own->factor, own->is_cache);
     }
     if (own->own_protocol != nullptr) {
-        self.add(*std::exchange(own->own_protocol, nullptr));
+        self.admin().add_service(*std::exchange(own->own_protocol, nullptr));
     }
     own->self = &self;
-    own->members = self.members();
+    own->members = self.admin().members();
     const scope_exit at_end([own] { own->self = nullptr; });
     co_await net::when_any(net::until_signal(), self.run());
 }

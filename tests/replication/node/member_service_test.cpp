@@ -118,7 +118,7 @@ BOOST_AUTO_TEST_CASE(newcomers_that_reach_only_each_other_keep_loading) {
     here.all.kill(*here[2].machine);
     const host& third = here.add(disk, &here[2]);
     const host& fourth = here.add(memory, &here[2]);
-    fourth.self->dial(third.address());
+    fourth.self->admin().dial(third.address());
     fourth.write("early");
     here.all.run_for(15s);
     BOOST_TEST(third.holds("early"));
@@ -136,15 +136,15 @@ BOOST_AUTO_TEST_CASE(a_new_cluster_opens_once_all_nodes_stop_dialling_the_missin
     here.all.kill(*gone.machine);
     const host& first = here.add(memory, &gone);
     const host& second = here.add(memory, &gone);
-    second.self->dial(first.address());
+    second.self->admin().dial(first.address());
     here.all.run_for(15s);
     BOOST_TEST((first.self->is_loading() && second.self->is_loading()));
     BOOST_TEST(second.has_logged("loading_blocked"));
 
-    second.self->stop_dialling(gone.address());
+    second.self->admin().stop_dialling(gone.address());
     here.all.run_for(15s);
     BOOST_TEST((first.self->is_loading() && second.self->is_loading()));
-    first.self->stop_dialling(gone.address());
+    first.self->admin().stop_dialling(gone.address());
     BOOST_TEST(
         here.all.run_until([&] { return !first.self->is_loading() && !second.self->is_loading(); }, 5s));
 }
@@ -157,7 +157,7 @@ BOOST_AUTO_TEST_CASE(without_a_list_nodes_that_have_earlier_data_open_although_a
     here.all.run_for(1s);
     here.all.kill(*first.machine);
     const host& third = here.add(memory, &first);
-    third.self->dial(second.address());
+    third.self->admin().dial(second.address());
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return third.holds("old"); }, 1s));
     here.all.kill(*second.machine);
     here.all.run_for(11s);
@@ -215,7 +215,7 @@ BOOST_AUTO_TEST_CASE(only_one_list_is_founded_if_all_nodes_try_at_once) {
     for (std::size_t id = 2; id <= 4; ++id) {
         const host& added = here.add(disk, &here[1]);
         for (std::size_t other = 2; other < id; ++other) {
-            added.self->dial(here[other].address());
+            added.self->admin().dial(here[other].address());
         }
     }
     here.all.run_for(1s);
@@ -242,7 +242,7 @@ BOOST_AUTO_TEST_CASE(a_node_whose_founding_was_overtaken_becomes_a_voter) {
     here.all.run_for(1s);
     BOOST_REQUIRE(!fenced && second.members->status().voters == ids{2});
 
-    second.self->dial(first.address());
+    second.self->admin().dial(first.address());
     here.all.run_for(5s);
     BOOST_TEST(second.members->status().voters == (ids{1, 2}));
     BOOST_TEST(here.finish(first, first.members->leave()).is_ok());
@@ -348,7 +348,7 @@ BOOST_AUTO_TEST_CASE(nodes_of_separately_founded_lists_exchange_nothing) {
 
     other.write("theirs");
     here[1].write("ours");
-    other.self->dial(here[1].address());
+    other.self->admin().dial(here[1].address());
     here.all.run_for(5s);
     BOOST_TEST((!other.holds("ours") && !here[1].holds("theirs")));
     BOOST_TEST((other.has_logged("member_list_bootstrapped_twice") &&
@@ -419,7 +419,7 @@ BOOST_AUTO_TEST_CASE(an_absent_member_blocks_forgetting_until_it_is_removed_and_
     BOOST_TEST(here.finish(asked, asked.members->remove(3)).is_ok());
     here.all.run_for(3s);
     BOOST_TEST(asked.self->status().gc.pinned_bytes == 0U);
-    BOOST_TEST(asked.self->acknowledged(asked.self->mark(), consistency_level::all).is_ok());
+    BOOST_TEST(asked.self->admin().acknowledged(asked.self->mark(), consistency_level::all).is_ok());
     BOOST_TEST(here[1].members->status().voters == (ids{1, 2}));
 
     here.all.rejoin(*absent.machine);
@@ -445,10 +445,10 @@ BOOST_AUTO_TEST_CASE(a_member_with_an_old_list_settles_no_time_at_which_a_newcom
     newcomer.write("only here");
     here.all.run_for(30s);
     BOOST_TEST_REQUIRE(late.listed() == (ids{1, 2, 3}));
-    BOOST_TEST(late.self->stable_time() < written);
+    BOOST_TEST(late.self->admin().stable_time() < written);
 
     here.all.rejoin(*newcomer.machine);
-    BOOST_TEST(here.all.run_until([&] { return late.self->stable_time() >= written; }, 1min));
+    BOOST_TEST(here.all.run_until([&] { return late.self->admin().stable_time() >= written; }, 1min));
     BOOST_TEST(late.holds("only here"));
 }
 
@@ -506,10 +506,10 @@ BOOST_AUTO_TEST_CASE(a_removal_succeeds_if_a_recovered_list_has_never_had_the_no
 BOOST_AUTO_TEST_CASE(the_failure_detector_watches_the_members_of_a_raft_managed_list) {
     lab here;
     here.bootstrap({memory});
-    BOOST_TEST(!here[1].self->is_suspected(2));
+    BOOST_TEST(!here[1].self->admin().is_suspected(2));
     here.all.isolate(*here[2].machine);
     here.all.run_for(2s);
-    BOOST_TEST(here[1].self->is_suspected(2));
+    BOOST_TEST(here[1].self->admin().is_suspected(2));
 }
 
 BOOST_AUTO_TEST_CASE(impossible_lists_and_requests_end_the_link_and_are_not_adopted) {

@@ -67,7 +67,7 @@ public:
               const std::vector<protocol*>& protocols)
         : self_(owner, std::move(types), options), running_(owner) {
         for (protocol* const each : protocols) {
-            self_.add(*each);
+            self_.admin().add_service(*each);
         }
         running_.spawn(self_.run());
     }

@@ -1,6 +1,7 @@
 // Nodes on real sockets: they share objects, join and leave the cluster, and keep one session with each peer.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/testing.hpp>
 
 #include "node_lab.hpp"
 
@@ -170,7 +171,7 @@ net::task<> cut_and_healed(node_lab& here, node_log& log) {
     test_node& b = here.start(2, {&a});
     here.expect("linked", [&] { return a.links() == 1 && b.links() == 1; });
     co_await here.expected();
-    a->cut(2);
+    testing::cut(*a, 2);
     here.expect("cut", [&] { return a.links() == 0 && b.links() == 0; });
     co_await here.expected();
     a.count(1);
@@ -182,7 +183,7 @@ net::task<> cut_and_healed(node_lab& here, node_log& log) {
     co_await here.expected();
     BOOST_TEST(a.counted() == 1);
     BOOST_TEST(b.counted() == 1);
-    a->heal(2);
+    testing::heal(*a, 2);
     here.expect("healed", [&] { return a.counted() == 2 && b.counted() == 2; });
     co_await here.expected();
 }
@@ -234,7 +235,8 @@ net::task<> one_id_twice(node_lab& here, node_log& log) {
     here.expect("linked", [&] { return a.counted() == 1; });
     co_await here.expected();
     test_node& late = here.start(options);
-    here.expect("the earlier process knows that it was overtaken", [&] { return early->is_fenced(); });
+    here.expect("the earlier process knows that it was overtaken",
+                [&] { return early->admin().is_fenced(); });
     co_await here.expected();
     BOOST_CHECK_EXCEPTION(early.count(1), std::system_error,
                           [](const auto& e) { return e.code() == errc::fenced; });
@@ -242,7 +244,7 @@ net::task<> one_id_twice(node_lab& here, node_log& log) {
     late.count(1);
     here.expect("increments of the later process count", [&] { return a.counted() == 2; });
     co_await here.expected();
-    BOOST_TEST(!late->is_fenced());
+    BOOST_TEST(!late->admin().is_fenced());
 }
 
 net::task<> clock_set_back(node_lab& here, node_log& log) {
@@ -262,7 +264,7 @@ net::task<> clock_set_back(node_lab& here, node_log& log) {
                 [&] { return a.counted() == 11 && after.counted() == 11; });
     co_await here.expected();
     BOOST_TEST((after->self().incarnation > first_life));
-    BOOST_TEST(!after->is_fenced());
+    BOOST_TEST(!after->admin().is_fenced());
     BOOST_TEST(log.has("the clock may have been set back"));
     after.count(100);
     here.expect("increments of the new incarnation count too", [&] { return a.counted() == 111; });

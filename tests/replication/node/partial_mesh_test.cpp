@@ -1,6 +1,8 @@
 // Nodes that reach each other only through other nodes; how far they are behind; and the log of their writes.
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/status.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "sim_lab.hpp"
 
@@ -72,7 +74,7 @@ public:
     [[nodiscard]] std::uint64_t total(std::uint64_t delta_counters::* counter) const {
         std::uint64_t sum = 0;
         for (const sim_peer* const each : nodes_) {
-            sum += (*each)->brief_status().delta.*counter;
+            sum += (*each)->status(status_scope::brief).delta.*counter;
         }
         return sum;
     }
@@ -147,7 +149,7 @@ BOOST_AUTO_TEST_CASE(the_end_of_a_chain_hands_over_when_it_stops_and_loads_every
     lab.all.start(lab.machine(5));
     BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[5].is_running() && !lab[5]->is_loading(); }, 1s));
     BOOST_TEST(lab.hits(5) == 3U);
-    BOOST_TEST(lab[5]->lag().members.size() == 4U);
+    BOOST_TEST(lab[5]->admin().lag().members.size() == 4U);
 }
 
 BOOST_AUTO_TEST_CASE(the_root_of_a_tree_loads_from_both_halves_and_joins_them_again) {
@@ -160,7 +162,7 @@ BOOST_AUTO_TEST_CASE(the_root_of_a_tree_loads_from_both_halves_and_joins_them_ag
     BOOST_TEST(lab.hits(1) == 2U);
     lab.all.run_for(1s);
     BOOST_TEST(lab.hits(4) == 2U);
-    BOOST_TEST(lab[4]->lag().has_converged(), to_string(lab[4]->lag()));
+    BOOST_TEST(lab[4]->admin().lag().has_converged(), to_string(lab[4]->admin().lag()));
 }
 
 BOOST_AUTO_TEST_CASE(levels_count_the_far_leaves_of_a_tree) {
@@ -184,11 +186,11 @@ BOOST_AUTO_TEST_CASE(a_removal_is_forgotten_only_once_the_far_end_of_a_chain_has
     lab.all.cut(lab.machine(4), lab.machine(5));
     names.remove();
     lab.all.run_for(15s);
-    BOOST_TEST(lab[1]->objects().size() == 1U);
+    BOOST_TEST(unstable::objects(*lab[1]).size() == 1U);
     BOOST_TEST(lab[1]->status().gc.blocked_by == 5U);
     lab.all.heal(lab.machine(4), lab.machine(5));
-    BOOST_TEST(
-        lab.all.run_until([&] { return lab[1]->objects().size() + lab[5]->objects().size() == 0; }, 30s));
+    BOOST_TEST(lab.all.run_until(
+        [&] { return unstable::objects(*lab[1]).size() + unstable::objects(*lab[5]).size() == 0; }, 30s));
 }
 
 // --- Lag.
@@ -200,22 +202,22 @@ BOOST_AUTO_TEST_CASE(the_lag_counts_the_changes_of_all_nodes_and_the_age_of_the_
         lab.count(1, "a");
         lab.count(1, "b");
     });
-    BOOST_TEST(lab[1]->lag().members.at(0).changes == 2U);
+    BOOST_TEST(lab[1]->admin().lag().members.at(0).changes == 2U);
     lab.all.run_for(1s);
     for (const char* const key : {"a", "a", "b", "c"}) {
         lab.count(3, key);
     }
     lab.all.run_for(2450ms);
-    BOOST_TEST(to_string(lab[1]->lag()) == "3 of 4 other members have everything that node 1 has\n"
-                                           "node 2 is up to date\n"
-                                           "node 3 is up to date (no direct link)\n"
-                                           "node 4 is up to date (no direct link)\n"
-                                           "node 5 is 5 changes and 3.4 s behind (no direct link)\n");
+    BOOST_TEST(to_string(lab[1]->admin().lag()) == "3 of 4 other members have everything that node 1 has\n"
+                                                   "node 2 is up to date\n"
+                                                   "node 3 is up to date (no direct link)\n"
+                                                   "node 4 is up to date (no direct link)\n"
+                                                   "node 5 is 5 changes and 3.4 s behind (no direct link)\n");
     BOOST_TEST(lab[4]->status().peers.back().lag.changes == 5U);
-    BOOST_TEST(!lab[1]->lag().has_converged());
+    BOOST_TEST(!lab[1]->admin().lag().has_converged());
     lab.all.unclog(lab.machine(4), lab.machine(5));
     lab.all.run_for(1s);
-    BOOST_TEST(lab[1]->lag().has_converged());
+    BOOST_TEST(lab[1]->admin().lag().has_converged());
 }
 
 BOOST_AUTO_TEST_CASE(the_lag_includes_evicted_batches_and_members_that_were_never_seen) {
@@ -230,7 +232,7 @@ BOOST_AUTO_TEST_CASE(the_lag_includes_evicted_batches_and_members_that_were_neve
         lab.all.run_for(100ms);
     }
     BOOST_TEST(lab[1]->status().evicted_batches == 16U);
-    const member_lag absent = lab[1]->lag().members.at(1);
+    const member_lag absent = lab[1]->admin().lag().members.at(1);
     BOOST_TEST(absent.changes == 40U);
     BOOST_TEST((absent.age > 1s));
     BOOST_TEST(to_string(absent).ends_with("behind (unreachable)"));
@@ -240,13 +242,13 @@ BOOST_AUTO_TEST_CASE(a_dead_member_of_a_full_mesh_is_unreachable_at_once) {
     partial_mesh lab({{2, 3}, {1, 3}, {1, 2}});
     lab.deliver(3, 1);
     // Node 2 hears of node 3 for longer than node 1 does, and relays this.
-    lab[1]->cut(3);
+    testing::cut(*lab[1], 3);
     lab.deliver(3, 1);
-    BOOST_TEST(to_string(lab[1]->lag().members.at(1)) == "node 3 is up to date (no direct link)");
+    BOOST_TEST(to_string(lab[1]->admin().lag().members.at(1)) == "node 3 is up to date (no direct link)");
     lab.all.kill(lab.machine(3));
     lab.all.run_for(1s);
-    BOOST_TEST(to_string(lab[1]->lag().members.at(1)) == "node 3 may be behind (unreachable)");
-    BOOST_TEST(!lab[1]->lag().has_converged());
+    BOOST_TEST(to_string(lab[1]->admin().lag().members.at(1)) == "node 3 may be behind (unreachable)");
+    BOOST_TEST(!lab[1]->admin().lag().has_converged());
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_is_loading_has_not_converged) {
@@ -255,7 +257,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_is_loading_has_not_converged) {
     options.id = 1;
     options.cluster = "lab";
     options.secret = "a secret of some length";
-    BOOST_TEST(!node(owner, {}, options).lag().has_converged());
+    BOOST_TEST(!node(owner, {}, options).admin().lag().has_converged());
 }
 
 // cloudnative-pg issue 2003 and tarantool issue 2976: an idle cluster showed a lag.
@@ -265,9 +267,9 @@ BOOST_AUTO_TEST_CASE(idle_nodes_have_no_lag_and_stay_reachable_while_another_mem
     lab.all.kill(lab.machine(5));
     lab.all.jump_clock(lab.machine(4), 1h);
     lab.all.run_for(90s);
-    BOOST_TEST(to_string(lab[1]->lag().members.at(2)) == "node 4 is up to date (no direct link)");
-    BOOST_TEST(to_string(lab[1]->lag().members.at(3)) == "node 5 may be behind (unreachable)");
-    BOOST_TEST(!lab[1]->lag().has_converged());
+    BOOST_TEST(to_string(lab[1]->admin().lag().members.at(2)) == "node 4 is up to date (no direct link)");
+    BOOST_TEST(to_string(lab[1]->admin().lag().members.at(3)) == "node 5 may be behind (unreachable)");
+    BOOST_TEST(!lab[1]->admin().lag().has_converged());
 }
 
 BOOST_AUTO_TEST_CASE(a_distant_node_has_no_lag_after_a_long_absence) {
@@ -280,7 +282,7 @@ BOOST_AUTO_TEST_CASE(a_distant_node_has_no_lag_after_a_long_absence) {
     lab.all.run_for(1s);
     lab.all.heal(lab.machine(4), lab.machine(5));
     lab.all.run_for(30s);
-    BOOST_TEST(lab[1]->lag().has_converged(), to_string(lab[1]->lag()));
+    BOOST_TEST(lab[1]->admin().lag().has_converged(), to_string(lab[1]->admin().lag()));
 }
 
 // --- The log of updates.
@@ -290,7 +292,7 @@ BOOST_AUTO_TEST_CASE(an_update_has_its_operation_its_time_and_the_batch_that_cov
     auto names = lab[1]->open<crdt::or_set<std::string>>("names");
     const std::uint64_t began = lab[1]->cluster_time();
     {
-        const operation_label label(lab[1]->updates(), "visit");
+        const operation_label label(unstable::updates(*lab[1]), "visit");
         lab.count(1, std::string(100, 'k'));
     }
     names.update([](auto set) { set.add("ann"); });
@@ -298,7 +300,7 @@ BOOST_AUTO_TEST_CASE(an_update_has_its_operation_its_time_and_the_batch_that_cov
     const std::uint64_t later = lab[1]->cluster_time();
     names.remove();
     std::vector<std::string> lines;
-    for (const logged_update& each : lab[1]->recent_updates(10)) {
+    for (const logged_update& each : lab[1]->admin().recent_updates(10)) {
         lines.push_back(std::to_string(each.number) + " " + each.operation + " " + each.type + " " +
                         each.key + " " + std::to_string(each.key_bytes) + " in batch " +
                         std::to_string(each.batch));
@@ -311,8 +313,8 @@ BOOST_AUTO_TEST_CASE(an_update_has_its_operation_its_time_and_the_batch_that_cov
         "1 visit counter " + std::string(update_log::key_bytes_max, 'k') + " 100 in batch 1"};
     BOOST_TEST(lines == expected, boost::test_tools::per_element());
     const write_mark mark = lab[1]->mark();
-    BOOST_TEST(lab[1]->recent_updates(1).at(0).batch == mark.number);
-    BOOST_TEST(lab[1]->recent_updates(2).at(1).batch == 1U);
+    BOOST_TEST(lab[1]->admin().recent_updates(1).at(0).batch == mark.number);
+    BOOST_TEST(lab[1]->admin().recent_updates(2).at(1).batch == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(the_log_keeps_the_last_thousand_updates_unless_it_is_turned_off) {
@@ -322,11 +324,11 @@ BOOST_AUTO_TEST_CASE(the_log_keeps_the_last_thousand_updates_unless_it_is_turned
         lab.count(1, std::to_string(write));
     }
     lab.count(2);
-    const std::vector<logged_update> kept = lab[1]->recent_updates(5000);
+    const std::vector<logged_update> kept = lab[1]->admin().recent_updates(5000);
     BOOST_TEST_REQUIRE(kept.size() == 1000U);
     BOOST_TEST(kept.front().key == "2500");
     BOOST_TEST(kept.back().key == "1501");
-    BOOST_TEST(lab[2]->recent_updates(10).empty());
+    BOOST_TEST(lab[2]->admin().recent_updates(10).empty());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

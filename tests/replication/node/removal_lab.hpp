@@ -71,7 +71,7 @@ struct removal_lab : lab {
             return finish(asked, asked.members->remove(gone, kind, timeout, mode));
         }
         return testing::await_removal(all, *asked.machine,
-                                      asked.self->remove_member(gone, kind, timeout, mode));
+                                      asked.self->admin().remove_member(gone, kind, timeout, mode));
     }
 
     [[nodiscard]] bool is_member(node_id node) const {
@@ -81,7 +81,7 @@ struct removal_lab : lab {
     }
 
     void expect_banned(const host& which) {
-        BOOST_TEST(which.self->is_banned());
+        BOOST_TEST(which.self->admin().is_banned());
         BOOST_TEST(which.self->is_loading());
         BOOST_TEST(which.has_logged("banned"));
         const std::string readiness = to_string(readiness_probe(which.machine->here(), *which.self).check());

@@ -1,4 +1,6 @@
 // No leave, removal or forgetting drops a last copy or overfills the other members, and a banned node stays out.
+#include <phoenix/replication/testing.hpp>
+
 #include "cluster/departure_rules.hpp"
 #include "cluster/list_rules.hpp"
 #include "removal_lab.hpp"
@@ -93,7 +95,7 @@ BOOST_AUTO_TEST_CASE(an_emptied_node_that_loads_from_a_banned_one_passes_nothing
     here.restart(here[2]);
     here.restart(here[3]);
     here.all.run_for(20s);
-    BOOST_TEST(here[1].self->is_banned());
+    BOOST_TEST(here[1].self->admin().is_banned());
     BOOST_TEST(!here[2].holds("unsent"));
     BOOST_TEST(!here[3].holds("unsent"));
 }
@@ -140,7 +142,7 @@ BOOST_AUTO_TEST_CASE(a_linked_member_that_does_not_answer_blocks_a_removal_unles
 BOOST_AUTO_TEST_CASE(a_node_that_another_member_reaches_is_not_removed) {
     removal_lab here;
     here.start(3, true);
-    here[1].self->cut(3);
+    phoenix::replication::testing::cut(*here[1].self, 3);
     BOOST_TEST(is_outcome(here.remove(1, 3, departure::with_loss, removal_mode::forced), rejected,
                           "linked to node 2"));
 }
@@ -190,7 +192,7 @@ BOOST_AUTO_TEST_CASE(only_a_majority_forgets_a_node_without_force) {
     here.all.rejoin(*here[3].machine);
     here.all.run_for(15s);
     BOOST_TEST((here[1].links() == 1 && here[3].links() == 0));
-    BOOST_TEST((!here[1].self->is_banned() && !here[3].self->is_banned()));
+    BOOST_TEST((!here[1].self->admin().is_banned() && !here[3].self->admin().is_banned()));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_good_stays_out_until_its_directory_is_emptied) {
@@ -229,7 +231,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_good_stays_out_until_its_direct
         gone.data_directory = before.data_directory;
         here.restart(gone);
         here.all.run_for(15s);
-        BOOST_TEST((gone.self->is_banned() && !here[1].holds("stale")));
+        BOOST_TEST((gone.self->admin().is_banned() && !here[1].holds("stale")));
     }
 }
 
@@ -239,12 +241,12 @@ BOOST_AUTO_TEST_CASE(a_member_that_hears_of_a_ban_late_closes_its_link_to_the_ba
         removal_lab here;
         here.start(5, uses_raft);
         for (const std::size_t id : {1, 2, 3}) {
-            here[id].self->cut(4);
-            here[id].self->cut(5);
+            phoenix::replication::testing::cut(*here[id].self, 4);
+            phoenix::replication::testing::cut(*here[id].self, 5);
         }
         here.all.run_for(1s);
         BOOST_TEST_REQUIRE(here.remove(1, 5, departure::for_good).is_ok());
-        here[1].self->heal(4);
+        phoenix::replication::testing::heal(*here[1].self, 4);
         here.all.run_for(15s);
         here.expect_banned(here[5]);
     }

@@ -134,7 +134,7 @@ BOOST_AUTO_TEST_CASE(a_node_started_offline_with_a_wrong_clock_is_linked_and_ado
         here.all.jump_clock(two.machine(), -wrong);
         here.all.run_for(10s);
         BOOST_TEST(two.is_linked(1));
-        BOOST_TEST(!two->is_fenced());
+        BOOST_TEST(!two->admin().is_fenced());
         const auto apart = static_cast<std::int64_t>(two->cluster_time() - one->cluster_time());
         BOOST_TEST(std::abs(apart) < 1'000'000);
         count(two);

@@ -33,7 +33,7 @@ inline net::task<> keep_result(net::task<result<>> work, std::optional<result<>>
     *into = std::move(returned);
 }
 
-/// Lets time pass until a call of node::remove_member() on `machine` has ended.
+/// Lets time pass until a call of node_admin::remove_member() on `machine` has ended.
 inline result<> await_removal(net::sim::world& world, net::sim::node& machine, net::task<result<>> removal) {
     std::optional<result<>> found;
     machine.here().spawn(keep_result(std::move(removal), &found));
@@ -80,8 +80,9 @@ public:
 
     result<> forget(node_id gone, departure kind = departure::for_now,
                     removal_mode mode = removal_mode::checked) const {
-        return await_removal(*world_, *machine_,
-                             running_->remove_member(gone, kind, member_service::default_timeout, mode));
+        return await_removal(
+            *world_, *machine_,
+            running_->admin().remove_member(gone, kind, member_service::default_timeout, mode));
     }
 
     [[nodiscard]] bool has_said(std::string_view text) const {
@@ -120,7 +121,7 @@ private:
         }
         node self(machine.here(), types, peer.options);
         if (peer.own_protocol != nullptr) {
-            self.add(*peer.own_protocol);
+            self.admin().add_service(*peer.own_protocol);
         }
         const presence here(peer, self);
         co_await self.run();

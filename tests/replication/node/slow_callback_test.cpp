@@ -55,7 +55,7 @@ net::task<> slow_callback(node_lab& here, node_log& /*log*/) {
     a.count();
     const write_mark first = a->mark();
     here.expect("the peer acknowledges changes", [&] {
-        return !a->is_loading() && a->acknowledged(first, consistency_level::others(1)).is_ok();
+        return !a->is_loading() && a->admin().acknowledged(first, consistency_level::others(1)).is_ok();
     });
     co_await here.expected();
     bool was_told = false;

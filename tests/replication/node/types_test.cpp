@@ -2,6 +2,7 @@
 #include <phoenix/crdt/grow_counter.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../store/tally.hpp"
 #include "node_lab.hpp"
@@ -69,8 +70,8 @@ net::task<> forget_by_force(node* at, node_id gone) {
     result<> forgotten = result<>::rejected(errc::not_ready, "not tried yet");
     for (int left = 30'000; left > 0 && !forgotten; --left) {
         co_await net::sleep_for(std::chrono::milliseconds(1));
-        forgotten = co_await at->remove_member(gone, departure::for_now, member_service::default_timeout,
-                                               removal_mode::forced);
+        forgotten = co_await at->admin().remove_member(gone, departure::for_now,
+                                                       member_service::default_timeout, removal_mode::forced);
     }
     BOOST_TEST_REQUIRE(forgotten.is_ok(), forgotten.reason);
 }
@@ -80,7 +81,7 @@ net::task<> forget_a_node(node_lab& here, node_log& /*log*/) {
     test_node& upgraded = here.start(dialing(2, old));
     here.expect("refused", [&] { return refuses_names(upgraded, "node 1"); });
     co_await here.expected();
-    const result<> early = co_await upgraded->remove_member(1);
+    const result<> early = co_await upgraded->admin().remove_member(1);
     BOOST_TEST(!early.is_ok());
     co_await here.stop(old);
     co_await forget_by_force(&*upgraded, 1);
@@ -114,7 +115,7 @@ net::task<> finalize(node_lab& here, test_node& at) {
     here.expect("all members are upgraded",
                 [&] { return !at->is_loading() && at->status().upgrades.at(0).awaited.empty(); });
     co_await here.expected();
-    const result<> finalized = co_await at->finalize_upgrade();
+    const result<> finalized = co_await at->admin().finalize_upgrade();
     BOOST_TEST(to_string(finalized) == "ok");
 }
 
@@ -146,7 +147,7 @@ net::task<> upgrade_twice_without_a_member(node_lab& here, node_log& /*log*/) {
     co_await here.expected();
     co_await here.stop(absent);
     co_await replace_both(here, one, two, second);
-    const result<> early = co_await (*two)->finalize_upgrade();
+    const result<> early = co_await (*two)->admin().finalize_upgrade();
     BOOST_TEST(early.reason.starts_with("node 3 does not know version 2"));
     co_await forget_by_force(&**two, 3);
     co_await finalize(here, *two);
@@ -205,7 +206,7 @@ net::task<> write_a_new_type_before_linking(node_lab& here, node_log& /*log*/) {
     auto guests = newcomer->open<names>("guests");
     net::task<result<acknowledgements>> early = guests.update([](auto set) { set.add("ann"); }, other, 50ms);
     here.expect("node 1 skips the set",
-                [&] { return !old->objects().skipped_types().empty() && newcomer.counted() == 5; });
+                [&] { return !unstable::objects(*old).skipped_types().empty() && newcomer.counted() == 5; });
     co_await here.expected();
 
     auto visits = newcomer->open<counter>("visits");
@@ -221,7 +222,7 @@ net::task<> write_a_new_type_before_linking(node_lab& here, node_log& /*log*/) {
 
     const auto skipped = co_await std::move(early);
     BOOST_TEST((skipped.outcome == outcome::unconfirmed));
-    BOOST_TEST(!newcomer->acknowledged(newcomer->mark(), other).is_ok());
+    BOOST_TEST(!newcomer->admin().acknowledged(newcomer->mark(), other).is_ok());
 }
 
 net::task<> join_without_the_type(node_lab& here, node_log& log) {
@@ -229,8 +230,9 @@ net::task<> join_without_the_type(node_lab& here, node_log& log) {
     only.add("ann");
     const write_mark mark = only->mark();
     test_node& foreign = here.start(dialing(2, only), only_counters());
-    here.expect("the other node skips the set",
-                [&] { return !foreign->objects().skipped_types().empty() && refuses_names(only, "node 2"); });
+    here.expect("the other node skips the set", [&] {
+        return !unstable::objects(*foreign).skipped_types().empty() && refuses_names(only, "node 2");
+    });
     co_await here.expected();
     const result<acknowledgements> holders =
         co_await only->until_acknowledged(mark, consistency_level::others(1), std::chrono::milliseconds(50));

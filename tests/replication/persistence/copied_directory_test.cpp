@@ -44,8 +44,9 @@ net::task<> count_start(node* started, raft::group group, start_report* report) 
     co_await or_throw(group.catch_up());
     *report = {starts->value(), group.status().self.disk, group.status().members.cluster_id};
     // A separated node writes its first snapshot in the background.
-    while (started->options().cluster == "trial") {
-        const std::optional<snapshot_head> head = co_await find_snapshot(started->options().directory);
+    while (started->admin().options().cluster == "trial") {
+        const std::optional<snapshot_head> head =
+            co_await find_snapshot(started->admin().options().directory);
         if (head) {
             break;
         }

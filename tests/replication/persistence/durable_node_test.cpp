@@ -1,6 +1,7 @@
 // Nodes with a directory keep their objects through crashes and power failures.
 #include <phoenix/net/sim/plan.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../node/sim_lab.hpp"
 
@@ -107,8 +108,8 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_receives_only_what_has_changed) {
     const sim_peer& two = here.add(durable(2, {"10.0.0.1:7000"}));
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one) && is_open(two); }, 20s));
     const auto add = [&](int index) {
-        one->objects().edit<crdt::or_set<std::string>>(std::to_string(index),
-                                                       [](auto set) { set.add(std::string(1000, 'x')); });
+        unstable::objects(*one).edit<crdt::or_set<std::string>>(
+            std::to_string(index), [](auto set) { set.add(std::string(1000, 'x')); });
     };
     for (int index = 0; index < 500; ++index) {
         add(index);
@@ -121,7 +122,7 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_receives_only_what_has_changed) {
     }
     here.all.start(two.machine());
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(two); }, 20s));
-    BOOST_TEST(two->objects().size() == 510U);
+    BOOST_TEST(unstable::objects(*two).size() == 510U);
     BOOST_TEST(two->status().links.front().received_bytes < 30'000U);
     BOOST_TEST(two->status().delta.transfers_joined == 0U);
 }
@@ -136,8 +137,8 @@ BOOST_AUTO_TEST_CASE(a_full_disk_refuses_changes_until_there_is_space_again) {
     std::uint64_t accepted = 0;
     const auto fill = [&] {
         // Elements are never removed, so snapshots cannot free their space.
-        one->objects().edit<crdt::or_set<std::string>>("basket",
-                                                       [&](auto set) { set.add(incompressible(one, 2000)); });
+        unstable::objects(*one).edit<crdt::or_set<std::string>>(
+            "basket", [&](auto set) { set.add(incompressible(one, 2000)); });
     };
     while (accepted < 1000 && one->status().durability->accepts_changes) {
         fill();
@@ -148,7 +149,7 @@ BOOST_AUTO_TEST_CASE(a_full_disk_refuses_changes_until_there_is_space_again) {
     BOOST_TEST(accepted < 1000U);
     BOOST_CHECK_EXCEPTION(fill(), std::system_error,
                           [](const auto& e) { return e.code() == errc::storage_full; });
-    BOOST_TEST(one->objects().read<crdt::or_set<std::string>>("basket").size() == accepted);
+    BOOST_TEST(unstable::objects(*one).read<crdt::or_set<std::string>>("basket").size() == accepted);
 
     here.all.change_disk(one.machine(), {});
     BOOST_TEST(here.all.run_until([&] { return one->status().durability->accepts_changes; }, 10s));
@@ -157,7 +158,7 @@ BOOST_AUTO_TEST_CASE(a_full_disk_refuses_changes_until_there_is_space_again) {
     here.all.lose_power(one.machine());
     here.all.start(one.machine());
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
-    BOOST_TEST(one->objects().read<crdt::or_set<std::string>>("basket").size() == accepted + 1);
+    BOOST_TEST(unstable::objects(*one).read<crdt::or_set<std::string>>("basket").size() == accepted + 1);
 }
 
 BOOST_AUTO_TEST_CASE(restarts_on_a_full_disk_do_not_use_up_the_reserved_segment) {
@@ -166,7 +167,7 @@ BOOST_AUTO_TEST_CASE(restarts_on_a_full_disk_do_not_use_up_the_reserved_segment)
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
     // Make enough changes that all segments contain old records when the disk becomes full.
     for (int round = 0; round < 100; ++round) {
-        one->objects().edit<crdt::or_set<std::string>>("churn", [&](auto set) {
+        unstable::objects(*one).edit<crdt::or_set<std::string>>("churn", [&](auto set) {
             set.clear();
             set.add(std::to_string(round) + std::string(4000, 'x'));
         });
@@ -177,8 +178,8 @@ BOOST_AUTO_TEST_CASE(restarts_on_a_full_disk_do_not_use_up_the_reserved_segment)
     small.capacity_bytes = 400'000;
     here.all.change_disk(one.machine(), small);
     for (int added = 0; added < 1000 && one->status().durability->accepts_changes; ++added) {
-        one->objects().edit<crdt::or_set<std::string>>("basket",
-                                                       [&](auto set) { set.add(incompressible(one, 2000)); });
+        unstable::objects(*one).edit<crdt::or_set<std::string>>(
+            "basket", [&](auto set) { set.add(incompressible(one, 2000)); });
         here.all.run_for(20ms);
     }
     BOOST_TEST_REQUIRE(!one->status().durability->accepts_changes);
@@ -204,13 +205,13 @@ BOOST_AUTO_TEST_CASE(a_slow_disk_is_noticed_before_changes_are_refused) {
     net::sim::disk_plan slow;
     slow.operation = 2s;
     here.all.change_disk(one.machine(), slow);
-    BOOST_TEST(!one->is_disk_behind());
+    BOOST_TEST(!one->admin().is_disk_behind());
     for (int added = 0; added < 100; ++added) {
-        one->objects().edit<crdt::or_set<std::string>>(
+        unstable::objects(*one).edit<crdt::or_set<std::string>>(
             "basket", [&](auto set) { set.add(std::to_string(added) + std::string(2000, 'x')); });
         here.all.run_for(10ms);
         // A real program would await until_durable() instead of polling.
-        BOOST_TEST_REQUIRE(here.all.run_until([&] { return !one->is_disk_behind(); }, 60s));
+        BOOST_TEST_REQUIRE(here.all.run_until([&] { return !one->admin().is_disk_behind(); }, 60s));
     }
     BOOST_TEST(one->status().durability->interruptions == 0U);
     BOOST_TEST(one->status().durability->accepts_changes);
@@ -235,8 +236,8 @@ BOOST_AUTO_TEST_CASE(a_burst_from_a_peer_delays_durable_writes_but_does_not_fail
             ++written;
         }
         one.machine().here().spawn(confirm(*one, confirmed));
-        two->objects().edit<crdt::or_set<std::string>>(std::to_string(round),
-                                                       [](auto set) { set.add(std::string(10'000, 'x')); });
+        unstable::objects(*two).edit<crdt::or_set<std::string>>(
+            std::to_string(round), [](auto set) { set.add(std::string(10'000, 'x')); });
         here.all.run_for(10ms);
     }
     BOOST_TEST(one->status().durability->interruptions > 0U);
@@ -320,7 +321,7 @@ BOOST_AUTO_TEST_CASE(a_fresh_node_needs_4_megabytes_and_reserves_more_as_it_grow
     BOOST_TEST(!lacks_reserve());
     here.all.change_disk(one.machine(), {.capacity_bytes = 5'000'000});
     for (int round = 0; round < 6; ++round) {
-        one->objects().edit<crdt::or_set<std::string>>(
+        unstable::objects(*one).edit<crdt::or_set<std::string>>(
             "basket", [&](auto set) { set.add(incompressible(one, 100'000)); });
         here.all.run_for(2s);
     }

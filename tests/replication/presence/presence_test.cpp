@@ -1,5 +1,6 @@
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/presence.hpp>
+#include <phoenix/replication/testing.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"
@@ -135,7 +136,7 @@ BOOST_FIXTURE_TEST_CASE(the_entries_of_a_killed_node_are_hidden_everywhere_withi
 }
 
 BOOST_FIXTURE_TEST_CASE(an_owner_is_heard_through_other_nodes_when_its_link_fails, line_of_three) {
-    three->dial("10.0.0.1:7000");
+    three->admin().dial("10.0.0.1:7000");
     lobby_log events(three);
     user ann = lobby(one).join("Ann");
     all.run_for(2s);
@@ -144,7 +145,7 @@ BOOST_FIXTURE_TEST_CASE(an_owner_is_heard_through_other_nodes_when_its_link_fail
     ann.update("Anne");
     all.run_for(50ms);
     BOOST_TEST(events.take() == "+Ann ~Anne ");
-    BOOST_TEST(three->is_suspected(1));
+    BOOST_TEST(three->admin().is_suspected(1));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_returning_owner_shows_only_the_entries_that_it_still_has, line_of_three) {
@@ -272,12 +273,12 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_missed_too_many_removals_catches_up_without_
     lobby_log far(three);
     all.run_for(1s);
     BOOST_TEST(far.take().ends_with("+user 1499 "));
-    three->cut(2);
+    testing::cut(*three, 2);
     users[0].update("Ann"); // moves from the first page to the last
     users[1].leave();
     static_cast<void>(crowd(one, 1600));
     all.run_for(1s);
-    three->heal(2);
+    testing::heal(*three, 2);
     all.run_for(1s);
     BOOST_TEST(far.take() == "~Ann -user 1 ");
     BOOST_TEST(scrape(*three).value("phoenix_presence_resets_total") == 1);
@@ -487,14 +488,15 @@ BOOST_FIXTURE_TEST_CASE(a_suspicion_shows_in_status_and_metrics_but_removes_no_m
     BOOST_TEST(scrape(*two).value("phoenix_peer_suspected", {{"peer", "1"}}) == 0);
     all.pause(one.machine(), 1min);
     all.run_for(2s);
-    BOOST_TEST((two->is_suspected(1) && !two->is_suspected(3) && !three->is_suspected(1)));
+    BOOST_TEST(
+        (two->admin().is_suspected(1) && !two->admin().is_suspected(3) && !three->admin().is_suspected(1)));
     BOOST_TEST(scrape(*two).value("phoenix_peer_phi", {{"peer", "1"}}) > 8);
     all.run_for(57s);
     const peer_status frozen = two->status().peers.front();
     BOOST_TEST((frozen.is_suspected && frozen.is_member && !frozen.is_linked));
-    BOOST_TEST(!one->is_suspected(2));
+    BOOST_TEST(!one->admin().is_suspected(2));
     all.run_for(5s);
-    BOOST_TEST(!two->is_suspected(1));
+    BOOST_TEST(!two->admin().is_suspected(1));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

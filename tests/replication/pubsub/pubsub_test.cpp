@@ -1,4 +1,6 @@
 #include <phoenix/replication/pubsub.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"
@@ -68,7 +70,7 @@ struct line_of_three : pubsub_lab {
 } // namespace
 
 BOOST_FIXTURE_TEST_CASE(messages_reach_channels_and_patterns_on_all_nodes, line_of_three) {
-    BOOST_TEST(one->publish("news", "early") == 0U);
+    BOOST_TEST(one->channels().publish("news", "early") == 0U);
     reader near(one, "news");
     reader far(three, "news");
     reader twin(three, "news");
@@ -76,9 +78,9 @@ BOOST_FIXTURE_TEST_CASE(messages_reach_channels_and_patterns_on_all_nodes, line_
     all.run_for(50ms);
     BOOST_TEST(two->channels().subscribers(topic_kind::channel, "news") == 3U);
     BOOST_TEST(two->channels().topics(topic_kind::channel) == std::vector<std::string>{"news"});
-    BOOST_TEST(one->publish("news", "tea") == 4U);
-    BOOST_TEST(one->publish("names", "") == 1U);
-    BOOST_TEST(one->publish("notes", "none") == 0U);
+    BOOST_TEST(one->channels().publish("news", "tea") == 4U);
+    BOOST_TEST(one->channels().publish("names", "") == 1U);
+    BOOST_TEST(one->channels().publish("notes", "none") == 0U);
     all.run_for(50ms);
     BOOST_TEST(near.take() + far.take() + twin.take() == "news=tea news=tea news=tea ");
     BOOST_TEST(wide.take() == "news=tea names= ");
@@ -86,7 +88,7 @@ BOOST_FIXTURE_TEST_CASE(messages_reach_channels_and_patterns_on_all_nodes, line_
     twin.reading.end();
     wide.reading.end();
     all.run_for(50ms);
-    BOOST_TEST(one->publish("news", "cake") == 2U);
+    BOOST_TEST(one->channels().publish("news", "cake") == 2U);
     all.kill(three.machine());
     all.run_for(50ms);
     BOOST_TEST(two->channels().subscribers(topic_kind::channel, "news") == 1U);
@@ -96,27 +98,28 @@ BOOST_FIXTURE_TEST_CASE(a_large_message_keeps_its_place, line_of_three) {
     reader far(three, "a");
     all.run_for(50ms);
     const std::string large = std::string(700'000, 'x') + "y";
-    one->publish("a", "1");
-    one->publish("a", large);
-    one->publish("a", "2");
+    one->channels().publish("a", "1");
+    one->channels().publish("a", large);
+    one->channels().publish("a", "2");
     all.run_for(1s);
     BOOST_TEST((far.take() == "a=1 a=" + large + " a=2 "));
-    BOOST_CHECK_THROW(one->publish("a", std::string(pubsub::payload_bytes_max + 1, 'x')), std::system_error);
+    BOOST_CHECK_THROW(one->channels().publish("a", std::string(pubsub::payload_bytes_max + 1, 'x')),
+                      std::system_error);
     BOOST_CHECK_THROW(reader(one, std::string(pubsub::name_bytes_max + 1, 'x')), std::system_error);
     BOOST_CHECK_NO_THROW(reader(one, std::string(pubsub::name_bytes_max, 'x')));
-    BOOST_CHECK_THROW(std::ignore = one->rooms()->join("phoenix.channel/a", {}), std::system_error);
+    BOOST_CHECK_THROW(std::ignore = unstable::rooms(*one)->join("phoenix.channel/a", {}), std::system_error);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_message_follows_the_earlier_writes_of_its_publisher, line_of_three) {
     std::string seen;
-    const subscription reading = three->subscribe("done", [&](const channel_message&) {
+    const subscription reading = three->channels().subscribe("done", [&](const channel_message&) {
         seen += std::to_string(three->open<crdt::or_set<std::string>>("results")->size());
     });
     all.run_for(5s);
     for (const char letter : {'a', 'b', 'c'}) {
         one->open<crdt::or_set<std::string>>("results").update(
             [&](auto set) { set.add(std::string(600'000, letter)); });
-        one->publish("done", "");
+        one->channels().publish("done", "");
         all.run_for(300ms);
     }
     BOOST_TEST(seen == "123");
@@ -163,7 +166,7 @@ BOOST_FIXTURE_TEST_CASE(a_slow_node_loses_messages_and_holds_up_nobody, line_of_
     std::string payload(100'000, ' ');
     for (int round = 0; round < 100; ++round) {
         std::ranges::generate(payload, [&] { return static_cast<char>(noise()); });
-        two->publish("a", payload);
+        two->channels().publish("a", payload);
         all.run_for(5ms);
     }
     BOOST_TEST(scrape(*two).value("phoenix_pubsub_backlog_bytes") < 1'200'000);
@@ -177,25 +180,25 @@ BOOST_FIXTURE_TEST_CASE(a_slow_node_loses_messages_and_holds_up_nobody, line_of_
 
 BOOST_FIXTURE_TEST_CASE(a_callback_may_publish_unsubscribe_and_throw, line_of_three) {
     subscription once;
-    once = two->subscribe("ping", [&](const channel_message& got) {
+    once = two->channels().subscribe("ping", [&](const channel_message& got) {
         once.end();
-        two->publish("pong", got.payload);
+        two->channels().publish("pong", got.payload);
         throw std::runtime_error("spilled");
     });
     reader answers(one, "pong");
     all.run_for(50ms);
-    one->publish("ping", "1");
-    one->publish("ping", "2");
+    one->channels().publish("ping", "1");
+    one->channels().publish("ping", "2");
     all.run_for(50ms);
     BOOST_TEST(answers.take() == "pong=1 ");
     BOOST_TEST(two.has_said("spilled"));
-    BOOST_TEST(one->publish("ping", "3") == 0U);
+    BOOST_TEST(one->channels().publish("ping", "3") == 0U);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_stopping_node_sends_its_last_messages, line_of_three) {
     reader last(two, "a");
     all.run_for(5s);
-    one->publish("a", std::string(900'000, 'x'));
+    one->channels().publish("a", std::string(900'000, 'x'));
     all.stop(one.machine());
     all.run_for(2s);
     BOOST_TEST(last.text.size() == 900'003U);
@@ -266,7 +269,8 @@ BOOST_AUTO_TEST_CASE(failing_links_never_repeat_or_reorder_messages) {
         const auto publish_everywhere = [&] {
             for (const sim_peer* const each : ring) {
                 const std::string padding(random() % 50 == 0 ? 100'000 : 0, ' ');
-                (*each)->publish(std::to_string((*each)->self().node), std::to_string(++published) + padding);
+                (*each)->channels().publish(std::to_string((*each)->self().node),
+                                            std::to_string(++published) + padding);
             }
             lab.all.run_for(std::chrono::milliseconds(random() % 2 * (random() % 100)));
         };
@@ -274,11 +278,12 @@ BOOST_AUTO_TEST_CASE(failing_links_never_repeat_or_reorder_messages) {
             const std::size_t index = random() % 4;
             const sim_peer& from = *ring[index];
             const sim_peer& to = *ring[(index + 1) % 4];
-            random() % 2 == 0 ? from->cut(to->self().node) : lab.all.clog(from.machine(), to.machine());
+            random() % 2 == 0 ? testing::cut(*from, to->self().node)
+                              : lab.all.clog(from.machine(), to.machine());
             for (std::uint64_t left = random() % 60; left > 0; --left) {
                 publish_everywhere();
             }
-            from->heal(to->self().node);
+            testing::heal(*from, to->self().node);
             lab.all.unclog(from.machine(), to.machine());
         }
         // Without faults, nothing is lost, although the opposite nodes have two routes of equal length.

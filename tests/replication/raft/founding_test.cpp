@@ -136,7 +136,7 @@ BOOST_AUTO_TEST_CASE(the_founders_found_every_group_and_the_voters_follow_the_me
         here.all.run_for(2s);
         BOOST_TEST(nodes_of(here.status(4).members.voters) == (node_ids{1, 2, 3}));
         BOOST_TEST(replication::testing::await_removal(here.all, here.machine(2),
-                                                       here.at(2).running->self.remove_member(1))
+                                                       here.at(2).running->self.admin().remove_member(1))
                        .is_ok());
         here.all.run_for(2s);
         BOOST_TEST(nodes_of(here.status(4).members.voters) == (node_ids{2, 3, 4}));
@@ -269,7 +269,7 @@ BOOST_AUTO_TEST_CASE(a_group_survives_if_each_node_is_emptied_as_soon_as_the_pre
         for (const node_id id : {1, 2, 3, 2, 1}) {
             empty_disks(here, {id});
             here.await(id, here.at(id).running->self.caught_up());
-            here.await(id, here.at(id).running->self.until_rejoined());
+            here.await(id, here.at(id).running->self.admin().until_rejoined());
         }
         BOOST_TEST(here.has_converged());
     }
@@ -280,7 +280,8 @@ BOOST_AUTO_TEST_CASE(a_node_does_not_wait_long_for_a_group_that_cannot_add_it) {
         service_lab here({.is_bootstrapped = is_bootstrapped});
         empty_disks(here, {1, 2});
         here.await(1, here.at(1).running->self.caught_up());
-        const auto waited = here.time_of([&] { here.await(1, here.at(1).running->self.until_rejoined()); });
+        const auto waited =
+            here.time_of([&] { here.await(1, here.at(1).running->self.admin().until_rejoined()); });
         BOOST_TEST((waited < (is_bootstrapped ? 5s : 1s)));
         BOOST_TEST(here.at(1).has_said("no leader has made this node a member") == is_bootstrapped);
     }

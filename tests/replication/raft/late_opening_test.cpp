@@ -35,15 +35,15 @@ BOOST_AUTO_TEST_CASE(a_node_without_groups_has_no_raft_files_and_joins_when_it_o
     };
     node& first = here.at(1).running->self;
     group drinks = first.open_group("drinks", std::make_shared<text_list>());
-    here.await(1, first.bootstrap(20s));
+    here.await(1, first.admin().bootstrap(20s));
     BOOST_TEST(here.await(1, drinks.propose(bytes_of("tea"))).is_ok());
     BOOST_TEST(!has_raft_folder());
 
     node& second = here.at(2).running->self;
     const auto copy = std::make_shared<text_list>();
     const group joined = second.open_group("drinks", copy);
-    here.await(2, second.bootstrap());
-    here.await(2, second.until_rejoined());
+    here.await(2, second.admin().bootstrap());
+    here.await(2, second.admin().until_rejoined());
     here.all.run_for(1s);
     BOOST_TEST(copy->all() == texts{"tea"});
     BOOST_TEST(joined.status().members.cluster_id == drinks.status().members.cluster_id);

@@ -173,13 +173,13 @@ lab_node::process::process(net::loop& here, const lab_node& of) : self(here, {},
     while (states.size() < of.groups) {
         open_group();
     }
-    self.add(forger);
+    self.admin().add_service(forger);
 }
 
 void lab_node::process::open_group() {
     states.push_back(std::make_shared<text_list>());
     groups.push_back(self.open_group("texts" + std::to_string(groups.size()), states.back()));
-    if (self.options().bootstrap_expect == 0) {
+    if (self.admin().options().bootstrap_expect == 0) {
         groups.back().follow_members(0);
     }
 }

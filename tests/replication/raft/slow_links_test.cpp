@@ -70,7 +70,7 @@ BOOST_AUTO_TEST_CASE(a_large_command_delays_no_heartbeat_and_is_sent_once) {
         here.all.run_for(10ms);
         here.write(2, "milk");
         // If both sides dialled, a second link could replace the first, and would begin the command again.
-        BOOST_TEST(here.at(1).running->self.stop_dialling(here.at(1).node_settings.peers.at(2)));
+        BOOST_TEST(here.at(1).running->self.admin().stop_dialling(here.at(1).node_settings.peers.at(2)));
         here.restart(3);
         BOOST_TEST(here.has_converged());
         BOOST_TEST((here.status(2).term == before));

@@ -155,7 +155,7 @@ BOOST_AUTO_TEST_CASE(trap_snapshot_receive_crash) {
 BOOST_AUTO_TEST_CASE(trap_log_purged_during_snapshot) {
     service_lab here({.snapshot_after = 20});
     // A late redial of node 1 would replace the link, and so restart the transfer with a newer snapshot.
-    BOOST_TEST_REQUIRE(here.at(1).running->self.stop_dialling("10.0.0.3:7000"));
+    BOOST_TEST_REQUIRE(here.at(1).running->self.admin().stop_dialling("10.0.0.3:7000"));
     begin_to_send(here, "milk");
     // The leader saves newer snapshots while node 3 installs the first. Node 3 must catch up without the newer ones.
     here.all.stall_disk(here.machine(3), 3s);

@@ -76,7 +76,7 @@ struct voter_lab : service_lab {
         }
     }
 
-    [[nodiscard]] member_service& members(node_id id) { return *at(id).running->self.members(); }
+    [[nodiscard]] member_service& members(node_id id) { return *at(id).running->self.admin().members(); }
 
     [[nodiscard]] bool has_said(std::string_view text) {
         for (node_id id = 1; id <= zones.size(); ++id) {

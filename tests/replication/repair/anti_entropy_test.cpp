@@ -4,6 +4,7 @@
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/replication/detail/identity.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../delta/lab.hpp"
 #include "../node/sim_lab.hpp"
@@ -61,7 +62,7 @@ public:
 
     /// Simulates a flipped bit in memory: changes "tea" to "tee" in a set without telling the store.
     static void flip_bit(sim_peer& at, const std::string& key) {
-        const text_set& set = at->objects().read<text_set>(key);
+        const text_set& set = unstable::objects(*at).read<text_set>(key);
         std::vector<std::byte> bytes = crdt::encode(set);
         std::ranges::search(bytes, std::as_bytes(std::span(std::string_view("tea")))).back() = std::byte{'e'};
         const_cast<text_set&>(set) = crdt::decode<text_set>(bytes);
@@ -71,15 +72,16 @@ public:
     static void damage(sim_peer& at, const std::string& key, const std::string& element) {
         text_set state;
         state.add({99, 1}, element);
-        at->objects().restore(at->objects().types().at<text_set>().id(), key, crdt::encode(state));
+        unstable::objects(*at).restore(unstable::objects(*at).types().at<text_set>().id(), key,
+                                       crdt::encode(state));
     }
 
     static void add(sim_peer& at, const std::string& key, const std::string& element) {
-        at->objects().edit<text_set>(key, [&](auto set) { set.add(element); });
+        unstable::objects(*at).edit<text_set>(key, [&](auto set) { set.add(element); });
     }
 
     [[nodiscard]] static bool contains(sim_peer& at, const std::string& key, const std::string& element) {
-        return at->objects().read<text_set>(key).contains(element);
+        return unstable::objects(*at).read<text_set>(key).contains(element);
     }
 
     [[nodiscard]] static bool agrees(const sim_peer& with_all) {
@@ -177,10 +179,10 @@ BOOST_AUTO_TEST_CASE(an_object_that_was_lost_completely_is_repaired) {
         repair_lab here(2);
         repair_lab::add(here[0], "basket", "tea");
         here.pass(3s);
-        object_store& objects = here[damaged]->objects();
+        object_store& objects = unstable::objects(*here[damaged]);
         objects.restore(objects.types().at<text_set>().id(), "basket", crdt::encode(text_set()));
         here.pass(1500ms);
-        here[1]->repair_now();
+        here[1]->admin().repair_now();
         here.pass(1s);
         BOOST_TEST(repair_lab::contains(here[damaged], "basket", "tea"));
     }
@@ -194,7 +196,7 @@ BOOST_AUTO_TEST_CASE(a_requested_comparison_includes_large_objects_that_have_cha
     here.pass(40s);
     repair_lab::damage(here[1], "large", "salt");
     here.pass(1500ms);
-    here[1]->repair_now();
+    here[1]->admin().repair_now();
     here.pass(4s);
     BOOST_TEST(repair_lab::contains(here[1], "large", "element 7"));
 }
@@ -217,7 +219,7 @@ BOOST_AUTO_TEST_CASE(a_large_object_that_changes_in_every_round_is_compared_even
 
 BOOST_AUTO_TEST_CASE(a_large_set_that_is_never_quiet_is_repaired_and_holds_up_nothing) {
     repair_lab here(2, {.interval = 200ms});
-    fill_basket(here[0]->objects());
+    fill_basket(unstable::objects(*here[0]));
     repair_lab::add(here[0], "shelf", "tea");
     repair_lab::add(here[0], "gone", "tea");
     const auto write_for = [&](net::nanoseconds time) {
@@ -232,11 +234,11 @@ BOOST_AUTO_TEST_CASE(a_large_set_that_is_never_quiet_is_repaired_and_holds_up_no
     here[0]->open<text_set>("gone").remove();
     // A thorough round comes every 24 s.
     write_for(28s);
-    BOOST_TEST(here[1]->objects().read<text_set>("basket").size() == 5002U);
+    BOOST_TEST(unstable::objects(*here[1]).read<text_set>("basket").size() == 5002U);
     BOOST_TEST(repair_lab::contains(here[1], "shelf", "tea"));
     BOOST_TEST(here[1]->status().gc.collected_objects == 1U);
     const std::uint64_t repaired = here[1]->status().convergence.repaired;
-    here[0]->repair_now();
+    here[0]->admin().repair_now();
     write_for(4s);
     BOOST_TEST(repair_lab::contains(here[0], "basket", "salt"));
     BOOST_TEST(here[1]->status().convergence.repaired == repaired);
@@ -278,8 +280,8 @@ BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_involve_the_others) {
     repair_lab here(3, {.interval = 0s});
     repair_lab::add(here[0], "basket", "tea");
     here.pass(3s);
-    BOOST_TEST(!here[0]->repair_now(9));
-    BOOST_TEST(here[0]->repair_now(3));
+    BOOST_TEST(!here[0]->admin().repair_now(9));
+    BOOST_TEST(here[0]->admin().repair_now(3));
     here.pass(3s);
     for (const peer_convergence& row : here[0]->status().convergence.peers) {
         BOOST_TEST((row.state == (row.peer.node == 3 ? agreement::equal : agreement::unknown)));
@@ -288,7 +290,7 @@ BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_involve_the_others) {
 
     repair_lab::damage(here[2], "basket", "salt");
     here.pass(3s);
-    BOOST_TEST(here[2]->repair_now(1));
+    BOOST_TEST(here[2]->admin().repair_now(1));
     here.pass(500ms);
     BOOST_TEST(repair_lab::contains(here[2], "basket", "tea"));
     BOOST_TEST(here.converges(5s));
@@ -297,9 +299,9 @@ BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_involve_the_others) {
 BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_cancel_that_with_another) {
     repair_lab here(3, {.interval = 0s});
     here.pass(3s);
-    BOOST_TEST(here[0]->repair_now(2));
+    BOOST_TEST(here[0]->admin().repair_now(2));
     here.pass(10us);
-    BOOST_TEST(here[0]->repair_now(3));
+    BOOST_TEST(here[0]->admin().repair_now(3));
     here.pass(3s);
     BOOST_TEST(repair_lab::agrees(here[0]));
 }
@@ -316,7 +318,7 @@ BOOST_AUTO_TEST_CASE(a_peer_has_no_vote_in_a_comparison_unless_it_took_part) {
     repair_lab::flip_bit(here[0], "large");
     here.pass(20s);
     for (int round = 0; round < 2; ++round) {
-        BOOST_TEST(here[0]->repair_now(2));
+        BOOST_TEST(here[0]->admin().repair_now(2));
         here.pass(2s);
     }
     for (int second = 0; second < 120; ++second) {
@@ -362,9 +364,9 @@ BOOST_AUTO_TEST_CASE(under_heavy_load_objects_are_repaired_one_subset_at_a_time)
     // The objects are divided into at most 16 parts. Each part may need two comparisons, one for each direction.
     while (repaired < 100 && rounds < 40) {
         for (int i = 0; i < 100'000; ++i) {
-            here[0]->objects().edit<crdt::grow_counter>("hits", [](auto hits) { hits.increment(); });
+            unstable::objects(*here[0]).edit<crdt::grow_counter>("hits", [](auto hits) { hits.increment(); });
         }
-        here[0]->repair_now();
+        here[0]->admin().repair_now();
         here.pass(500ms);
         repaired = here[1]->status().convergence.repaired;
         ++rounds;
@@ -383,7 +385,7 @@ BOOST_AUTO_TEST_CASE(lost_changes_are_repaired_in_both_directions) {
     repair_lab::damage(here[1], "8", "rum");
     here.pass(3s);
     BOOST_TEST(!repair_lab::contains(here[0], "7", "tea"));
-    here[0]->repair_now();
+    here[0]->admin().repair_now();
     here.pass(3s);
     for (const std::size_t each : {0U, 1U}) {
         BOOST_TEST(repair_lab::contains(here[each], "7", "tea"));
@@ -406,7 +408,7 @@ BOOST_AUTO_TEST_CASE(thousands_of_differences_are_repaired) {
         repair_lab::damage(here[i % 2], std::to_string(i), "salt");
     }
     here.pass(3s);
-    here[1]->repair_now();
+    here[1]->admin().repair_now();
     BOOST_TEST(here.converges(10s));
     for (int i = 0; i < objects; i += 3) {
         const std::string key = std::to_string(i);
@@ -423,29 +425,29 @@ BOOST_AUTO_TEST_CASE(an_object_larger_than_a_frame_is_repaired) {
     here.pass(3s);
     repair_lab::damage(here[0], "basket", "salt");
     here.pass(3s);
-    here[0]->repair_now();
+    here[0]->admin().repair_now();
     BOOST_TEST(here.converges(5s));
-    BOOST_TEST(here[0]->objects().read<text_set>("basket").size() == 41U);
+    BOOST_TEST(unstable::objects(*here[0]).read<text_set>("basket").size() == 41U);
 }
 
 BOOST_AUTO_TEST_CASE(the_repair_of_one_element_does_not_transfer_the_whole_set) {
     repair_lab here(2);
     constexpr std::size_t elements = 20'000;
-    here[0]->objects().edit<text_set>("basket", [](auto set) {
+    unstable::objects(*here[0]).edit<text_set>("basket", [](auto set) {
         for (std::size_t i = 0; i < elements; ++i) {
             set.add(std::to_string(i));
         }
     });
     here.pass(5s);
     crdt::byte_writer before;
-    const replication::stored_object& object = here[1]->objects().at(0);
+    const replication::stored_object& object = unstable::objects(*here[1]).at(0);
     object.write_state(before);
     repair_lab::add(here[0], "basket", "tea");
     here.pass(3s);
-    here[1]->objects().restore(object.type().id(), object.key(), before.bytes());
+    unstable::objects(*here[1]).restore(object.type().id(), object.key(), before.bytes());
     here.pass(3s);
     const std::uint64_t received = here[1]->status().links.at(0).received_bytes;
-    here[1]->repair_now();
+    here[1]->admin().repair_now();
     here.pass(3s);
     BOOST_TEST(repair_lab::contains(here[1], "basket", "tea"));
     BOOST_TEST(here[1]->status().links.at(0).received_bytes - received < before.size() / 10);
@@ -456,7 +458,7 @@ BOOST_AUTO_TEST_CASE(a_corrupt_copy_is_replaced_and_does_not_spread) {
     repair_lab::add(here[0], "basket", "tea");
     BOOST_TEST(here.converges(31s));
     // Changes the state without telling the store, as a flipped bit in memory would.
-    auto& state = const_cast<text_set&>(here[0]->objects().read<text_set>("basket"));
+    auto& state = const_cast<text_set&>(unstable::objects(*here[0]).read<text_set>("basket"));
     state.add({99, 1}, "poison");
     here.pass(5s);
     BOOST_TEST(here[0].has_said("the memory of an object has changed by itself: 'basket'"));
@@ -469,7 +471,7 @@ BOOST_AUTO_TEST_CASE(a_corrupt_copy_is_replaced_and_does_not_spread) {
 BOOST_AUTO_TEST_CASE(a_corrupt_large_set_is_replaced_and_does_not_spread) {
     for (const bool is_found_by_transfer : {false, true}) {
         repair_lab here(2, {.scrub_interval = 0s}, 1);
-        here[0]->objects().edit<text_set>("basket", [](auto set) {
+        unstable::objects(*here[0]).edit<text_set>("basket", [](auto set) {
             for (std::size_t i = 0; i < crdt::unsliced_entries_max; ++i) {
                 set.add(std::to_string(i));
             }
@@ -481,7 +483,7 @@ BOOST_AUTO_TEST_CASE(a_corrupt_large_set_is_replaced_and_does_not_spread) {
         if (is_found_by_transfer) {
             here.add_node();
         } else {
-            here[0]->repair_now();
+            here[0]->admin().repair_now();
         }
         here.pass(65s);
         BOOST_TEST(here[0].has_said("the memory of an object has changed by itself: 'basket'"));
@@ -513,14 +515,14 @@ BOOST_AUTO_TEST_CASE(one_requested_comparison_repairs_a_flipped_bit) {
             repair_lab here(3, {.interval = 0s, .scrub_interval = 0s});
             repair_lab::add(here[0], "basket", "tea");
             if (was_hashed) {
-                here[0]->repair_now();
+                here[0]->admin().repair_now();
             }
             here.pass(3s);
             repair_lab::flip_bit(here[1], "basket");
             if (is_pairwise) {
-                BOOST_TEST(here[0]->repair_now(2));
+                BOOST_TEST(here[0]->admin().repair_now(2));
             } else {
-                here[0]->repair_now();
+                here[0]->admin().repair_now();
             }
             here.pass(6s);
             BOOST_TEST(repair_lab::contains(here[1], "basket", "tea"), was_hashed << is_pairwise);
@@ -534,11 +536,11 @@ BOOST_AUTO_TEST_CASE(a_damaged_key_does_not_spread_and_the_original_is_restored)
         repair_lab::add(here[0], "basket", "tea");
         repair_lab::add(here[0], "shelf", "tea");
         if (was_hashed) {
-            here[0]->repair_now();
+            here[0]->admin().repair_now();
         }
         here.pass(3s);
-        const_cast<char&>(here[1]->objects().at(0).key().front()) = 'c';
-        here[0]->repair_now();
+        const_cast<char&>(unstable::objects(*here[1]).at(0).key().front()) = 'c';
+        here[0]->admin().repair_now();
         here.pass(6s);
         BOOST_TEST(here.converges(1s));
         BOOST_TEST(repair_lab::contains(here[1], "basket", "tea"));
@@ -567,7 +569,7 @@ BOOST_AUTO_TEST_CASE(changes_in_flight_do_not_count_as_differences) {
     for (int i = 0; i < 500; ++i) {
         repair_lab::add(here[i % 3], std::to_string(i % 50), std::to_string(i));
         if (i % 100 == 0) {
-            here[1]->repair_now();
+            here[1]->admin().repair_now();
         }
         here.pass(10ms);
     }

@@ -1,6 +1,7 @@
 // The compact form of objects: it saves memory, and changes no result.
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/types.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../../net/heap_in_use.hpp"
 #include "../node/sim_lab.hpp"
@@ -324,11 +325,11 @@ BOOST_AUTO_TEST_CASE(nodes_keep_objects_packed_through_transfers_repairs_and_res
     here.all.run_for(10ms);
     here.all.start(two.machine());
     here.all.run_for(3s);
-    one->repair_now();
+    one->admin().repair_now();
     here.all.run_for(3s);
-    BOOST_TEST(two->objects().size() == 100U);
-    BOOST_TEST(count_unpacked(one->objects()) == 4U);
-    BOOST_TEST(count_unpacked(two->objects()) == 4U);
+    BOOST_TEST(unstable::objects(*two).size() == 100U);
+    BOOST_TEST(count_unpacked(unstable::objects(*one)) == 4U);
+    BOOST_TEST(count_unpacked(unstable::objects(*two)) == 4U);
 
     // The object is packed again before it expires, and the callback changes it.
     auto first = one->open<replication::counter>("0");
@@ -345,7 +346,7 @@ BOOST_AUTO_TEST_CASE(nodes_keep_objects_packed_through_transfers_repairs_and_res
         }
     });
     here.all.run_for(85s);
-    BOOST_TEST(one->objects().at(0).is_packed());
+    BOOST_TEST(unstable::objects(*one).at(0).is_packed());
     here.all.run_for(10s);
     BOOST_TEST(seen == 7);
 }
@@ -360,7 +361,7 @@ BOOST_AUTO_TEST_CASE(packed_objects_count_with_their_packed_size_towards_the_mem
     one.add_types = add_packed_types;
     one.has_usual_types = false;
     here.all.run_for(2s);
-    for (int key = 0; !one->objects().is_memory_full(); ++key) {
+    for (int key = 0; !unstable::objects(*one).is_memory_full(); ++key) {
         one->open<replication::counter>(std::to_string(key)).update([](auto hits) { hits.increment(); });
         if (key == 0) {
             // The node measures its objects now, and not again during this test.
@@ -368,7 +369,7 @@ BOOST_AUTO_TEST_CASE(packed_objects_count_with_their_packed_size_towards_the_mem
         }
     }
     here.all.run_for(100ms);
-    BOOST_TEST(!one->objects().is_memory_full());
+    BOOST_TEST(!unstable::objects(*one).is_memory_full());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -1,6 +1,8 @@
 // The metrics of simulated nodes name the reason why a peer lags.
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/telemetry.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "scrape.hpp"
@@ -157,20 +159,20 @@ BOOST_FIXTURE_TEST_CASE(the_age_of_a_backlog_keeps_growing_after_its_batches_wer
 
 BOOST_FIXTURE_TEST_CASE(a_healed_link_no_longer_counts_as_cut, two_nodes) {
     link();
-    one->cut(2);
+    testing::cut(*one, 2);
     lab.all.run_for(1s);
     lab.all.kill(two.machine());
     BOOST_TEST(scrape(*one).reason() == "cut");
-    one->heal(2);
+    testing::heal(*one, 2);
     BOOST_TEST(scrape(*one).reason() != "cut");
 }
 
 BOOST_FIXTURE_TEST_CASE(each_way_of_losing_a_link_has_its_own_reason, two_nodes) {
     link();
-    two->cut(1);
+    testing::cut(*two, 1);
     BOOST_TEST(reaches("cut"));
     BOOST_TEST(scrape(*two).reason("1") == "cut");
-    two->heal(1);
+    testing::heal(*two, 1);
     BOOST_TEST(reaches("idle"));
     lab.all.stop(two.machine());
     BOOST_TEST(reaches("peer_left"));
@@ -239,7 +241,7 @@ BOOST_FIXTURE_TEST_CASE(both_sides_of_a_transfer_show_its_progress, two_nodes) {
     lab.all.run_for(1s);
     lab.all.start(two.machine());
     BOOST_TEST(lab.all.run_until([&] { return scrape(*one).reason() == "needs_transfer"; }, 1s));
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return two->objects().size() >= 50; }, 1s));
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return unstable::objects(*two).size() >= 50; }, 1s));
 
     const scrape receiver(*two);
     const label_set incoming{{"direction", "in"}, {"peer", "1"}};

@@ -16,7 +16,7 @@ namespace phoenix::replication::testing {
 
 class scrape {
 public:
-    explicit scrape(node& scraped) : all_(scraped.metrics().collect()) {
+    explicit scrape(node& scraped) : all_(scraped.admin().metrics().collect()) {
         BOOST_TEST_REQUIRE(value("phoenix_collector_failures_total") == 0);
     }
 

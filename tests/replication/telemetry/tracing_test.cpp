@@ -1,5 +1,7 @@
 // Traced writes and log events of whole nodes, on simulated machines.
 #include <phoenix/replication/telemetry.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../node/sim_lab.hpp"
 
@@ -176,7 +178,7 @@ BOOST_AUTO_TEST_CASE(a_write_in_several_batches_counts_as_joined_once_its_last_b
                 all.add(1, std::string(delta_options().filled_frame_bytes, 'x'), key);
             }
             if (is_group) {
-                all.at(1)->objects().keep_together();
+                unstable::objects(*all.at(1)).keep_together();
             }
         });
         all.run_for(1s);
@@ -256,7 +258,7 @@ BOOST_AUTO_TEST_CASE(spans_beyond_the_limit_end_at_once_and_finished_spans_make_
     all.run_for(1s);
     BOOST_TEST(all.steps(1, 2) == delivered);
     BOOST_TEST(all.has(2, "3"));
-    all.at(1)->cut(2);
+    testing::cut(*all.at(1), 2);
     for (const std::uint64_t write : {4U, 5U, 6U}) {
         all.run_for(1s);
         all.add_traced(1, write);

@@ -6,6 +6,8 @@
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/replication/inspection.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include "../node/sim_lab.hpp"
 
@@ -115,7 +117,7 @@ BOOST_FIXTURE_TEST_CASE(a_recording_shows_the_handshake_and_the_changes, recordi
     add("basket", "tea");
     one->open<crdt::pn_counter>("hits").update([](auto count) { count.increment(); });
     pass(1s);
-    one->cut(2);
+    testing::cut(*one, 2);
     const std::string output = text();
     for (const char* part :
          {"sent hello", "received hello", "peer=2 sent welcome", "peer=2 received batch", "sent pong",
@@ -158,7 +160,7 @@ BOOST_AUTO_TEST_CASE(a_recording_with_a_repair_is_the_same_for_any_secret) {
         here.pass(1s);
         here.add("basket", "tea");
         here.pass(1s);
-        here.two->objects().restore(type_id("set", 1), "basket", crdt::encode(word_set()));
+        unstable::objects(*here.two).restore(type_id("set", 1), "basket", crdt::encode(word_set()));
         here.pass(65s);
         BOOST_TEST(shows(here.text({.kinds = {frame_kind::object_copies}}), R"(stands "tea")"));
         BOOST_TEST(shows(here.text({.kinds = {frame_kind::proof}}), "withheld"));

@@ -201,7 +201,7 @@ public:
     }
 
     void replace(sim_peer& at, const net::tls_credentials& credentials) {
-        at.machine().here().post([&at, credentials] { at->replace_credentials(credentials); });
+        at.machine().here().post([&at, credentials] { at->admin().replace_credentials(credentials); });
         all.run_for(1ms);
     }
 
@@ -568,7 +568,7 @@ BOOST_AUTO_TEST_CASE(a_misdirected_first_connection_delays_a_link_by_only_two_se
             return misdirect_once(self.here(), net::endpoint::parse(wrong));
         });
         const auto dial = [&](sim_peer& from, const char* address) {
-            from.machine().here().post([&from, address] { from->dial(address); });
+            from.machine().here().post([&from, address] { from->admin().dial(address); });
             here.all.run_for(200ms);
         };
         here.all.run_for(10ms);
@@ -602,7 +602,7 @@ BOOST_AUTO_TEST_CASE(a_node_whose_peers_lead_back_to_it_is_a_majority_only_if_th
         here.all.run_for(15s);
         BOOST_TEST(!one->is_loading());
         BOOST_TEST(std::ranges::all_of(one->status().targets, &target_status::is_self));
-        return one->acknowledged(one->mark(), consistency_level::majority).is_ok();
+        return one->admin().acknowledged(one->mark(), consistency_level::majority).is_ok();
     };
     BOOST_TEST(is_majority({}));
     BOOST_TEST(is_majority({"10.0.0.1:7000"}));

@@ -86,7 +86,7 @@ net::task<> until_fully_linked(const replication::node* node, const cluster_layo
             return link.peer.node == phoenix::node_id(other + 1);
         };
         for (auto waited = 0ms; other != layout->index; waited += poll_interval) {
-            const replication::node_status status = node->brief_status();
+            const replication::node_status status = node->status(replication::status_scope::brief);
             if (std::ranges::any_of(status.links, is_other)) {
                 break;
             }
@@ -102,14 +102,16 @@ net::task<> write_and_report(net::scope& children, server_run* run, replication:
                              const cluster_layout* layout, net::stream* client, outbox<arrival>* arrivals) {
     // For each writer, the number of the next value expected.
     std::vector<std::uint64_t> next(run->wanted.parallel);
-    const replication::subscription watching = node->on_change([&](const replication::change& change) {
-        const std::optional<visible_write> write = visible_write::from(change);
-        if (write && write->number >= next.at(write->writer)) {
-            run->seen.delivered(1);
-            next[write->writer] = write->number + 1;
-            arrivals->push({*write, run->here.backend().now().time_since_epoch().count()});
-        }
-    }, replication::change_source::remote);
+    const replication::subscription watching = node->on_change(
+        [&](const replication::change& change) {
+            const std::optional<visible_write> write = visible_write::from(change);
+            if (write && write->number >= next.at(write->writer)) {
+                run->seen.delivered(1);
+                next[write->writer] = write->number + 1;
+                arrivals->push({*write, run->here.backend().now().time_since_epoch().count()});
+            }
+        },
+        replication::change_source::remote);
     children.spawn(node->run());
     co_await until_fully_linked(node, layout);
     co_await node->caught_up();

@@ -8,6 +8,8 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/status.hpp>
+#include <phoenix/replication/testing.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <tools/bench/workloads/peer_node.hpp>
 #include <tools/bench/workloads/random_values.hpp>
@@ -95,10 +97,10 @@ net::task<> ask(net::stream* server, request wanted) {
 /// link is restored.
 net::task<> converge_once(client_run* run, net::stream* server, replication::node* node,
                           std::uint64_t /*round*/) {
-    node->cut(server_id);
+    replication::testing::cut(*node, server_id);
     co_await ask(server, request::change);
     const net::monotonic_time began = run->now();
-    node->heal(server_id);
+    replication::testing::heal(*node, server_id);
     co_await ask(server, request::wait);
     run->seen.took(run->now() - began);
 }
@@ -111,14 +113,14 @@ net::task<> repair_once(client_run* run, net::stream* /*server*/, replication::n
     co_await net::sleep_for(1500ms);
     const std::uint64_t before = node->status().convergence.repaired;
     const std::vector<std::byte> nothing = phoenix::crdt::encode(text_register());
-    replication::object_store& objects = node->objects();
+    replication::object_store& objects = replication::unstable::objects(*node);
     for_moved(run->wanted, round, [&](const std::string& key) {
         objects.restore(objects.types().at<text_register>().id(), key, nothing);
     });
     // Wait again: a comparison skips objects that have just changed, since their changes could still be in flight.
     co_await net::sleep_for(1500ms);
     const net::monotonic_time began = run->now();
-    node->repair_now();
+    node->admin().repair_now();
     while (node->status().convergence.repaired < before + moved_objects(run->wanted)) {
         co_await net::sleep_for(500us);
     }

@@ -1,6 +1,7 @@
 // The workload `join`: a new node receives all objects of the server's node, again and again.
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/status.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <tools/bench/workloads/peer_node.hpp>
 #include <tools/bench/workloads/workload.hpp>
@@ -41,9 +42,10 @@ net::task<> join_once(client_run* run) {
     const net::monotonic_time began = run->now();
     replication::node node(run->here, node_types(), client_node(*run));
     co_await net::with_scope(&catch_up, run, &node);
-    if (node.objects().size() != run->wanted.objects) {
+    if (replication::unstable::objects(node).size() != run->wanted.objects) {
         throw std::runtime_error(fmt::format("expected the new node to receive {} objects, found {}",
-                                             run->wanted.objects, node.objects().size()));
+                                             run->wanted.objects,
+                                             replication::unstable::objects(node).size()));
     }
     run->seen.took(run->now() - began);
     run->seen.completed(run->wanted.objects);

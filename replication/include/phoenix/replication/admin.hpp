@@ -56,9 +56,9 @@ enum class removal_mode : std::uint8_t {
 // A member list on which the nodes agree. Nodes join through any member, leave, and can be removed.
 //
 //   options.raft_members = {.address = "10.0.0.1:7001"};    // options.peers: the address of any member
-//   options.bootstrap_expect = 3;                           // or call node.bootstrap() on the first node
+//   options.bootstrap_expect = 3;                           // or call node.admin().bootstrap() on the first node
 //   replication::node node(loop, types, options);
-//   const auto left = co_await node.members()->leave();
+//   const auto left = co_await node.admin().members()->leave();
 //   left.throw_if_failed();
 //
 // A running node that is not in the list joins by itself, and is loading until it has joined.
@@ -115,7 +115,7 @@ class member_service final : public service {
 public:
     static constexpr net::nanoseconds default_timeout = std::chrono::seconds(10);
 
-    /// Called only by the node: see node::members().
+    /// Called only by the node: see node_admin::members().
     member_service(net::loop& owner, const member_options& options, raft::raft_service& groups);
     ~member_service() override;
 
@@ -123,7 +123,7 @@ public:
     /// list already. Also rejected unless all members and dialled peers are linked to this node and have a
     /// member_service. Of the members that can vote, only the one with the lowest id may found the list. Waits until
     /// node_options::bootstrap_delay has passed since node::run() began; the timeout begins then.
-    /// With `bootstrap_expect`, only waits for the list. node::bootstrap() includes this step.
+    /// With `bootstrap_expect`, only waits for the list. node_admin::bootstrap() includes this step.
     [[nodiscard]] net::task<result<std::uint64_t>> bootstrap(net::nanoseconds timeout = default_timeout);
 
     /// Waits until the list contains this node with its present address. Rejected if the node has left or is banned,

@@ -184,7 +184,7 @@ private:
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
 
-    void attach(const node_context& node) override { observe(node.self, node.members); }
+    void attach(const node_context& node) override { observe(node.self, node.internals.members); }
 
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;

@@ -267,8 +267,9 @@ void offer_field(node& member, agents::field<T> State::* field, decltype(client_
                                   std::move(on_loaded));
     };
     const auto slot = agents::detail::field_access::bound_slot(member.open_agent<State>("any").*field);
-    client_access::offer(member, slot->definition().name,
-                         {&member.objects().types().at<stored_type<opened>>(), follow, std::move(write)});
+    client_access::offer(
+        member, slot->definition().name,
+        {&detail::node_access::objects(member).types().at<stored_type<opened>>(), follow, std::move(write)});
 }
 
 } // namespace detail
@@ -276,7 +277,8 @@ void offer_field(node& member, agents::field<T> State::* field, decltype(client_
 /// Applies a client's write to an object of type T. Throws std::system_error if the write is refused.
 template <crdt::delta_crdt T, class PreviousOperation = void>
 void apply_client_write(node& member, const codec::client_write& write) {
-    detail::apply_client_action<T, PreviousOperation>(member.objects(), member.open<T>(write.key), write);
+    detail::apply_client_action<T, PreviousOperation>(detail::node_access::objects(member),
+                                                      member.open<T>(write.key), write);
 }
 
 /// Lets clients change objects of type T through a handler of your own, which usually calls apply_client_write(). It
@@ -293,10 +295,9 @@ void set_client_handler(node& member, std::function<void(const codec::client_wri
 /// registered.
 template <crdt::delta_crdt T, class PreviousOperation = void>
 void accept_client_writes(node& member) {
-    set_client_handler<T>(member,
-                              [&member](const codec::client_write& write) {
-                                  apply_client_write<T, PreviousOperation>(member, write);
-                              });
+    set_client_handler<T>(member, [&member](const codec::client_write& write) {
+        apply_client_write<T, PreviousOperation>(member, write);
+    });
 }
 
 /// Like the function above, for the objects of a keyspace. Call it on all members, since a replica makes the write.
@@ -307,7 +308,8 @@ void accept_client_writes(node& member, const placement::keyspace& space, client
         detail::apply_client_action<T, PreviousOperation>(
             input.objects, object<T>(input.objects, input.changes, write.key), write);
     };
-    detail::client_access::accept(member, space, member.objects().types().at<stored_type<T>>(), body,
+    detail::client_access::accept(member, space,
+                                  detail::node_access::objects(member).types().at<stored_type<T>>(), body,
                                   std::move(check));
 }
 

@@ -99,7 +99,7 @@ using change_callback = std::function<void(const change&)>;
 
 // Notifications when a link to a peer starts or ends.
 //
-//   subscription watching = self.on_peer([](const peer_event& seen) { ... seen.peer.node, seen.is_up ... });
+//   subscription watching = self.admin().on_peer([](const peer_event& seen) { ... seen.peer.node, seen.is_up ... });
 //
 // Events are delivered in the order in which they happened. There is no event if a new connection to the same process
 // replaces the previous one.

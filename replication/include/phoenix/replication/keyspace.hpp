@@ -285,7 +285,7 @@ public:
     /// Returns the shards that may have keys with this prefix, ascending.
     [[nodiscard]] shard_list shards_with(std::string_view prefix) const;
 
-    /// Like node::repair_now(), for this node's copies of this keyspace alone.
+    /// Like node_admin::repair_now(), for this node's copies of this keyspace alone.
     void repair_now();
 
     [[nodiscard]] space_status status() const;

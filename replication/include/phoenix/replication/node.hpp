@@ -162,13 +162,13 @@ struct node_options {
     /// Admits newcomers that lack a type that all members have, or that have lower limits. Such a node restricts the
     /// writes of all members until it is upgraded or forgotten (docs/reference/guarantees.md, "Newcomers").
     bool admits_restrictive_nodes = false;
-    /// Calls node::finalize_upgrade() as soon as all members run the new release, which leaves no time for a rollback.
+    /// Calls node_admin::finalize_upgrade() as soon as all members run the new release, which leaves no time for a rollback.
     bool finalizes_upgrades = false;
-    /// Set this for a member list on which the nodes agree: see node::members().
+    /// Set this for a member list on which the nodes agree: see node_admin::members().
     std::optional<member_options> raft_members = {};
     /// If not 0, the nodes with the ids 1 to this number (at most 32) create that list and every Raft group, as soon as
     /// they are linked to each other and have all opened the group. They never create a group again while one of them
-    /// keeps its directory. Use the same value on all nodes. With 0, call node::bootstrap().
+    /// keeps its directory. Use the same value on all nodes. With 0, call node_admin::bootstrap().
     std::size_t bootstrap_expect = 0;
     /// The wait before an automatic bootstrap, and before any bootstrap of the member list. If the nodes have merely
     /// lost their disks, the other members dial them meanwhile. So the delay must exceed the time between two such

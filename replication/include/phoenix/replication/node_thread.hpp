@@ -147,7 +147,8 @@ public:
         type_registry::declare_opened<T>();
         return view<T>(
             open_view([key = std::move(key)](node& owner, change_feed& changes, detail::view_sink& sink) {
-                sink.begin(std::make_unique<detail::object_copy<stored>>(owner.objects().read<stored>(key)));
+                sink.begin(std::make_unique<detail::object_copy<stored>>(
+                    detail::node_access::objects(owner).read<stored>(key)));
                 subscription following = feed<stored>(owner, changes, sink, {.key = key});
                 sink.complete();
                 return following;
@@ -277,7 +278,7 @@ private:
     template <class T>
     [[nodiscard]] static subscription feed(node& owner, change_feed& changes, detail::view_sink& sink,
                                            detail::follow_request request) {
-        request.type = &owner.objects().types().at<T>();
+        request.type = &detail::node_access::objects(owner).types().at<T>();
         request.snapshot = &detail::snapshot_of<T>;
         return detail::follow(changes, std::move(request),
                               [&sink](const detail::shared_patch& patch) { sink.add(patch); });
@@ -292,14 +293,14 @@ private:
         call([&](node&) { return or_throw(space.until_served(topic.key, topic.is_prefix, timeout)); }).get();
         return open_view([&space, topic, make_copy](node& owner, change_feed&, detail::view_sink& sink) {
             detail::follow_request request = topic;
-            request.type = &owner.objects().types().at<stored_type<T>>();
+            request.type = &detail::node_access::objects(owner).types().at<stored_type<T>>();
             request.snapshot = &detail::snapshot_of<stored_type<T>>;
             request.on_loaded = [&sink] {
                 sink.complete();
             };
             sink.begin(make_copy());
-            return space.follow(std::move(request),
-                                [&sink](const detail::shared_patch& patch) { sink.add(patch); });
+            return placement::raw_keyspace::of(space).follow(
+                std::move(request), [&sink](const detail::shared_patch& patch) { sink.add(patch); });
         });
     }
 

@@ -91,7 +91,7 @@ public:
     /// stops the node, and node::run() throws it.
     [[nodiscard]] virtual net::task<> run() { co_return; }
 
-    /// Called for each scrape of node::metrics(). Must not block.
+    /// Called for each scrape of node_admin::metrics(). Must not block.
     virtual void write_metrics(telemetry::metric_writer& /*out*/) const {}
 };
 

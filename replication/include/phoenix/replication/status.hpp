@@ -58,7 +58,7 @@ struct gc_status {
     /// milliseconds.
     net::nanoseconds waiting{0};
     /// The node that delays the folding of counters, or the takeover of their rights; 0 if there is none. This may be
-    /// a former member that has not been removed permanently with node::remove_member.
+    /// a former member that has not been removed permanently with node_admin::remove_member.
     node_id fold_blocked_by = 0;
     /// Ids of the members that cannot be reached, ascending. Expiry and garbage collection wait for those in `absent`,
     /// and go on without those in `excluded` (absence_monitor.hpp).
@@ -280,7 +280,7 @@ enum class lag_reason : std::uint8_t {
     timed_out,          ///< one side closed the link, because the other was silent or too slow
     protocol_violation, ///< one side closed the link, because the other sent an invalid frame
     refused,            ///< a handshake failed; node_status::refusals has the reason
-    cut,                ///< one side called node::cut()
+    cut,                ///< one side called testing::cut()
 };
 
 /// Returns the enumerator's name.
@@ -349,7 +349,7 @@ struct durability_status {
     bool accepts_changes = false;
     /// True if a part of the data could not be read when the node started, and no peer has replaced it yet.
     bool is_damaged = false;
-    /// True while changes are made faster than the disk can write them (node::is_disk_behind).
+    /// True while changes are made faster than the disk can write them (node_admin::is_disk_behind).
     bool is_behind = false;
     /// True if the node has loaded its data again, and has not regained all changes that are on its disk, because the
     /// peers that had them are gone. A restart restores these changes.
@@ -455,7 +455,7 @@ struct link_status {
 struct peer_status {
     crdt::replica_id replica;
     bool is_linked = false;
-    /// True if the link was cut by node::cut().
+    /// True if the link was cut by testing::cut().
     bool is_cut = false;
     bool is_member = true;
     /// The verdict of the failure detector (cluster/failure_detector.hpp).
@@ -533,14 +533,14 @@ struct node_status {
     std::vector<net::endpoint> listens;
     /// Phase of the node's life cycle (shard/progress/life_cycle.hpp).
     codec::node_phase phase = codec::node_phase::loading;
-    /// See node::loading_obstacle().
+    /// See node_admin::loading_obstacle().
     std::string loading_obstacle;
     /// The number of times that the node has opened without evidence (loading_options::is_lenient).
     std::uint64_t lenient_starts = 0;
     bool is_fenced = false;
     /// In microseconds since 1970.
     std::uint64_t cluster_time = 0;
-    /// See node::is_time_provisional().
+    /// See node_admin::is_time_provisional().
     bool is_time_provisional = false;
     /// The cluster time minus the machine's wall time.
     std::chrono::microseconds clock_offset{0};
@@ -570,7 +570,7 @@ struct node_status {
     delta_counters delta;
     mesh_counters sessions;
     client_counts clients;
-    /// The conversions of this release that the cluster still needs, by name (node::finalize_upgrade).
+    /// The conversions of this release that the cluster still needs, by name (node_admin::finalize_upgrade).
     std::vector<upgrade_status> upgrades;
     /// The keyspaces of this node, by name. Of the fields above, only `memory` and `convergence` cover them.
     std::vector<placement::space_status> keyspaces;
@@ -578,7 +578,7 @@ struct node_status {
 
 // How far each member is behind a node, in changes and in seconds.
 //
-//   const cluster_lag lag = self.lag();
+//   const cluster_lag lag = self.admin().lag();
 //   std::cout << to_string(lag);
 //   // 2 of 3 other members have everything that node 1 has
 //   // node 2 is up to date
@@ -867,15 +867,15 @@ struct node_status;
 enum class unready_reason : std::uint8_t {
     loading,          ///< see node::is_loading()
     receiving_shards, ///< the node has not loaded its shards of keyspaces since it started
-    fenced,           ///< see node::is_fenced()
+    fenced,           ///< see node_admin::is_fenced()
     not_member,       ///< the node is leaving the Raft-managed member list, or is not in it
     stopping,
-    banned, ///< see node::is_banned()
+    banned, ///< see node_admin::is_banned()
 };
 
 struct readiness {
     std::vector<unready_reason> reasons = {};
-    /// See node::loading_obstacle().
+    /// See node_admin::loading_obstacle().
     std::string loading_obstacle = {};
 
     [[nodiscard]] bool is_ready() const noexcept { return reasons.empty(); }

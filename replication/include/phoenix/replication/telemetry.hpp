@@ -27,7 +27,7 @@ namespace phoenix::replication::telemetry {
 
 // Collected metrics, in the data model of Prometheus. They are plain values, so they may be passed to another thread.
 //
-//   const std::vector<telemetry::metric_family> all = self.metrics().collect();
+//   const std::vector<telemetry::metric_family> all = self.admin().metrics().collect();
 //   std::cout << telemetry::to_string(all);           // the body of a reply to GET /metrics
 
 enum class metric_type : std::uint8_t { counter, gauge, histogram };
@@ -148,7 +148,7 @@ private:
 
 // The metrics of a node and of the program around it, with names, help texts and labels.
 //
-//   telemetry::registry& metrics = self.metrics();
+//   telemetry::registry& metrics = self.admin().metrics();
 //   net::counter& orders = metrics.add_counter("tea_orders_total", "Orders taken.", {{"sort", "green"}});
 //   orders.add();
 //   const telemetry::registration pots = metrics.add_collector([&](telemetry::metric_writer& out) {

@@ -2,6 +2,7 @@
 
 #include <phoenix/codec/detail/cache_messages.hpp>
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/rpc.hpp>
 
@@ -196,7 +197,7 @@ void cache_service::attach(const node_context& node) {
         throw_error(errc::invalid_options, "adding a cache_service: expected one that no node has used");
     }
     parts_->node_self = &node.self;
-    parts_->others = &node.members;
+    parts_->others = &node.internals.members;
     parts_->shared.calls = node.calls.service();
     parts_->serving_keys = node.calls.service()->serve<codec::rpc_value>(
         cached_keys_method, [this](const rpc_call& call, const codec::rpc_value& request) {

@@ -2,6 +2,7 @@
 
 #include <phoenix/codec/detail/state_messages.hpp>
 #include <phoenix/config.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/rpc.hpp>
 
@@ -64,7 +65,7 @@ acknowledgements commit_exchange::count(raft::log_index index, consistency_level
 // --- The node.
 
 void commit_exchange::attach(const node_context& node) {
-    members_ = &node.members;
+    members_ = &node.internals.members;
     calls_ = node.calls.service();
     if (group_) {
         serving_ = calls_->serve<codec::commit_query>(

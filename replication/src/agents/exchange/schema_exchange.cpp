@@ -1,6 +1,7 @@
 #include "agents/exchange/schema_exchange.hpp"
 
 #include <phoenix/codec/detail/state_messages.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include <fmt/format.h>
@@ -134,7 +135,7 @@ std::span<const codec::frame_kind> schema_exchange::kinds() const noexcept {
 }
 
 void schema_exchange::attach(const node_context& node) {
-    node_ = &node.members;
+    node_ = &node.internals.members;
 }
 
 void schema_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {

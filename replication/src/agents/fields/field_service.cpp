@@ -6,6 +6,7 @@
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/detail/agents/field_base.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 
@@ -117,13 +118,13 @@ void field_service::place_fields(
 
 void field_service::attach(const node_context& node) {
     conflict_server_.serve(node.calls);
-    census_ = node.domains.census;
-    context_.formats = &node.host.formats();
-    converter_.declare(schema_, node.host.formats());
+    census_ = node.internals.domains.census;
+    context_.formats = &node.internals.host.formats();
+    converter_.declare(schema_, node.internals.host.formats());
     conflicts_.declare(schema_);
     for (const auto& field : schema_.fields()) {
-        node.host.formats().declare({.name = std::string(placement_format_prefix) + field->name,
-                                     .shape = placement_of(*field, context_.spaces[field->index])});
+        node.internals.host.formats().declare({.name = std::string(placement_format_prefix) + field->name,
+                                               .shape = placement_of(*field, context_.spaces[field->index])});
     }
 }
 

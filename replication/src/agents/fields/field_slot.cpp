@@ -40,7 +40,7 @@ encoded_value field_conversion::down_exactly(std::string_view latest) const {
     }
     throw refusal(errc::unsupported_type,
                   fmt::format("the previous version cannot express this value{}: upgrade all members, and "
-                              "call node::finalize_upgrade() first",
+                              "call node_admin::finalize_upgrade() first",
                               cause));
 }
 

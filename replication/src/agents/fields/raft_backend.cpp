@@ -22,7 +22,7 @@ constexpr std::chrono::milliseconds turn_poll(1);
 
 constexpr const char* not_in_group =
     "this node is not in the fields' Raft group: in a new cluster, set bootstrap_expect or "
-    "call node::bootstrap(); or else wait until the group's leader is linked to this node";
+    "call node_admin::bootstrap(); or else wait until the group's leader is linked to this node";
 
 /// Limits for the work of building a shared commit in one turn. Each update counts with the size of the whole state.
 constexpr std::size_t shared_updates_max = 256;

@@ -46,10 +46,11 @@ class hosted_agents final : public agents::detail::field_service, public detail:
 public:
     hosted_agents(net::loop& owner, node& host, change_feed& changes, detail::write_tracing& traces,
                   raft::raft_service& groups, const agents::schema& declared)
-        : field_service(owner, host.objects(), changes, groups, declared, host.options().cache,
-                        !host.options().directory.empty()),
+        : field_service(owner, detail::node_access::objects(host), changes, groups, declared,
+                        host.admin().options().cache, !host.admin().options().directory.empty()),
           node_(host), tracing_(traces) {
-        place_fields(host.options().placement.field_shards, std::bind_front(&node::open_keyspace, &host));
+        place_fields(host.admin().options().placement.field_shards,
+                     std::bind_front(&node::open_keyspace, &host));
     }
 
     void take_part_in(detail::backup_catalog& backups) {
@@ -98,7 +99,7 @@ private:
 
     detail::shard* copy_of(std::string_view key) override {
         placement::keyspace& space = *context().spaces[field_of(key)->index];
-        return space.serving_copy(space.shard_of(key));
+        return placement::raw_keyspace::of(space).serving_copy(space.shard_of(key));
     }
 
     net::task<result<>> read_all(std::string key, net::monotonic_time deadline) override {

@@ -228,7 +228,7 @@ void omit_shards(detail::backup_run& run, std::string_view data, const std::stri
 [[nodiscard]] net::task<> save_ordinary_objects(node& source, detail::backup_writer& out,
                                                 detail::backup_run& run) {
     constexpr std::size_t visits_max = 4096;
-    const object_store& objects = source.objects();
+    const object_store& objects = detail::node_access::objects(source);
     const std::set<std::uint64_t>& delegated = backup_catalog_of(source).delegated_types;
     const crdt::replica_id self = source.self();
     for (std::size_t index = objects.table().find_present(0); index != no_index;) {
@@ -287,7 +287,7 @@ void omit_shards(detail::backup_run& run, std::string_view data, const std::stri
 
 /// The name does not depend on that of `path`, so crashes leave at most one such file. Clusters may share a directory.
 [[nodiscard]] std::string unfinished_path(const node& source, const std::string& path) {
-    std::string cluster = source.options().cluster;
+    std::string cluster = source.admin().options().cluster;
     std::ranges::replace(cluster, '/', '-');
     return fmt::format("{}.backup-{:.200}-{}.new", path.substr(0, path.rfind('/') + 1), cluster,
                        source.self().node);
@@ -418,7 +418,7 @@ using format_obstacles = std::map<std::string, std::string>;
         failed.reasons.push_back(describe_answers(spread.value));
     }
     failed.expect_none("restoring a backup: expected a majority to confirm the keys that were written");
-    if (!target.options().directory.empty()) {
+    if (!target.admin().options().directory.empty()) {
         co_await sync_restored_writes(target);
     }
 }
@@ -439,7 +439,7 @@ using format_obstacles = std::map<std::string, std::string>;
             ++counts.skipped["keyspace " + in.section() + ": it is not open"];
         } else if (!obstacles.empty() && obstacles.contains(format_of(in, each))) {
             ++counts.skipped[obstacles.at(format_of(in, each))];
-        } else if (target.objects().types().find(each.type) == nullptr) {
+        } else if (detail::node_access::objects(target).types().find(each.type) == nullptr) {
             ++counts.skipped["type " + in.type_name(each.type) + ": this version of it is not registered"];
         } else {
             each.write(selected);
@@ -449,12 +449,12 @@ using format_obstacles = std::map<std::string, std::string>;
         co_await space->second->restore(selected.bytes(), run);
     } else {
         expect_loaded_node(target);
-        catalog.restore({target.objects(), detail::client_access::changes(target)}, selected.bytes(),
-                        run.rules, counts);
+        catalog.restore({detail::node_access::objects(target), detail::client_access::changes(target)},
+                        selected.bytes(), run.rules, counts);
     }
     co_await net::next_turn();
     co_await target.throttle();
-    if (target.is_disk_behind()) {
+    if (target.admin().is_disk_behind()) {
         co_await sync_restored_writes(target);
     }
 }

@@ -48,12 +48,12 @@ backup_writer::backup_writer(net::file& file) noexcept
 
 net::task<> backup_writer::begin(const node& source, std::vector<codec::data_format> formats) {
     std::map<std::uint64_t, std::string> names;
-    for (const auto& type : source.objects().types().all()) {
+    for (const auto& type : detail::node_access::objects(source).types().all()) {
         names.emplace(type->id(), type->name());
     }
     crdt::byte_writer head;
     head.write_varint(backup_format);
-    head.write_string(source.options().cluster);
+    head.write_string(source.admin().options().cluster);
     head.write_varint(source.cluster_time());
     crdt::write_value(head, names);
     head.write_varint(formats.size());

@@ -52,9 +52,9 @@ using replication::detail::backup_timeout;
 } // namespace
 
 keyspace_backup::keyspace_backup(keyspace& space, replication::detail::backup_catalog& catalog)
-    : catalog_(catalog), space_(space),
-      fetch_(space.define_raw("phoenix.backup " + space.options().name, &fetch_for_backup)),
-      restore_(space.define_raw(
+    : catalog_(catalog), space_(space), fetch_(placement::raw_keyspace::of(space).define_raw(
+                                            "phoenix.backup " + space.options().name, &fetch_for_backup)),
+      restore_(placement::raw_keyspace::of(space).define_raw(
           "phoenix.restore " + space.options().name,
           [&catalog](const operation_call& input) { return restore_from_backup(catalog, input); })) {}
 
@@ -82,8 +82,8 @@ net::task<> keyspace_backup::save_shard(std::uint32_t shard, consistency_level l
     const request_options extras{.token = seen, .shard = shard};
     std::uint64_t cursor = 0;
     do {
-        const result<key_page> page =
-            co_await space_.list_raw(nullptr, all, cursor, page_keys, level, backup_timeout, extras);
+        const result<key_page> page = co_await placement::raw_keyspace::of(space_).list_raw(
+            nullptr, all, cursor, page_keys, level, backup_timeout, extras);
         page.throw_if_failed();
         for (std::span<const std::string> rest = page.value.keys; !rest.empty();) {
             const std::size_t saved = co_await save_some(rest, level, out, seen);
@@ -103,8 +103,8 @@ net::task<std::size_t> keyspace_backup::save_some(std::span<const std::string> k
         argument.write_string(keys[asked++]);
     }
     const request_options extras{.token = seen, .shard = shard};
-    net::task<result<operation_reply>> request =
-        space_.call_raw(fetch_, operation_kind::query, {}, argument.take(), level, backup_timeout, extras);
+    net::task<result<operation_reply>> request = placement::raw_keyspace::of(space_).call_raw(
+        fetch_, operation_kind::query, {}, argument.take(), level, backup_timeout, extras);
     const result<operation_reply> fetched = co_await std::move(request);
     expect_answer(fetched, shard);
     crdt::byte_reader in(fetched.value.value);
@@ -149,8 +149,8 @@ net::task<> keyspace_backup::restore_shard(std::uint32_t shard, std::span<const 
     argument.write_varint(run.rules.ticket);
     argument.write_raw(objects);
     net::task<result<operation_reply>> request =
-        space_.call_raw(restore_, operation_kind::update, {}, argument.take(), consistency_level::local,
-                        backup_timeout, extras);
+        placement::raw_keyspace::of(space_).call_raw(restore_, operation_kind::update, {}, argument.take(),
+                                                     consistency_level::local, backup_timeout, extras);
     const result<operation_reply> written = co_await std::move(request);
     expect_answer(written, shard);
     restore_result& counts = run.counts;

@@ -171,7 +171,7 @@ void applied_state::set_version(std::uint64_t version) {
     if (version < versions_.oldest) {
         throw_error(errc::unsupported_format,
                     fmt::format("the group has snapshot version {}, but this release needs version {}. Run a "
-                                "release with both until node::finalize_upgrade() has succeeded",
+                                "release with both until node_admin::finalize_upgrade() has succeeded",
                                 version, versions_.oldest));
     }
     machine_.snapshot_version_ = version_ = static_cast<std::uint32_t>(version);

@@ -4,6 +4,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/protocol.hpp>
 
 #include "cluster/membership.hpp"
@@ -26,8 +27,8 @@ public:
     // --- Calls from the node.
 
     void attach(const node_context& node) noexcept {
-        others_ = &node.members;
-        host_ = &node.host;
+        others_ = &node.internals.members;
+        host_ = &node.internals.host;
     }
 
     /// `has_groups` is true if the peer can take part in Raft groups, even if it is still starting.

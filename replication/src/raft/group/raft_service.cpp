@@ -7,6 +7,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/error.hpp>
@@ -404,7 +405,7 @@ void raft_service::announce_leaving() {
 
 void raft_service::attach(const node_context& node) {
     context_->cluster.attach(node);
-    node.host.announce_feature(codec::feature::raft_survey);
+    node.internals.host.announce_feature(codec::feature::raft_survey);
 }
 
 std::span<const codec::frame_kind> raft_service::kinds() const noexcept {

@@ -102,7 +102,7 @@ public:
     [[nodiscard]] net::task<> make_change(const std::string& name, member_change change,
                                           net::nanoseconds timeout);
 
-    /// See node::until_rejoined().
+    /// See node_admin::until_rejoined().
     [[nodiscard]] net::task<> until_rejoined(net::nanoseconds timeout);
 
     /// Waits until no group that follows the members needs this node's vote. Returns the reason if the time is up,

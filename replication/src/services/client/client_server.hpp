@@ -43,7 +43,7 @@ public:
     /// False while the node's objects may be incomplete or outdated, for example while it is loading.
     [[nodiscard]] virtual bool can_serve_clients() const noexcept = 0;
 
-    /// True while writers must wait (node::is_throttled). The results of their writes are then delayed.
+    /// True while writers must wait (node_admin::is_throttled). The results of their writes are then delayed.
     [[nodiscard]] virtual bool is_throttled() const noexcept = 0;
 
     /// Asks for acknowledgements of the latest write, which has this type. The result is empty if none are needed.
@@ -61,7 +61,7 @@ public:
 
 class client_server final : public builtin_protocol {
 public:
-    /// See node::set_client_handler().
+    /// See set_client_handler().
     using write_handler = std::function<void(const codec::client_write&)>;
 
     /// `objects` and `host` must outlive the protocol. `bytes_max` is session_options::client_bytes_max.

@@ -2,6 +2,7 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
 
@@ -36,8 +37,8 @@ presence_service::presence_service(const presence_options& options, const codec:
 
 void presence_service::attach(const node_context& node) {
     node_self_ = &node.self;
-    others_ = &node.members;
-    detector_ = &node.detector;
+    others_ = &node.internals.members;
+    detector_ = &node.internals.detector;
     self_ = node.self;
     owner_state& here = owners_[self_];
     here.is_alive = here.is_shown = true;

@@ -85,7 +85,7 @@ public:
     /// Sets the size of the data outside the stores that counts towards the objects' share.
     void set_other_bytes(std::size_t bytes) noexcept;
 
-    /// See node::set_memory_gauge().
+    /// See unstable::set_memory_gauge().
     void set_gauge(std::function<std::size_t()> gauge);
 
     [[nodiscard]] bool has_gauge() const noexcept { return root_->gauge_ != nullptr; }

@@ -60,7 +60,7 @@ void tentative_change::commit() {
         throw_error(
             errc::unsupported_type,
             fmt::format("changing an object of type \"{}\": version {} cannot express this change, so it was "
-                        "not made: upgrade all members, and call node::finalize_upgrade() first",
+                        "not made: upgrade all members, and call node_admin::finalize_upgrade() first",
                         object_.type().name(), object_.type().version() - 1));
     }
 }

@@ -335,7 +335,7 @@ private:
 //   agents::agent<worker_state> worker = node.open_agent<worker_state>("7");
 //
 // Give all nodes of a cluster the same schema. Before fields can use the tier `consensus`, their Raft group must
-// exist: set node_options::bootstrap_expect, or call node::bootstrap().
+// exist: set node_options::bootstrap_expect, or call node_admin::bootstrap().
 //
 // Nodes identify a field by the kind and the member's name, such as "worker.settings", and a type by its unqualified
 // name. So members can be added and reordered. A renamed member is a new, empty field. A renamed type keeps its data if

@@ -59,7 +59,7 @@ public:
     /// contain.
     [[nodiscard]] virtual bool serves_non_members() const noexcept { return false; }
 
-    /// True while a peer lags behind this protocol's data by more than delta_options::lag_max (node::is_throttled).
+    /// True while a peer lags behind this protocol's data by more than delta_options::lag_max (node_admin::is_throttled).
     [[nodiscard]] virtual bool is_throttled() const noexcept { return false; }
 
     /// Called at each step of leaving. A protocol that keeps data should stop accepting more, and hand it over.
@@ -74,7 +74,7 @@ public:
     /// For a protocol that hosts shards: calls `visit` with each copy of this node.
     virtual void for_each_copy(const std::function<void(detail::shard&)>& /*visit*/) const {}
 
-    /// For a protocol that hosts shards: appends the tasks that fetch them in node::request_full_sync().
+    /// For a protocol that hosts shards: appends the tasks that fetch them in node_admin::request_full_sync().
     virtual void add_full_syncs(node_id /*peer*/,
                                 std::vector<net::task<result<transfer_status>>>& /*syncs*/) const {}
 

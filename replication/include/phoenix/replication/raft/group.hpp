@@ -422,7 +422,7 @@ public:
     /// Creates the group, with this node as its only member. First waits, for at most `timeout`, until all of the
     /// node's peers and members are linked, and have confirmed that they do not have the group. Refused if any node has
     /// it. If several nodes call this at once, one succeeds. Most programs use node_options::bootstrap_expect or
-    /// node::bootstrap().
+    /// node_admin::bootstrap().
     [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout = default_timeout);
 
     /// Like bootstrap(), but asks no other node. The caller must know that no other group of this name can still

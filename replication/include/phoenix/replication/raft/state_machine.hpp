@@ -402,7 +402,7 @@ public:
     [[nodiscard]] virtual version_range snapshot_versions() const { return {}; }
 
     /// Returns the version that snapshot() and stream_parts() must write, and that restore() and restore_part() are
-    /// reading. node::finalize_upgrade() raises it at the same entry on all members, so apply() may depend on it, too.
+    /// reading. node_admin::finalize_upgrade() raises it at the same entry on all members, so apply() may depend on it, too.
     [[nodiscard]] std::uint32_t snapshot_version() const noexcept { return snapshot_version_; }
 
 private:

@@ -256,7 +256,7 @@ public:
 
     [[nodiscard]] std::uint64_t wall_time() const { return wall_us_(); }
 
-    /// See node::is_time_provisional().
+    /// See node_admin::is_time_provisional().
     [[nodiscard]] bool is_time_provisional() const noexcept { return deadlines_.is_time_provisional(); }
 
     [[nodiscard]] provisional_deadlines& deadlines() noexcept { return deadlines_; }
