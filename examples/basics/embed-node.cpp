@@ -74,16 +74,18 @@ int main(int argc, char** argv) try {
     net::loop loop(net::make_asio_driver(host));
     replication::node node(loop, options);
     visitor visits(host, node);
-    const auto watching = node.on_change([&](const replication::change& seen) {
-        if (seen.object.key() != "last") {
-            return; // each visit changes both objects, so print once
-        }
-        std::cout << node.open<counter>("visits")->value() << " visits; each node's latest:";
-        for (const auto& [who, count] : *node.open<last_visits>("last")) {
-            std::cout << ' ' << who << ": visit " << count << ';';
-        }
-        std::cout << std::endl;
-    }, replication::change_source::remote);
+    const auto watching = node.on_change(
+        [&](const replication::change& seen) {
+            if (seen.object.key() != "last") {
+                return; // each visit changes both objects, so print once
+            }
+            std::cout << node.open<counter>("visits")->value() << " visits; each node's latest:";
+            for (const auto& [who, count] : *node.open<last_visits>("last")) {
+                std::cout << ' ' << who << ": visit " << count << ';';
+            }
+            std::cout << std::endl;
+        },
+        replication::change_source::remote);
 
     bool is_ending = false;
     net::co_spawn(loop, node.run(), [&](const std::exception_ptr& failure) {

@@ -89,7 +89,7 @@ struct sides {
           memory(fields.open_agent<in_memory>("7")), cache(loop, {}),
           bare(loop, types(), alone(folder.of(2))),
           group(bare.open_group("bench", std::make_shared<text_machine>())) {
-        bare.add(cache);
+        bare.admin().add_service(cache);
     }
 
     [[nodiscard]] static agents::schema kinds(bool has_disk) {

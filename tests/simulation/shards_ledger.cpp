@@ -193,8 +193,9 @@ net::task<bool> shards_ledger::remove(client from, object& target, replication::
     const bool takes_all = target.is_counter() || random_.below(3) == 0;
     const removal& made = removals_.emplace_back(removal{&target, takes_all});
     placement::keyspace& space = from.machine->placed->space;
+    const placement::request_options usual;
     const auto result = co_await replication::unstable::raw(space).call_raw(
-        from.remove, placement::operation_kind::shrink, target.key, argument, level, timeout);
+        from.remove, placement::operation_kind::shrink, target.key, argument, level, timeout, usual);
     if (result) {
         from.machine->node->note(fmt::format("the removal of {} from {} is durable", made.found, target.key));
         for (const std::size_t index : made.found) {

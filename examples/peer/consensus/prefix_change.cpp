@@ -147,8 +147,10 @@ net::task<> prefix_change::check_placed(placement::keyspace& space) {
         return wanted_.matches(key) || !placed_.prefixes.matches(key);
     };
     for (std::uint64_t cursor = 0;;) {
+        const placement::request_options usual;
         const replication::result<replication::key_page> page =
-            co_await replication::unstable::raw(space).list_raw(nullptr, all, cursor, limit, level, timeout);
+            co_await replication::unstable::raw(space).list_raw(nullptr, all, cursor, limit, level, timeout,
+                                                                usual);
         const auto hidden = std::ranges::find_if(page.value.keys, is_hidden);
         if (hidden != page.value.keys.end()) {
             const std::string obstacle = describe_hidden("placed", *hidden);

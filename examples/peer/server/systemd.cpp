@@ -73,8 +73,7 @@ phoenix::net::task<> notify_systemd(std::function<std::string()> obstacle) {
         co_return;
     }
     const notify_socket manager(name);
-    const scope_guard at_stop(
-        [&manager] { (void)manager.send("STOPPING=1\nSTATUS=stopping"); });
+    const scope_guard at_stop([&manager] { (void)manager.send("STOPPING=1\nSTATUS=stopping"); });
     for (bool has_started = false;;) {
         const std::string reason = obstacle();
         const bool is_sent = manager.send(systemd_report(reason, has_started));

@@ -213,9 +213,10 @@ const raw_keyspace& raw_keyspace::of(const keyspace& space) noexcept {
 
 // --- Writes.
 
-net::task<result<operation_reply>> raw_keyspace::call_raw(std::uint64_t id, operation_kind kind, std::string key,
-                                                      keyspace::bytes argument, consistency_level wanted,
-                                                      net::nanoseconds timeout, request_options extras) {
+net::task<result<operation_reply>> raw_keyspace::call_raw(std::uint64_t id, operation_kind kind,
+                                                          std::string key, keyspace::bytes argument,
+                                                          consistency_level wanted, net::nanoseconds timeout,
+                                                          request_options extras) {
     const codec::placement_action action = kind == operation_kind::update   ? codec::placement_action::operate
                                            : kind == operation_kind::shrink ? codec::placement_action::shrink
                                                                             : codec::placement_action::query;
@@ -224,14 +225,16 @@ net::task<result<operation_reply>> raw_keyspace::call_raw(std::uint64_t id, oper
     return submit_request(space_, client_, std::move(request), wanted, timeout, extras);
 }
 
-net::task<result<acknowledgements>> raw_keyspace::acknowledgements_of(net::task<result<operation_reply>> write) {
+net::task<result<acknowledgements>>
+raw_keyspace::acknowledgements_of(net::task<result<operation_reply>> write) {
     result<operation_reply> written = co_await std::move(write);
     co_return result<acknowledgements>(written, std::move(written.value.acknowledged));
 }
 
 net::task<result<acknowledgements>> raw_keyspace::remove_raw(const object_type& type, std::string key,
-                                                         consistency_level wanted, net::nanoseconds timeout,
-                                                         request_options extras) {
+                                                             consistency_level wanted,
+                                                             net::nanoseconds timeout,
+                                                             request_options extras) {
     codec::placement_request request{.action = codec::placement_action::remove,
                                      .target = shared_.common_version(type),
                                      .key = std::move(key)};
@@ -251,8 +254,8 @@ net::task<result<bool>> keyspace::change_deadline(const object_type& type, std::
 // --- Reads.
 
 net::task<result<keyspace::bytes>> raw_keyspace::read_raw(const object_type& type, std::string key,
-                                                      consistency_level wanted, net::nanoseconds timeout,
-                                                      request_options extras) {
+                                                          consistency_level wanted, net::nanoseconds timeout,
+                                                          request_options extras) {
     codec::placement_request request{.action = codec::placement_action::read,
                                      .target = shared_.common_version(type),
                                      .key = std::move(key)};
@@ -279,9 +282,9 @@ keyspace::read_deadline(const object_type& type, std::string key, consistency_le
 }
 
 net::task<result<key_page>> raw_keyspace::list_raw(const object_type* type, std::string prefix,
-                                               std::uint64_t cursor, std::size_t limit,
-                                               consistency_level wanted, net::nanoseconds timeout,
-                                               request_options extras) {
+                                                   std::uint64_t cursor, std::size_t limit,
+                                                   consistency_level wanted, net::nanoseconds timeout,
+                                                   request_options extras) {
     if (limit == 0) {
         throw_error(errc::invalid_options, "listing objects: expected a limit of at least 1, found 0");
     }
@@ -335,7 +338,7 @@ subscription raw_keyspace::watch_raw(const object_type& type, std::string key, c
 }
 
 subscription raw_keyspace::follow(replication::detail::follow_request request,
-                              replication::detail::patch_callback callback) {
+                                  replication::detail::patch_callback callback) {
     return watches_.follow(std::move(request), std::move(callback));
 }
 

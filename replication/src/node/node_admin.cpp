@@ -1,5 +1,4 @@
 #include <phoenix/replication/admin.hpp>
-
 #include <phoenix/replication/node.hpp>
 
 #include "node/node_impl.hpp"
@@ -51,7 +50,7 @@ member_service* node_admin::members() noexcept {
 }
 
 net::task<result<>> node_admin::remove_member(node_id node, departure kind, net::nanoseconds timeout,
-                                        removal_mode mode) {
+                                              removal_mode mode) {
     return node_.impl_->remove_member({node, kind, mode}, timeout);
 }
 
@@ -104,7 +103,8 @@ std::uint64_t node_admin::stable_time() const noexcept {
     return node_.impl_->data().progress().stable_time();
 }
 
-result<acknowledgements> node_admin::acknowledged(const write_mark& mark, const consistency_level& wanted) const {
+result<acknowledgements> node_admin::acknowledged(const write_mark& mark,
+                                                  const consistency_level& wanted) const {
     return wanted.check(node_.impl_->data().writes().acknowledged(mark, wanted));
 }
 

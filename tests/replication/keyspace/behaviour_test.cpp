@@ -1,4 +1,5 @@
 // One suite of behaviour for all kinds of replicated objects.
+
 #include "../node/sim_client.hpp"
 #include "behaviour_lab.hpp"
 #include "field_adapter.hpp"

@@ -128,7 +128,7 @@ BOOST_AUTO_TEST_CASE(listings_and_subscriptions_cover_more_objects_than_one_turn
             });
     const auto filled =
         lab.finish(lab.user, unstable::raw(space).call_raw(fill, placement::operation_kind::update, lab.key,
-                                                           {}, consistency_level::all, 1s));
+                                                           {}, consistency_level::all, 1s, {}));
     BOOST_TEST(crdt::decode<std::size_t>(filled.value_or_throw().value) == 4200U);
     BOOST_TEST(lab.finish(lab.user, lab.at(lab.user).list("", 0, 9999)).value.keys.size() == 4200U);
 

@@ -452,7 +452,7 @@ BOOST_AUTO_TEST_CASE(a_replica_refuses_a_late_write_of_an_earlier_restore) {
     const std::uint64_t operation = crdt::bytes_hash(std::string("phoenix.restore carts"));
     const auto written = lab.await(unstable::raw(lab.carts())
                                        .call_raw(operation, placement::operation_kind::update, "cart:1",
-                                                 late.take(), consistency_level::local, 1s));
+                                                 late.take(), consistency_level::local, 1s, {}));
     BOOST_TEST((written.error == errc::conflict));
 }
 

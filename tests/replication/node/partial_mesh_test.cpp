@@ -292,7 +292,7 @@ BOOST_AUTO_TEST_CASE(an_update_has_its_operation_its_time_and_the_batch_that_cov
     auto names = lab[1]->open<crdt::or_set<std::string>>("names");
     const std::uint64_t began = lab[1]->cluster_time();
     {
-        const operation_label label(unstable::updates(*lab[1]), "visit");
+        const operation_label label(*lab[1], "visit");
         lab.count(1, std::string(100, 'k'));
     }
     names.update([](auto set) { set.add("ann"); });

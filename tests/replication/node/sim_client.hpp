@@ -46,6 +46,8 @@ public:
 
     [[nodiscard]] client* operator->() const noexcept { return running_; }
 
+    [[nodiscard]] client& operator*() const noexcept { return *running_; }
+
     [[nodiscard]] net::sim::node& machine() const noexcept { return machine_; }
 
     void await_start() {

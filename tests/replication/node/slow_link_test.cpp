@@ -51,7 +51,8 @@ net::task<> run_node(net::sim::node& self, course& its) {
             set.add(std::string(object_bytes, 'x'));
         });
     }
-    const subscription watching = peer.on_change([&](const change&) { ++its.arrived; }, change_source::remote);
+    const subscription watching =
+        peer.on_change([&](const change&) { ++its.arrived; }, change_source::remote);
     co_await peer.run();
 }
 

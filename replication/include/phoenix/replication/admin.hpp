@@ -188,10 +188,10 @@ public:
 
     // --- Setup.
 
-    /// Adds a service or a protocol of your own (protocol.hpp), which uses the authenticated
-    /// links of this node. Nodes without a protocol skip its frames. Throws errc::invalid_options if node::run() has begun,
-    /// or if one of the frame kinds is in use already, or would be refused by peers. The node releases `added` last, so
-    /// its destructor must not use the node. The same holds for state machines and handlers.
+    /// Adds a service or a protocol of your own (protocol.hpp), which uses the authenticated links of this node. Nodes
+    /// without a protocol skip its frames. Throws errc::invalid_options if node::run() has begun, or if one of the
+    /// frame kinds is in use already, or would be refused by peers. The node releases `added` last, so its destructor
+    /// must not use the node. The same holds for state machines and handlers.
     void add_service(const std::shared_ptr<service>& added);
 
     /// Like the function above, but the caller owns `added`, which must outlive the node.

@@ -522,7 +522,7 @@ struct upgrade_status {
 };
 
 struct node_status {
-    /// The maximum number of unlinked members in the result of node::brief_status().
+    /// The maximum number of unlinked members in the result of node::status(status_scope::brief).
     static constexpr std::size_t brief_unlinked_max = 32;
 
     crdt::replica_id self;
@@ -897,7 +897,7 @@ public:
                     net::nanoseconds stall_max = std::chrono::seconds(30)) noexcept
         : loop_(owner), node_(watched), stall_max_(stall_max) {}
 
-    /// Costs about as much as node::brief_status().
+    /// Costs about as much as node::status(status_scope::brief).
     [[nodiscard]] readiness check();
 
 private:

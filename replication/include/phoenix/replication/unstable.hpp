@@ -15,10 +15,11 @@
 // The texts of keys and nodes in messages: quote_key(), describe_nodes() and the like.
 #include <phoenix/replication/detail/identity.hpp>
 
-// The parts of the peer's own CRDT: a store behind a pointer, hashes of entries, and large values without copies.
+// The parts of the peer's own CRDT: a store behind a pointer, large values without copies, and tables of entries.
 #include <phoenix/crdt/detail/boxed_store.hpp>
 #include <phoenix/crdt/detail/buffer_builder.hpp>
 #include <phoenix/crdt/detail/entry_hashes.hpp>
+#include <phoenix/crdt/detail/key_table.hpp>
 
 #include <cstddef>
 #include <functional>

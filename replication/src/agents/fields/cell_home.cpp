@@ -230,7 +230,7 @@ net::task<result<placement::operation_reply>> cell_home::call(std::uint64_t oper
     }
     extras.shard = shard_;
     co_return co_await raw().call_raw(operation, kind, std::move(key), std::move(argument), wanted,
-                                        context_->time_left(deadline), extras);
+                                      context_->time_left(deadline), extras);
 }
 
 net::task<> cell_search::run(field_context& context) {

@@ -87,7 +87,9 @@ public:
 
 private:
     /// Precondition: space() is set.
-    [[nodiscard]] placement::raw_keyspace& raw() const noexcept { return placement::raw_keyspace::of(*space_); }
+    [[nodiscard]] placement::raw_keyspace& raw() const noexcept {
+        return placement::raw_keyspace::of(*space_);
+    }
 
     [[nodiscard]] object_store* placed_store() const;
 

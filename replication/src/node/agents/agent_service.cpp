@@ -124,7 +124,7 @@ node::node(net::loop& owner, const node_options& options, const agents::schema& 
     check_policies(owner, schema, options);
     const auto added = std::make_shared<hosted_agents>(owner, *this, changes_, impl_->data().tracing(),
                                                        services_->groups(), schema);
-    add(added);
+    admin_.add_service(added);
     added->take_part_in(services_->backups);
     impl_->rights().set_locator(*added);
     services_->agents = added.get();

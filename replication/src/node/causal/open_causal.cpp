@@ -10,8 +10,8 @@ namespace phoenix::replication {
 
 causal::causal_service& node::open_causal(const std::shared_ptr<causal::handler>& handler) {
     services_->keep(handler);
-    const auto added = std::make_shared<causal::causal_service>(*handler, options().causal);
-    add(added);
+    const auto added = std::make_shared<causal::causal_service>(*handler, services_->options().causal);
+    admin_.add_service(added);
     return *added;
 }
 

@@ -32,6 +32,7 @@ class keyspace;
 struct request_options;
 
 namespace detail {
+class keyspace_clients;
 class request_client;
 class space_machine;
 class watch_client;
@@ -105,8 +106,8 @@ public:
     void set_companions(companion_factory factory);
 
     [[nodiscard]] net::task<result<operation_reply>>
-    call_raw(std::uint64_t id, operation_kind kind, std::string key, std::vector<std::byte> argument, consistency_level wanted,
-             net::nanoseconds timeout, request_options extras);
+    call_raw(std::uint64_t id, operation_kind kind, std::string key, std::vector<std::byte> argument,
+             consistency_level wanted, net::nanoseconds timeout, request_options extras);
 
     [[nodiscard]] net::task<result<acknowledgements>> remove_raw(const object_type& type, std::string key,
                                                                  consistency_level wanted,
@@ -115,8 +116,9 @@ public:
 
     /// The value is the encoded state in the latest version of the type; empty if the object is absent or has expired.
     [[nodiscard]] net::task<result<std::vector<std::byte>>> read_raw(const object_type& type, std::string key,
-                                                    consistency_level wanted, net::nanoseconds timeout,
-                                                    request_options extras);
+                                                                     consistency_level wanted,
+                                                                     net::nanoseconds timeout,
+                                                                     request_options extras);
 
     /// Lists the keys of all types, each key once, if `type` is null.
     [[nodiscard]] net::task<result<key_page>> list_raw(const object_type* type, std::string prefix,
@@ -145,6 +147,7 @@ public:
 
 private:
     friend class keyspace;
+    friend class detail::keyspace_clients;
 
     raw_keyspace(detail::service_state& shared, detail::space_machine& space, detail::request_client& client,
                  detail::watch_client& watches) noexcept
