@@ -89,7 +89,7 @@ struct sides {
           memory(fields.open_agent<in_memory>("7")), cache(loop, {}),
           bare(loop, types(), alone(folder.of(2))),
           group(bare.open_group("bench", std::make_shared<text_machine>())) {
-        bare.add(cache);
+        bare.admin().add_service(cache);
     }
 
     [[nodiscard]] static agents::schema kinds(bool has_disk) {
@@ -262,8 +262,8 @@ net::task<double> time_slice(sides* all, work run, int count) {
 }
 
 net::task<> measure(sides* all, const scene* what, double seconds) {
-    co_await all->fields.bootstrap();
-    co_await all->bare.bootstrap();
+    co_await all->fields.admin().bootstrap();
+    co_await all->bare.admin().bootstrap();
     co_await set_field<&in_memory::cached>(all, 1);
     co_await put_into_cache(all, 1);
     co_await all->bare.caught_up();

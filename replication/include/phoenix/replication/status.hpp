@@ -53,7 +53,7 @@ struct gc_status {
     /// milliseconds.
     net::nanoseconds waiting{0};
     /// The node that delays the folding of counters, or the takeover of their rights; 0 if there is none. This may be
-    /// a former member that has not been removed permanently with node::remove_member.
+    /// a former member that has not been removed permanently with node_admin::remove_member.
     node_id fold_blocked_by = 0;
     /// Ids of the members that cannot be reached, ascending. Expiry and garbage collection wait for those in `absent`,
     /// and go on without those in `excluded` (absence_monitor.hpp).
@@ -275,7 +275,7 @@ enum class lag_reason : std::uint8_t {
     timed_out,          ///< one side closed the link, because the other was silent or too slow
     protocol_violation, ///< one side closed the link, because the other sent an invalid frame
     refused,            ///< a handshake failed; node_status::refusals has the reason
-    cut,                ///< one side called node::cut()
+    cut,                ///< one side called testing::cut()
 };
 
 /// Returns the enumerator's name.
@@ -344,7 +344,7 @@ struct durability_status {
     bool accepts_changes = false;
     /// True if a part of the data could not be read when the node started, and no peer has replaced it yet.
     bool is_damaged = false;
-    /// True while changes are made faster than the disk can write them (node::is_disk_behind).
+    /// True while changes are made faster than the disk can write them (node_admin::is_disk_behind).
     bool is_behind = false;
     /// True if the node has loaded its data again, and has not regained all changes that are on its disk, because the
     /// peers that had them are gone. A restart restores these changes.
@@ -450,7 +450,7 @@ struct link_status {
 struct peer_status {
     crdt::replica_id replica;
     bool is_linked = false;
-    /// True if the link was cut by node::cut().
+    /// True if the link was cut by testing::cut().
     bool is_cut = false;
     bool is_member = true;
     /// The verdict of the failure detector (cluster/failure_detector.hpp).
@@ -517,7 +517,7 @@ struct upgrade_status {
 };
 
 struct node_status {
-    /// The maximum number of unlinked members in the result of node::brief_status().
+    /// The maximum number of unlinked members in the result of node::status(status_scope::brief).
     static constexpr std::size_t brief_unlinked_max = 32;
 
     crdt::replica_id self;
@@ -528,14 +528,14 @@ struct node_status {
     std::vector<net::endpoint> listens;
     /// Phase of the node's life cycle (shard/progress/life_cycle.hpp).
     codec::node_phase phase = codec::node_phase::loading;
-    /// See node::loading_obstacle().
+    /// See node_admin::loading_obstacle().
     std::string loading_obstacle;
     /// The number of times that the node has opened without evidence (loading_options::is_lenient).
     std::uint64_t lenient_starts = 0;
     bool is_fenced = false;
     /// In microseconds since 1970.
     std::uint64_t cluster_time = 0;
-    /// See node::is_time_provisional().
+    /// See node_admin::is_time_provisional().
     bool is_time_provisional = false;
     /// The cluster time minus the machine's wall time.
     std::chrono::microseconds clock_offset{0};
@@ -565,7 +565,7 @@ struct node_status {
     delta_counters delta;
     mesh_counters sessions;
     client_counts clients;
-    /// The conversions of this release that the cluster still needs, by name (node::finalize_upgrade).
+    /// The conversions of this release that the cluster still needs, by name (node_admin::finalize_upgrade).
     std::vector<upgrade_status> upgrades;
     /// The keyspaces of this node, by name. Of the fields above, only `memory` and `convergence` cover them.
     std::vector<placement::space_status> keyspaces;
@@ -573,7 +573,7 @@ struct node_status {
 
 // How far each member is behind a node, in changes and in seconds.
 //
-//   const cluster_lag lag = self.lag();
+//   const cluster_lag lag = self.admin().lag();
 //   std::cout << to_string(lag);
 //   // 2 of 3 other members have everything that node 1 has
 //   // node 2 is up to date
@@ -636,10 +636,10 @@ struct cluster_lag {
 // The last writes of a node, each with its operation, its time and its logical clock.
 //
 //   {
-//       const operation_label label(self.updates(), "checkout");      // optional
+//       const operation_label label(node, "checkout");      // optional
 //       basket.update(...);
 //   }
-//   for (const logged_update& each : self.recent_updates(10)) {
+//   for (const logged_update& each : node.admin().recent_updates(10)) {
 //       std::cout << each.operation << ' ' << each.key << ' ' << each.time_us << ' ' << each.batch << '\n';
 //   }
 //
@@ -725,11 +725,16 @@ private:
     std::string_view operation_;
 };
 
+class node;
+
 /// Names the operation of all writes that are made while the label exists. Labels can be nested. A label must not live
 /// across a co_await, since it would also name the writes of other tasks.
 class operation_label {
 public:
     /// `operation` is not copied, and must live as long as the node: use a string literal.
+    operation_label(node& writer, std::string_view operation) noexcept;
+
+    /// Like the constructor above, for unstable::updates().
     operation_label(update_log& log, std::string_view operation) noexcept
         : log_(log), outer_(std::exchange(log.operation_, operation)) {}
 
@@ -755,22 +760,21 @@ private:
 // Readiness must decide only where clients go. Nodes need each other in order to become ready, so they must be able to
 // find and dial each other before that.
 
-class node;
 struct node_status;
 
 /// A reason why a node should get no clients.
 enum class unready_reason : std::uint8_t {
     loading,          ///< see node::is_loading()
     receiving_shards, ///< the node has not loaded its shards of keyspaces since it started
-    fenced,           ///< see node::is_fenced()
+    fenced,           ///< see node_admin::is_fenced()
     not_member,       ///< the node is leaving the Raft-managed member list, or is not in it
     stopping,
-    banned, ///< see node::is_banned()
+    banned, ///< see node_admin::is_banned()
 };
 
 struct readiness {
     std::vector<unready_reason> reasons = {};
-    /// See node::loading_obstacle().
+    /// See node_admin::loading_obstacle().
     std::string loading_obstacle = {};
 
     [[nodiscard]] bool is_ready() const noexcept { return reasons.empty(); }
@@ -792,7 +796,7 @@ public:
                     net::nanoseconds stall_max = std::chrono::seconds(30)) noexcept
         : loop_(owner), node_(watched), stall_max_(stall_max) {}
 
-    /// Costs about as much as node::brief_status().
+    /// Costs about as much as node::status(status_scope::brief).
     [[nodiscard]] readiness check();
 
 private:

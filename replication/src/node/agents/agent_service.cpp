@@ -46,10 +46,11 @@ class hosted_agents final : public agents::detail::field_service, public detail:
 public:
     hosted_agents(net::loop& owner, node& host, change_feed& changes, detail::write_tracing& traces,
                   raft::raft_service& groups, const agents::schema& declared)
-        : field_service(owner, host.objects(), changes, groups, declared, host.options().cache,
-                        !host.options().directory.empty()),
+        : field_service(owner, detail::node_access::objects(host), changes, groups, declared,
+                        host.admin().options().cache, !host.admin().options().directory.empty()),
           node_(host), tracing_(traces) {
-        place_fields(host.options().placement.field_shards, std::bind_front(&node::open_keyspace, &host));
+        place_fields(host.admin().options().placement.field_shards,
+                     std::bind_front(&node::open_keyspace, &host));
     }
 
     void take_part_in(detail::backup_catalog& backups) {
@@ -98,7 +99,7 @@ private:
 
     detail::shard* copy_of(std::string_view key) override {
         placement::keyspace& space = *context().spaces[field_of(key)->index];
-        return space.serving_copy(space.shard_of(key));
+        return placement::raw_keyspace::of(space).serving_copy(space.shard_of(key));
     }
 
     net::task<result<>> read_all(std::string key, net::monotonic_time deadline) override {
@@ -123,7 +124,7 @@ node::node(net::loop& owner, const node_options& options, const agents::schema& 
     check_policies(owner, schema, options);
     const auto added = std::make_shared<hosted_agents>(owner, *this, changes_, impl_->data().tracing(),
                                                        services_->groups(), schema);
-    add(added);
+    admin_.add_service(added);
     added->take_part_in(services_->backups);
     impl_->rights().set_locator(*added);
     services_->agents = added.get();
