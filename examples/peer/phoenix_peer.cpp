@@ -323,7 +323,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     }
     if (options.peers.empty()) {
         constexpr auto margin = std::chrono::seconds(1);
-        options.clients.opening_max = replication::loading_options().links_max_beside_open + margin;
+        options.clients.opening_max = replication::node_tuning().loading.links_max_beside_open + margin;
     }
     const replication::telemetry::registration own_metrics = add_program_metrics(node.metrics(), run);
     std::optional<metrics_server> metrics;

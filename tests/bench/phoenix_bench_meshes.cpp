@@ -35,7 +35,7 @@ void require(bool holds, const char* expected) {
 /// Phoenix nodes on simulated machines. They have default options, except for `delta`.
 class simulated_cluster {
 public:
-    simulated_cluster(const topology& links, const replication::delta_options& delta)
+    simulated_cluster(const topology& links, const replication::delta_tuning& delta)
         : links_(links), delta_(delta), nodes_(links.size()), batches_(links.size()) {
         net::loop_options logged;
         logged.log.level = net::log_level::trace;
@@ -81,7 +81,7 @@ private:
         options.cluster = "bench";
         options.secret = "the secret of a simulated cluster";
         options.listen = net::endpoint::any_v4(7000);
-        options.delta = delta_;
+        options.tuning.delta = delta_;
         for (const std::size_t other : links_[index]) {
             options.peers.push_back("10.0.0." + std::to_string(other + 1) + ":7000");
         }
@@ -132,7 +132,7 @@ private:
     }
 
     const topology& links_;
-    replication::delta_options delta_;
+    replication::delta_tuning delta_;
     std::vector<replication::node*> nodes_;
     /// For each node, the number of elements in each of its batches.
     std::vector<std::vector<std::size_t>> batches_;
@@ -167,7 +167,7 @@ struct scene {
     return all;
 }
 
-void measure(const scene& what, const replication::delta_options& delta) {
+void measure(const scene& what, const replication::delta_tuning& delta) {
     const traffic own = simulated_cluster(what.links, delta).run(what.events);
     const crdt::bench::report to(what.name);
     const auto compare = [&](const char* rival, algorithm method) {
@@ -187,7 +187,7 @@ void measure(const scene& what, const replication::delta_options& delta) {
 
 int main(int count, char** words) try {
     std::string only;
-    replication::delta_options delta;
+    replication::delta_tuning delta;
     const auto take = [&](std::string_view name, std::string value) {
         if (name == "--cpu") {
             bench::pin_to(std::stoi(value));

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The programs refuse malformed numbers, and take texts literally.
+"""The programs refuse malformed numbers, and take texts literally. The peer's help begins with the common flags.
 
   arguments.py PHOENIX_PEER
 
@@ -17,13 +17,25 @@ MALFORMED = ("2,3", "010", "0x10", "-1", "+4", " 4", "4 ", "4x", "1_0", "1'0", "
              "", "{}", "18446744073709551620")
 # Redis read these as no limit (issue 15719, pull request 6520), or as 1024 bytes (pull request 15390).
 MALFORMED_SIZES = ("gb", "1234.56", "18014398509481985kib", "1,5GiB", "1.5GiB", "1GiBs", "1iB")
+COMMON_FLAGS = ["--id", "--cluster", "--secret-file", "--listen", "--peer", "--resp", "--data", "--memory-max",
+                "--requirepass-file", "--metrics", "--bootstrap-expect", "--config"]
 
 
 def output_of(*command):
     return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60).stdout
 
 
+def check_help(program):
+    groups = [(title, re.findall(r"^ {1,10}(?:-\w, *)?(--[\w-]+)", body, re.M))
+              for title, body in re.findall(r"^(\w[\w ]*):\n((?:(?: .*)?\n)+)", output_of(program, "--help"), re.M)]
+    expect(groups[:1] == [("Common", COMMON_FLAGS)], f"expected --help to begin with {COMMON_FLAGS}, found {groups[:1]}")
+    for title, flags in groups:
+        expect(title != "Other", f"expected a group in help.cpp for {flags}")
+        expect(len(flags) <= len(COMMON_FLAGS), f"expected a short group, found {title}: {flags}")
+
+
 def check(given, _):
+    check_help(given.program)
     wrong = []
 
     def run(words, *command):

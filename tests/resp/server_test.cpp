@@ -705,7 +705,7 @@ net::task<> write_long_requests(bench& here) {
     co_await writers.join();
     // A link sends 256 KiB of large values in each turn, and must keep up with all clients together.
     const std::size_t bytes_a_turn = clients * request.size() / (owner.statistics().turns - before);
-    BOOST_TEST(bytes_a_turn < replication::delta_options().step_bytes);
+    BOOST_TEST(bytes_a_turn < replication::delta_tuning().step_bytes);
 }
 
 } // namespace

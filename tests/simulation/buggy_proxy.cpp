@@ -214,7 +214,7 @@ private:
     /// Needs no identities, since it gets no `short_ack`.
     codec::frame_expander expander_{{}, {}, {}};
     codec::frame_reader fragments_{codec::limits{}};
-    codec::frame_decompressor decompressor_{{}, replication::session_options().compression_window_bytes};
+    codec::frame_decompressor decompressor_{{}, replication::session_tuning().compression_window_bytes};
     std::unique_ptr<codec::compressor> compressor_;
 };
 

@@ -116,7 +116,7 @@ private:
     }
 
     [[nodiscard]] net::task<> serve(net::sim::node* on, causal_machine* self) {
-        self->options.causal = delivery_;
+        self->options.tuning.causal = delivery_;
         causal_process own(history_, on->here(), self->options);
         self->running = &own;
         const replication::scope_exit guard([self] { self->running = nullptr; });

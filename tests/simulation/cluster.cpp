@@ -4,6 +4,7 @@
 #include <phoenix/net/with_scope.hpp>
 
 #include "packing.hpp"
+#include "../replication/node/set_options.hpp"
 
 #include <algorithm>
 #include <system_error>
@@ -146,12 +147,12 @@ replication::node_options cluster_shape::options_of(node_id id,
         // The simulator gives machine 7 the address 10.0.0.7.
         options.peers.push_back("10.0.0." + std::to_string(other + 1) + ":" + std::to_string(port));
     }
-    options.session = session;
-    options.delta = delta;
-    options.repair = repair;
+    replication::testing::set_options(options, session);
+    replication::testing::set_options(options, delta);
+    replication::testing::set_options(options, repair);
     if (durability) {
         options.directory = "/";
-        options.durability = *durability;
+        replication::testing::set_options(options, *durability);
     }
     options.store.key_bytes_max = delta.frames.key_bytes_max;
     // The checks compare whole states, which would differ while nodes are discarding the metadata of removals.

@@ -46,7 +46,7 @@ struct cluster_shape {
     bool compares_only_content = false;
     replication::delta_options delta;
     /// Anti-entropy is off except in the scenario `repair`, since its repairs would hide bugs elsewhere.
-    replication::repair_options repair = {.interval = {}, .scrub_interval = {}};
+    replication::repair_options repair = {{.interval = {}}, {.scrub_interval = {}}};
     replication::session_options session;
     /// If set, nodes keep their objects on disk, and some clients wait until their writes are durable.
     std::optional<replication::durability_options> durability;

@@ -158,7 +158,7 @@ private:
         options.session.longest_pause = 500ms;
         options.delta.acks.repeat_interval = 1s;
         options.life.loading = {.links_max = 3s, .links_max_beside_open = 1s};
-        options.gc = {.interval = 200ms, .search_interval = 1s};
+        options.tuning.gc = {.interval = 200ms, .search_interval = 1s};
         if (retires_early_) {
             options.gc.incarnations_kept = 1;
             options.gc.incarnation_retention = {};

@@ -215,16 +215,17 @@ private:
         options.session.silence_max = 1200ms;
         options.session.longest_pause = 500ms;
         options.delta.acks.repeat_interval = 1s;
-        options.life = {.loading = {.links_max = 3s, .links_max_beside_open = 1s}, .handover_max = 2s};
-        options.gc = {.interval = 400ms, .search_interval = 2s};
+        options.tuning.loading = {.links_max = 3s, .links_max_beside_open = 1s};
+        options.life.handover_max = 2s;
+        options.tuning.gc = {.interval = 400ms, .search_interval = 2s};
         // Repairs would hide bugs.
-        options.repair = {.interval = {}, .scrub_interval = {}};
+        options.repair.interval = options.tuning.repair.scrub_interval = {};
         options.raft_members = {
             .address = own.address(), .directory = own.has_disk() ? "/" : "", .may_vote = own.can_vote};
         options.bootstrap_delay = 0s; // the first node never loses its disk
         options.raft = {.directory = own.can_vote ? "/raft" : "",
-                        .snapshot_after_entries = 20,
                         .voters_max = voters_max_};
+        options.tuning.raft.snapshot_after_entries = 20;
         options.raft.log.journal.segment_bytes = 16UL * 1024;
         options.raft.group.trailing_entries = 5;
         if (own.keeps_data) {

@@ -25,7 +25,7 @@ net::sim::plan draw_wide_plan(net::sim::random_source& random) {
 
 cluster_shape draw_wide_shape(net::sim::random_source& random) {
     cluster_shape shape = cluster_shape::drawn_from(random);
-    shape.delta = {.acks = {.links_per_turn = shape.delta.acks.links_per_turn}, .frames = {}};
+    shape.delta = {{}, {.acks = {.links_per_turn = shape.delta.acks.links_per_turn}}};
     shape.session.compression = replication::link_compression::none;
     if (random.below(2) == 0) {
         // A full mesh offers the most sources.

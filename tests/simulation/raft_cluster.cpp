@@ -10,6 +10,8 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "../replication/node/set_options.hpp"
+
 #include <algorithm>
 #include <chrono>
 #include <optional>
@@ -99,7 +101,7 @@ raft_cluster::raft_cluster(std::uint64_t seed, const net::sim::plan& options, ra
         made.options.security.frames = replication::frame_authentication::off;
         made.options.listen = net::endpoint::any_v4(7000);
         made.options.peers = addresses;
-        made.options.raft = shape_.service;
+        replication::testing::set_options(made.options, shape_.service);
         made.options.life.handover_max = 100ms;
         made.node = &world_.add_node([this, &made](net::sim::node& on) { return run(&on, &made); });
     }

@@ -180,10 +180,11 @@ private:
         options.session.silence_max = 1200ms;
         options.session.longest_pause = 500ms;
         options.delta.acks.repeat_interval = 1s;
-        options.life = {.loading = {.links_max = 1s, .links_max_beside_open = 300ms}, .handover_max = 500ms};
-        options.gc = {.interval = 300ms, .search_interval = 1s};
+        options.tuning.loading = {.links_max = 1s, .links_max_beside_open = 300ms};
+        options.life.handover_max = 500ms;
+        options.tuning.gc = {.interval = 300ms, .search_interval = 1s};
         // Repairs would hide bugs.
-        options.repair = {.interval = {}, .scrub_interval = {}};
+        options.repair.interval = options.tuning.repair.scrub_interval = {};
         options.updates_kept = 0;
         options.zone = has_zones_ ? "zone-" + std::to_string(options.id % 3) : "";
         options.placement.moves_max = random_.between(1, 4);

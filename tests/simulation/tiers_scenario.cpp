@@ -67,7 +67,7 @@ struct tiers_shape {
         node.session.ping_interval = node.session.longest_pause = 400ms;
         node.session.silence_max = node.session.connect_deadline = node.session.handshake_deadline = 1500ms;
         // Repairs would hide lost changes.
-        node.repair = {.interval = {}, .scrub_interval = {}};
+        node.repair.interval = node.tuning.repair.scrub_interval = {};
         node.durability.journal.segment_bytes = 4096 * random.between(2, 16);
         node.durability.snapshot_after_bytes = 4096 * random.between(1, 16);
         if (random.below(2) == 0) {
@@ -75,12 +75,12 @@ struct tiers_shape {
             node.delta.buffer_batches_max = random.between(4, 50);
         }
 
-        replication::raft::service_options& raft = node.raft;
+        replication::raft::service_tuning& raft = node.tuning.raft;
         raft.log.journal.segment_bytes = 4096 * random.between(2, 16);
         raft.log.checkpoint_after_bytes = random.between(10'000, 100'000);
         raft.snapshot_after_entries = random.between(10, 100);
-        raft.group.trailing_entries = random.between(0, 20);
-        raft.group.uses_leases = random.below(2) == 0;
+        node.tuning.raft_group.trailing_entries = random.between(0, 20);
+        node.elections.uses_leases = random.below(2) == 0;
         node.cache.lease = std::chrono::milliseconds(random.between(300, 1'000));
         // The guarantees do not survive the loss of yet another disk.
         drawn.has_damaging_disk = !drawn.loses_one_disk && drawn.disks_destroyed == 0 && random.below(3) == 0;

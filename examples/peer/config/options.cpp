@@ -10,6 +10,7 @@
 #include <peer/config/access_flags.hpp>
 #include <peer/config/command_line.hpp>
 #include <peer/config/config_file.hpp>
+#include <peer/config/help.hpp>
 #include <peer/config/host_ordinal.hpp>
 #include <peer/config/link_flags.hpp>
 #include <peer/config/number_options.hpp>
@@ -82,7 +83,7 @@ void validate_node_flags(const peer_options& options) {
         {"cluster", "--cluster"},
         {"shared_settings", "--consensus-prefix, --placed-prefix"},
         {"zone", "--zone"},
-        {"buffer_bytes_max", "--delta-buffer-bytes"}};
+        {"tuning.delta.buffer_bytes_max", "--delta-buffer-bytes"}};
     try {
         options.to_node_options().validate();
     } catch (const std::exception& e) {
@@ -130,21 +131,14 @@ void add_timeouts(CLI::App& app, peer_options& made) {
         bind_number(app, flag, target, help, whole_milliseconds{range})
             ->default_str(std::to_string(target / std::chrono::milliseconds(1)));
     };
-    add("--election-timeout", made.groups.group.election_timeout, {20, 60'000},
+    add("--election-timeout", made.elections.election_timeout, {20, 60'000},
         "Milliseconds without a Raft leader before an election; use the same value on all peers");
-    add("--election-timeout-max", made.groups.group.election_timeout_max, {0, 60'000},
+    add("--election-timeout-max", made.elections.election_timeout_max, {0, 60'000},
         "Milliseconds up to which that timeout grows with the round trip; 0 keeps it fixed");
     add("--link-timeout", made.session.silence_max, {2'000, 3'600'000},
         "Milliseconds for which a peer may be silent, or take to connect or to authenticate");
-    add("--bulk-delay", made.session.bulk_delay, {0, 10'000},
+    add("--bulk-delay", made.bulk_delay, {0, 10'000},
         "Milliseconds of bulk data that may be queued ahead of Raft's messages; 0 for no limit");
-}
-
-/// Sets the options that follow from the flags of add_timeouts().
-void derive_intervals(peer_options& made) {
-    auto& raft = made.groups.group;
-    raft.heartbeat_interval = std::min(raft.heartbeat_interval, raft.election_timeout / 4);
-    made.session.connect_deadline = made.session.handshake_deadline = made.session.silence_max;
 }
 
 /// Adds --snapshot-compression, which accepts only the algorithms of this build. `algorithm` must outlive the parsing.
@@ -227,6 +221,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     options.bootstrap_expect = bootstrap_expect;
     options.raft = groups;
     options.raft.failure_stops_node = false; // only consensus keys and changes of members need the groups
+    options.elections = elections;
     options.listen = listen;
     options.peers = peers;
     options.members = {members.begin(), members.end()};
@@ -238,7 +233,8 @@ phoenix::replication::node_options peer_options::to_node_options() const {
         options.shared_settings += ' ' + placed.to_string();
     }
     options.zone = zone;
-    options.session = session;
+    options.links = links;
+    options.tuning.session.bulk_delay = bulk_delay;
     options.repair.interval = repair_interval;
     if (repairs_by_tree_only) {
         options.repair.method = phoenix::replication::repair_method::tree;
@@ -500,6 +496,7 @@ parsed_options parse_options(int argc, char** argv) {
     access_flags access;
     access.add_to(app);
     app.add_flag("--check-config", only_checks, "Check the options and exit")->configurable(false);
+    group_help(app);
 
     try {
         config.parse(argc, argv);
@@ -562,9 +559,8 @@ parsed_options parse_options(int argc, char** argv) {
         if (record->count() > 0 && made.recording.path.empty()) {
             throw std::invalid_argument("--record: expected the path of a file, found an empty text");
         }
-        made.groups.snapshot_compression = made.snapshot_compression;
         made.clients.commits_writes = !made.data.empty() && made.durability == durability::disk;
-        derive_intervals(made);
+        made.links.connect_deadline = made.links.handshake_deadline = made.links.silence_max;
         made.session.compression = phoenix::replication::link_compression_of(compression).value();
         made.security = links.read(secret->count() > 0, "--secret-file");
         if (secret->count() > 0) {

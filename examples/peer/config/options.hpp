@@ -34,7 +34,8 @@ struct peer_options {
     /// Set by --agreed-members and by --bootstrap-expect.
     std::optional<phoenix::replication::member_options> raft_members;
     std::size_t bootstrap_expect = 0;
-    phoenix::replication::raft::service_options groups;
+    phoenix::replication::raft::hosting_options groups;
+    phoenix::replication::raft::election_options elections;
     phoenix::net::driver_kind driver = phoenix::net::driver_kind::automatic;
     /// See net::loop_options.
     std::chrono::microseconds busy_poll{0};
@@ -45,7 +46,8 @@ struct peer_options {
     phoenix::replication::security_options security;
     phoenix::net::log_level log = phoenix::net::log_level::info;
     bool logs_json = false;
-    phoenix::replication::session_options session;
+    phoenix::replication::link_options links;
+    phoenix::net::nanoseconds bulk_delay = phoenix::replication::node_tuning().session.bulk_delay;
     std::size_t multi_bytes_max = transaction::default_bytes_max;
     std::size_t delta_buffer_bytes = 0; ///< 0: the library's default
     /// Memory limit for this peer's presence entries and subscribed channels.

@@ -1,7 +1,7 @@
 // Checks of the fields of an options struct.
 //
-//   const options_check expect("session_options");
-//   expect(unauthenticated_max > 0, "unauthenticated_max", "at least 1");
+//   const options_check expect("node_options", "presence.");
+//   expect(own_bytes_max > 0, "own_bytes_max", "at least 1");
 #pragma once
 
 #include <phoenix/replication/error.hpp>
@@ -12,18 +12,20 @@ namespace phoenix::replication {
 
 class options_check {
 public:
-    explicit constexpr options_check(const char* owner) noexcept : owner_(owner) {}
+    /// `owner` is the struct that the user fills in, and `path` leads from there to the checked fields.
+    explicit constexpr options_check(const char* owner, const char* path = "") noexcept : owner_(owner), path_(path) {}
 
     /// Throws errc::invalid_options with the name of the field if `holds` is false.
     void operator()(bool holds, const char* field, const char* expected) const {
         if (!holds) {
             throw_error(errc::invalid_options,
-                        std::string(owner_) + ": expected " + field + " to be " + expected);
+                        std::string(owner_) + ": expected " + path_ + field + " to be " + expected);
         }
     }
 
 private:
     const char* owner_;
+    const char* path_;
 };
 
 /// Returns `use()`. If that throws std::system_error, puts the name of the option before its message.

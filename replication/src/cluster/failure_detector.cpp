@@ -2,8 +2,6 @@
 
 #include <phoenix/config.hpp>
 
-#include "base/options_check.hpp"
-
 #include <algorithm>
 #include <chrono>
 #include <cmath>
@@ -12,11 +10,13 @@
 
 namespace phoenix::replication {
 
-void failure_detector_options::validate() const {
-    constexpr options_check expect("failure_detector_options");
-    expect(threshold >= 1 && threshold <= 100, "threshold", "from 1 to 100");
-    expect(deviation_min.count() > 0, "deviation_min", "more than zero");
-}
+namespace {
+
+/// A lower limit on the standard deviation of the intervals between heartbeats. Without it, a peer with very
+/// regular heartbeats would be suspected after a delay of a few milliseconds.
+constexpr net::nanoseconds deviation_min = std::chrono::milliseconds(150);
+
+} // namespace
 
 void failure_detector::history::add(net::nanoseconds interval) noexcept {
     PHOENIX_ASSERT(intervals.capacity() >= samples_max, "adding a sample allocates no memory",
@@ -103,7 +103,7 @@ double failure_detector::phi(net::monotonic_time now, node_id node) const noexce
     using seconds = std::chrono::duration<double>;
     const history& known = found->second;
     const double silence = seconds(std::min(now, known.own_due) - known.heard).count();
-    const double deviation = std::max(known.deviation, seconds(options_.deviation_min).count());
+    const double deviation = std::max(known.deviation, seconds(deviation_min).count());
     const double later = std::erfc((silence - known.mean) / (deviation * std::numbers::sqrt2)) / 2;
     if (later >= 1) {
         return 0;

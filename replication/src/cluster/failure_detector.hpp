@@ -5,7 +5,7 @@
 //   if (detector.is_suspected(now, peer.node)) { ... prefer another node ... }
 //
 // phi is -log10 of the probability that a heartbeat is as late as this one, for normally distributed intervals. With
-// the default options and regular heartbeats, a peer is suspected about 1.85 s after its last one.
+// regular heartbeats, a peer is suspected about 1.85 s after its last one.
 //
 // The verdict is local: a suspected node may be alive and reachable through other nodes, and a node that was never
 // linked to this one is never suspected. A suspicion removes no member and ends no link. A node passes its detector to
@@ -16,7 +16,6 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/options.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -28,6 +27,8 @@ namespace phoenix::replication {
 class failure_detector {
 public:
     static constexpr double phi_max = 300;
+    /// A node is suspected while its phi is at least this value.
+    static constexpr double threshold = 8;
     /// The number of intervals that are kept for each peer.
     static constexpr std::size_t samples_max = 100;
     /// Beyond this number of nodes, the detector forgets the unlinked node that has been silent for longest.
@@ -35,8 +36,8 @@ public:
 
     /// `interval` is the longest time between two heartbeats that this node sends. The detector assumes the same
     /// interval for a peer until it has measured that peer's intervals.
-    failure_detector(const failure_detector_options& options, net::nanoseconds interval) noexcept
-        : options_(options), interval_(interval) {}
+    explicit failure_detector(net::nanoseconds interval) noexcept
+        : interval_(interval) {}
 
     /// Counts a new link as a sign of life. A later incarnation starts with an empty history. All functions ignore
     /// earlier incarnations.
@@ -55,7 +56,7 @@ public:
     [[nodiscard]] double phi(net::monotonic_time now, node_id node) const noexcept;
 
     [[nodiscard]] bool is_suspected(net::monotonic_time now, node_id node) const noexcept {
-        return phi(now, node) >= options_.threshold;
+        return phi(now, node) >= threshold;
     }
 
 private:
@@ -81,7 +82,6 @@ private:
     [[nodiscard]] history* find_linked(const crdt::replica_id& peer) noexcept;
     void evict_oldest() noexcept;
 
-    const failure_detector_options options_;
     const net::nanoseconds interval_;
     std::map<node_id, history> nodes_;
 };

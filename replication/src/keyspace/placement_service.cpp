@@ -447,13 +447,11 @@ void space_options::validate() const {
 }
 
 void placement_options::validate() const {
-    constexpr options_check expect("placement_options");
+    constexpr options_check expect("node_options", "tuning.placement.");
     expect(load_timeout >= net::nanoseconds(0), "load_timeout", "0 or more");
-    expect(field_shards >= 1 && field_shards <= 4096, "field_shards", "from 1 to 4096");
     expect(moves_max > 0, "moves_max", "at least 1");
     expect(move_bytes_per_second_max > 0, "move_bytes_per_second_max", "at least 1");
     expect(requests_max > 0, "requests_max", "at least 1");
-    expect(read_retry_interval > net::nanoseconds(0), "read_retry_interval", "positive");
     expect(large_bytes_max > 0, "large_bytes_max", "at least 1");
     expect(watches_max > 0, "watches_max", "at least 1");
     expect(watch_lease >= std::chrono::seconds(1), "watch_lease", "at least 1 s");

@@ -91,7 +91,7 @@ net::task<codec::placement_reply> request_client::call(space_machine& space,
     const std::uint32_t shard = request.shard;
     request.space = space.id();
     const bool is_read = request.is_read();
-    net::nanoseconds patience = is_read ? shared_.options.read_retry_interval : timeout;
+    net::nanoseconds patience = is_read ? read_retry_interval : timeout;
     net::nanoseconds pause = retry_pause_min;
     std::optional<codec::placement_reply> last;
     for (std::size_t attempts = 0; owner.now() < deadline; pause = std::min(2 * pause, retry_pause_max)) {

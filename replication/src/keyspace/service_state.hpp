@@ -12,6 +12,7 @@
 #include "keyspace/placement_service.hpp"
 #include "transport/rpc_service.hpp"
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -21,6 +22,9 @@
 #include <vector>
 
 namespace phoenix::replication::placement::detail {
+
+/// A read without a result after this time is repeated at another holder. The time doubles with each attempt.
+inline constexpr net::nanoseconds read_retry_interval = std::chrono::milliseconds(250);
 
 struct service_state {
     /// Returns the id of the previous version of the type until its upgrade is finalized; otherwise that of the latest.

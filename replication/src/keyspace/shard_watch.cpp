@@ -86,7 +86,7 @@ net::monotonic_time shard_watch::advance(net::monotonic_time now) {
     }
     if (due_ <= now) {
         // All shards are due at the same moments, so that they share one wake-up.
-        const net::nanoseconds interval = shared_.options.read_retry_interval;
+        const net::nanoseconds interval = read_retry_interval;
         due_ = net::later(now, interval - now.time_since_epoch() % interval);
         if (!link_) {
             link_ = context_.client.choose(context_.space, shard_, failures_ / 2);

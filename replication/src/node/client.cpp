@@ -22,7 +22,8 @@ void client_options::validate() const {
            "at most 1,024 keys, and none without `space`");
     expect(prefixes.size() <= (space.empty() || space == agent_fields ? 0 : limits::prefixes_max), "prefixes",
            "at most 16 prefixes, and none unless `space` is a keyspace");
-    session.validate();
+    detail::client_session_options(*this).validate("client_options");
+    naming_option("client_options::tuning.frames", [this] { tuning.frames.validate(); });
     detail::handshake_of(*this, type_registry()).validate("client_options");
 }
 

@@ -68,18 +68,23 @@ handshake_options handshake_of(const client_options& options, const type_registr
     node_options as_node{.cluster = options.cluster,
                          .secret = options.secret,
                          .software = "phoenix client",
-                         .session = options.session,
                          .security = options.security};
-    as_node.delta.frames = options.frames;
-    as_node.delta.window_bytes = options.frames.frame_bytes_max;
+    as_node.tuning.session = options.tuning.session;
+    as_node.tuning.delta.frames = options.tuning.frames;
+    as_node.tuning.delta.window_bytes = options.tuning.frames.frame_bytes_max;
     return handshake_of(as_node, types, {node_id(codec::client_node), 1});
+}
+
+session_options client_session_options(const client_options& options) {
+    return {options.links, {}, options.tuning.session};
 }
 
 client_impl::client_impl(net::loop& owner, type_registry types, client_options options)
     : loop_(owner), types_(std::move(types)), options_(std::move(options)),
+      session_options_(client_session_options(options_)),
       identity_(handshake_of(options_, types_)), credentials_(credentials_of(identity_)),
-      handshaker_(owner, identity_, options_.session, *this, counters_, credentials_.get()),
-      copy_(types_, options_.frames,
+      handshaker_(owner, identity_, session_options_, *this, counters_, credentials_.get()),
+      copy_(types_, options_.tuning.frames,
             [this](object_store& complete) {
                 complete.set_wall_clock([this] { return cluster_time(); });
                 complete.set_packing_alert([this] { tidy_due_.set(); });
@@ -113,7 +118,7 @@ net::task<> client_impl::run() {
 }
 
 net::task<> client_impl::keep_link() {
-    backoff pauses(loop_, options_.session.first_pause, options_.session.longest_pause);
+    backoff pauses(loop_, session_options_.first_pause, session_options_.longest_pause);
     for (std::uint64_t index = loop_.random();; ++index) {
         const std::uint64_t copies = status_.copies;
         const std::string& name = options_.members[index % options_.members.size()];
@@ -158,19 +163,19 @@ void client_impl::record_failure(const std::string& address, const std::exceptio
 
 net::task<> client_impl::run_link(net::endpoint address) {
     std::unique_ptr<transport> connection = co_await net::with_deadline(
-        connect_socket(address, options_.session.stream), options_.session.connect_deadline);
-    frame_stream stream(std::move(connection), options_.frames);
+        connect_socket(address, session_options_.stream), session_options_.connect_deadline);
+    frame_stream stream(std::move(connection), options_.tuning.frames);
     const handshaker::admission anyone;
     const greeting met = co_await handshaker_.greet(stream, handshake::side::dialer, 0, anyone);
     if (!met.welcomed) {
         std::rethrow_exception(met.failure);
     }
     session link(loop_, session_id{}, std::move(stream), *met.welcomed, handshake::side::dialer,
-                 address.to_string(), options_.session);
+                 address.to_string(), session_options_);
     copy_.begin();
     link_ = &link;
     const scope_exit at_end([this] { end_link(); });
-    frames_ = lowered(options_.frames, link.peer().capabilities);
+    frames_ = lowered(options_.tuning.frames, link.peer().capabilities);
     received_frames_ = 0;
     link.set_windows(0, codec::client_write::in_flight_max * frames_.frame_bytes_max);
     const codec::client_subscribe wanted{options_.whole_states, options_.space, options_.keys,
@@ -188,7 +193,7 @@ net::task<> client_impl::serve(net::scope& children, client_impl* self) {
 }
 
 net::task<> client_impl::expect_objects() {
-    co_await net::sleep_for(options_.session.handshake_deadline);
+    co_await net::sleep_for(session_options_.handshake_deadline);
     if (received_frames_ == 0) {
         link_->end(
             session_closed(close_reason::too_slow,
@@ -226,9 +231,9 @@ void client_impl::received(session& /*from*/, const codec::received_frame& frame
     const bool is_answer = kind == codec::state_digest::kind || kind == codec::merkle_reply::kind ||
                            kind == codec::object_copies::kind;
     if (kind == codec::client_objects::kind) {
-        receive_objects(codec::decode<codec::client_objects>(frame, options_.frames));
+        receive_objects(codec::decode<codec::client_objects>(frame, options_.tuning.frames));
     } else if (kind == codec::client_result::kind) {
-        receive_result(codec::decode<codec::client_result>(frame, options_.frames));
+        receive_result(codec::decode<codec::client_result>(frame, options_.tuning.frames));
     } else if (is_answer && repair_ != nullptr) {
         repair_->receive(frame);
         answered_.set();
@@ -257,7 +262,7 @@ net::task<> client_impl::tidy_copy() {
 void client_impl::receive_objects(codec::client_objects message) {
     // A delayed frame must not set the time back, or expired objects would reappear. A larger step is a correction.
     const auto delay_max =
-        static_cast<std::uint64_t>(options_.session.silence_max / std::chrono::microseconds(1));
+        static_cast<std::uint64_t>(session_options_.silence_max / std::chrono::microseconds(1));
     const std::uint64_t now = cluster_time();
     time_floor_us_ = now <= message.time_us + delay_max ? now : 0;
     time_us_ = message.time_us;
@@ -401,7 +406,7 @@ net::task<result<>> client_impl::write(codec::client_write message, client_write
     if (writes_.contains(pending->number)) {
         // The member answers at the deadline, so its result may still be on the way.
         pending->ended.reset();
-        timeout.set(net::later(pending->deadline, options_.session.silence_max));
+        timeout.set(net::later(pending->deadline, session_options_.silence_max));
         co_await pending->ended.wait();
     }
     if (pending->result) {

@@ -28,6 +28,8 @@ namespace phoenix::replication::detail {
 
 [[nodiscard]] handshake_options handshake_of(const client_options& options, const type_registry& types);
 
+[[nodiscard]] session_options client_session_options(const client_options& options);
+
 class client_impl final : private session_receiver, private cluster_view {
 public:
     client_impl(net::loop& owner, type_registry types, client_options options);
@@ -104,6 +106,7 @@ private:
     net::loop& loop_;
     const type_registry types_;
     const client_options options_;
+    const session_options session_options_;
     handshake_options identity_;
     const std::unique_ptr<link_credentials> credentials_;
     mesh_counters counters_;

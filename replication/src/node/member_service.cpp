@@ -49,7 +49,7 @@ constexpr record_kind list_record_kind{1};
 } // namespace
 
 void member_options::validate() const {
-    constexpr options_check expect("member_options");
+    constexpr options_check expect("node_options", "raft_members.");
     expect(is_member_address(address), "address",
            "empty, or HOST:PORT at which other nodes can dial this one (no wildcard, and not port 0)");
 }

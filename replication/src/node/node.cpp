@@ -84,22 +84,23 @@ void node_options::validate() const {
     expect(members.empty() || bootstrap_expect <= members.size(), "bootstrap_expect",
            "at most the number of `members`");
     expect(bootstrap_delay >= net::nanoseconds(0), "bootstrap_delay", "no less than zero");
+    expect(field_shards >= 1 && field_shards <= 4096, "field_shards", "from 1 to 4096");
+    expect(tuning.recording_buffer_bytes_max >= 4096, "tuning.recording_buffer_bytes_max", "at least 4 KiB");
+    session_options_of(*this).validate();
+    delta_options_of(*this).validate();
     const handshake_options greeting = detail::handshake_of(*this, type_registry(), {id, 1});
     greeting.validate("node_options");
     static_cast<void>(credentials_of(greeting));
-    session.validate();
-    store.validate();
-    delta.validate();
-    repair.validate();
-    durability.validate();
-    gc.validate();
-    life.validate();
+    tuning.store.validate();
+    repair_options_of(*this).validate();
+    durability_options_of(*this).validate();
+    gc_options_of(*this).validate();
+    life_cycle_options_of(*this).validate();
     tracing.validate();
-    detector.validate();
     presence.validate();
     pubsub.validate();
     recording.validate();
-    raft.validate();
+    service_options_of(*this).validate();
     if (raft_members) {
         raft_members->validate();
     }

@@ -62,11 +62,7 @@ namespace {
             memory_shares_of(options).objects_share,
             options.session.client_bytes_max,
             options.updates_kept,
-            options.store,
-            options.delta,
-            options.repair,
-            options.gc,
-            options.life,
+            options.tuning.store, delta_options_of(options), repair_options_of(options), gc_options_of(options), life_cycle_options_of(options),
             std::move(tracing)};
 }
 
@@ -95,14 +91,14 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       log_(options.directory.empty()
                ? nullptr
                : std::make_unique<shard_log>(owner, list_.formats(), clocks_, options.cluster,
-                                             options.directory, options.durability)),
+                                             options.directory, durability_options_of(options))),
       shard_({owner, types_, members_, clocks_, work_, *this, log_.get()}, first_identity(owner, options),
              shard_options_of(options, std::make_shared<trace_hub>(trace_hub{options.tracing}))),
       placed_({owner, types_, list_, clocks_, shard_, work_, log_.get(), options.placement.log_bytes_max},
               shard_options_of(options, shard_.tracing().hub())),
       domains_(domain_settings_of(options)),
-      mesh_(owner, handshake_of(options, types_, self()), options.session, *this),
-      detector_(options.detector, options.session.ping_interval),
+      mesh_(owner, handshake_of(options, types_, self()), session_options_of(options), *this),
+      detector_(options.session.ping_interval),
       presence_(std::make_shared<presence_service>(
           options.presence, options.delta.frames,
           [this, timeout = options.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
@@ -139,7 +135,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     shard_.publish_capabilities();
     if (!options.recording.path.empty()) {
         mesh_.set_recorder(
-            recorder_.emplace(owner, options.recording, recording_start_of(options.id, types_)));
+            recorder_.emplace(owner, options.recording, options.tuning.recording_buffer_bytes_max, recording_start_of(options.id, types_)));
     }
     for (const std::string& each : options.peers) {
         naming_option("node_options::peers", [&] { mesh_.dial(each); });

@@ -381,8 +381,8 @@ void journal::check() const noexcept {
                    queued_bytes_);
 }
 
-void journal_options::validate() const {
-    constexpr options_check expect("journal_options");
+void journal_options::validate(const char* path) const {
+    const options_check expect("node_options", path);
     constexpr std::uint64_t page = 4096;
     expect(segment_bytes >= page, "segment_bytes", "at least 4096");
     expect(first_segment_bytes >= page, "first_segment_bytes", "at least 4096");

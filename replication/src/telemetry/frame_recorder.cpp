@@ -54,11 +54,11 @@ void frame_recorder::link::received(const codec::received_frame& frame) {
     }
 }
 
-frame_recorder::frame_recorder(net::loop& owner, const recording_options& options,
+frame_recorder::frame_recorder(net::loop& owner, const recording_options& options, std::size_t buffer_bytes_max,
                                const codec::recording_start& start)
     : loop_(owner), node_(node_id(start.node)), includes_hashes_(options.includes_hashes),
       file_(options.path, options.file_bytes_max, codec::encode(start)),
-      capacity_(std::min<std::uint64_t>(options.buffer_bytes_max, options.file_bytes_max) / 2) {
+      capacity_(std::min<std::uint64_t>(buffer_bytes_max, options.file_bytes_max) / 2) {
     options.validate();
     filling_.reserve(capacity_);
     writing_.reserve(capacity_);

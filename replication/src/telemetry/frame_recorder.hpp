@@ -1,6 +1,6 @@
 // Records the frames of a node's links, without ever making the node wait for the disk (docs/operating/admin.md).
 //
-//   frame_recorder recorder(loop, options, start);
+//   frame_recorder recorder(loop, options, buffer_bytes_max, start);
 //   frame_recorder::link link(recorder, "10.0.0.2:7000");        // one for each connection
 //   link.sent(frame);
 //   co_await recorder.write_during(serve());
@@ -40,7 +40,7 @@ public:
     };
 
     /// Throws errc::invalid_options.
-    frame_recorder(net::loop& owner, const recording_options& options, const codec::recording_start& start);
+    frame_recorder(net::loop& owner, const recording_options& options, std::size_t buffer_bytes_max, const codec::recording_start& start);
 
     /// Runs `work` and meanwhile writes the file. Then writes the remaining frames, even if `work` has thrown. Errors
     /// of the file are only logged. Call once.

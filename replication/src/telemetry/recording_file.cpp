@@ -100,9 +100,8 @@ net::task<> recording_file::create() {
 }
 
 void recording_options::validate() const {
-    constexpr options_check expect("recording_options");
+    constexpr options_check expect("node_options", "recording.");
     expect(file_bytes_max >= 64UL * 1024, "file_bytes_max", "at least 64 KiB");
-    expect(buffer_bytes_max >= 4096, "buffer_bytes_max", "at least 4 KiB");
 }
 
 } // namespace phoenix::replication

@@ -305,7 +305,7 @@ void write_tracer::check() const noexcept {
 }
 
 void trace_options::validate() const {
-    constexpr options_check expect("trace_options");
+    constexpr options_check expect("node_options", "tracing.");
     expect(writes_max <= 1'000'000, "writes_max", "at most 1000000");
     expect(timeout >= std::chrono::milliseconds(1) && timeout <= std::chrono::hours(24), "timeout",
            "1 ms to 24 h");

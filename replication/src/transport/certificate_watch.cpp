@@ -18,6 +18,11 @@ namespace phoenix::replication {
 
 namespace {
 
+/// The interval at which the files are read, and links with an outdated certificate are closed.
+constexpr net::nanoseconds certificate_check_interval = std::chrono::seconds(1);
+/// The node warns if its certificate, an authority above it, or their revocation list expires within this time.
+constexpr net::nanoseconds certificate_expiry_warning = std::chrono::hours(7 * 24);
+
 /// Returns null if there is no session, or if it does not use TLS.
 [[nodiscard]] tls_transport* tls_of(session* link) noexcept {
     return link != nullptr ? dynamic_cast<tls_transport*>(&link->connection()) : nullptr;
@@ -37,7 +42,7 @@ net::task<> certificate_watch::serve(net::scope& children, certificate_watch* se
     }
     for (;;) {
         self->check_own_certificate();
-        co_await net::sleep_for(options.check_interval);
+        co_await net::sleep_for(certificate_check_interval);
         co_await self->verify_peers();
         self->renew_one_link();
     }
@@ -66,7 +71,7 @@ net::task<> certificate_watch::watch_files() {
     const security_options& options = state_.who.security;
     std::string last_error;
     for (;;) {
-        co_await net::sleep_for(options.check_interval);
+        co_await net::sleep_for(certificate_check_interval);
         try {
             const net::tls_credentials found = co_await net::read_credentials(options.watched_files);
             net::verify_credentials(found, state_.loop.wall_now(), state_.credentials->source());
@@ -139,7 +144,7 @@ void certificate_watch::check_own_certificate() {
                  {{"node", state_.who.self.node}, {"reason", defect}});
         return;
     }
-    const net::nanoseconds ahead = state_.who.security.expiry_warning;
+    const net::nanoseconds ahead = certificate_expiry_warning;
     if (const std::string later = state_.credentials->defect_at(here.wall_now() + ahead); !later.empty()) {
         here.log(net::log_level::warning, session_component, "certificate_expiring",
                  fmt::format("unless the credentials are renewed, peers will refuse this node within {} h. "

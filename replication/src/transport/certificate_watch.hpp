@@ -1,4 +1,4 @@
-// Keeps the TLS links of a node in line with its credentials. At each security_options::check_interval, it
+// Keeps the TLS links of a node in line with its credentials. Each second, it
 //
 // - reads the watched files, and replaces the credentials if they have changed;
 // - closes each link whose peer would now be refused, because its certificate is revoked, untrusted or expired;

@@ -16,6 +16,16 @@
 
 namespace phoenix::replication {
 
+namespace {
+
+/// Longest interval at which an address is dialled again if it led to this node itself, or to a node that is also
+/// reached in another way. Whenever a different node answers, the interval restarts at `first_recheck`, or at
+/// `first_pause` if the node that answered before is missing. A node with more than 16 links waits up to 5 times
+/// this interval longer if the peer has answered at no other address.
+constexpr net::nanoseconds recheck_interval = std::chrono::minutes(1);
+
+} // namespace
+
 dialer::dialer(net::loop& owner, std::string name, const net::endpoint& where, session_table& sessions,
                session_connector& connector, const session_options& options)
     : loop_(owner), name_(std::move(name)), address_(where), sessions_(sessions), connector_(connector),
@@ -24,7 +34,7 @@ dialer::dialer(net::loop& owner, std::string name, const net::endpoint& where, s
 net::task<> dialer::run() {
     backoff pauses(loop_, options_.first_pause, options_.longest_pause);
     net::monotonic_time hurried_until = loop_.now();
-    net::nanoseconds recheck = std::min(first_recheck, options_.recheck_interval);
+    net::nanoseconds recheck = first_recheck;
     for (;;) {
         net::task<dial_result> attempt = loop_.now() < hurried_until
                                              ? connect_in_hurry()
@@ -35,21 +45,21 @@ net::task<> dialer::run() {
         if (peer_.node != earlier) {
             // The connection may have been misdirected. That is likely if the node that was at this address is missing.
             const bool is_missing = earlier != 0 && sessions_.find(earlier) == nullptr;
-            recheck = std::min(is_missing ? options_.first_pause : first_recheck, options_.recheck_interval);
+            recheck = std::min(is_missing ? options_.first_pause : first_recheck, recheck_interval);
         }
         if (is_dropped_ && !is_linked()) {
             co_return;
         }
         if (last_.is_self) {
             // The network cannot misdirect a connection to a local address.
-            const net::nanoseconds pause = last_.is_local ? options_.recheck_interval : recheck;
+            const net::nanoseconds pause = last_.is_local ? recheck_interval : recheck;
             co_await net::sleep_for(pause);
-            recheck = doubled(recheck, options_.recheck_interval);
+            recheck = doubled(recheck, recheck_interval);
         } else if (is_linked() || sessions_.is_cut(peer_.node)) {
             const net::monotonic_time began = loop_.now();
             const std::uint64_t heals = sessions_.heals(peer_.node);
             co_await while_linked(recheck);
-            recheck = doubled(recheck, options_.recheck_interval);
+            recheck = doubled(recheck, recheck_interval);
             if (sessions_.heals(peer_.node) != heals || loop_.now() - began >= options_.longest_pause) {
                 // Reset the backoff after a cut link was healed, or after a long session.
                 pauses.reset();
@@ -136,10 +146,7 @@ net::task<> dialer::while_linked(net::nanoseconds recheck) {
     const bool is_doubtful = recheck < first_recheck || sessions_.has_several_addresses(peer_.node);
     if (!is_missing && !is_doubtful && are_many_links(sessions_.peers())) {
         // Half of the addresses in a full mesh are checked, at a handshake each. These must not all come at once.
-        const net::nanoseconds interval =
-            std::min<net::nanoseconds>(options_.recheck_interval, std::chrono::hours(24));
-        const net::nanoseconds delay =
-            interval / 1000 * static_cast<std::int64_t>(1000 + loop_.random() % 4000);
+        const net::nanoseconds delay = recheck_interval / 1000 * static_cast<std::int64_t>(1000 + loop_.random() % 4000);
         [[maybe_unused]] const bool has_ended = co_await until_missing(delay);
     }
 }

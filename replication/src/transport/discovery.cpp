@@ -10,6 +10,7 @@
 
 #include <fmt/format.h>
 
+#include <chrono>
 #include <algorithm>
 #include <cstddef>
 #include <exception>
@@ -20,6 +21,10 @@
 namespace phoenix::replication {
 
 namespace {
+
+/// Longest interval at which a name is resolved again while the peers at all its addresses are linked. The interval
+/// starts at `first_recheck`. While a peer is missing, it is between `first_pause` and `longest_pause`.
+constexpr net::nanoseconds resolve_interval = std::chrono::seconds(10);
 
 /// Maximum number of addresses that are dialled for one name, and of targets for one service.
 constexpr std::size_t addresses_max = 1024;
@@ -125,7 +130,7 @@ net::task<> discovery::dial_all(net::scope& dialers, discovery* self, entry* whi
         co_return;
     }
     backoff pauses(self->loop_, self->options_.first_pause, self->options_.longest_pause);
-    const net::nanoseconds longest = self->options_.resolve_interval;
+    const net::nanoseconds longest = resolve_interval;
     const net::nanoseconds first = std::min(first_recheck, longest);
     net::nanoseconds interval = first;
     while (!which->is_withdrawn || !which->dialers.empty()) {

@@ -33,7 +33,7 @@ void handshake_options::validate(const char* owner) const {
     expect(self.incarnation != 0, "self.incarnation", "at least 1");
     expect(!cluster.empty() && cluster.size() <= frames.name_bytes_max, "cluster",
            "a name of 1 to frames.name_bytes_max bytes");
-    security.validate();
+    security.validate(owner);
     const bool needs_secret =
         security.tls != tls_mode::required || !secret.empty() || !secret_fallbacks.empty();
     expect(!needs_secret || secret.size() >= secret_bytes_min, "secret", "at least 16 bytes long");

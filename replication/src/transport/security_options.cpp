@@ -19,9 +19,8 @@ std::string_view to_string(link_protection protection) noexcept {
     return "none";
 }
 
-void security_options::validate() const {
-    using namespace std::chrono_literals;
-    constexpr options_check expect("security_options");
+void security_options::validate(const char* owner) const {
+    const options_check expect(owner, "security.");
     if (tls == tls_mode::off) {
         expect(credentials == net::tls_credentials() && watched_files.identities.empty(), "tls",
                "allowed, preferred or required, since there are credentials");
@@ -33,8 +32,6 @@ void security_options::validate() const {
     expect(watched_files.identities.size() <= 2 &&
                watched_files.identities.empty() == watched_files.authorities.empty(),
            "watched_files", "empty, or the files of one or two identities and of the authorities");
-    expect(check_interval >= 1ms && check_interval <= 1h, "check_interval", "1 ms to 1 h");
-    expect(expiry_warning >= 0h && expiry_warning <= 366 * 24h, "expiry_warning", "zero to a year");
 }
 
 std::string certified_name(std::string_view cluster, node_id node) {

@@ -212,7 +212,7 @@ struct collecting_lab : factor_lab {
     collecting_lab() {
         // Only the replica with the lowest id drops the resets of counters.
         std::ranges::sort(replicas, std::greater<>());
-        at(replicas[1]).options.gc = {.interval = 10ms, .search_interval = 10ms};
+        at(replicas[1]).options.tuning.gc = {.interval = 10ms, .search_interval = 10ms};
         restart(replicas[1]);
         settle();
     }

@@ -276,7 +276,7 @@ BOOST_AUTO_TEST_CASE(durable_writes_survive_a_loss_of_power_at_all_nodes) {
 
 BOOST_AUTO_TEST_CASE(empty_copies_need_no_files_and_all_shards_share_one_sync) {
     disk_lab lab(1, 1, 200);
-    lab.peer(1).options.durability = {};
+    lab.peer(1).options.tuning.durability = {};
     lab.settle();
     BOOST_TEST(lab.snapshots(1).empty());
     BOOST_TEST(lab.await(1, size_of_files("/")) < 6'000'000U);

@@ -464,7 +464,7 @@ BOOST_AUTO_TEST_CASE(a_repair_changes_only_the_client) {
         client_options options = sim_client::lab_options();
         options.repair = method;
         options.repair_interval = 4s;
-        options.frames.frame_bytes_max = 2048;
+        options.tuning.frames.frame_bytes_max = 2048;
         sim_client guest(lab.all, client_types(), options);
         guest.catch_up();
         BOOST_TEST(guest.repair() == 0U);

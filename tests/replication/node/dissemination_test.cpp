@@ -2,6 +2,7 @@
 #include <phoenix/crdt/register.hpp>
 
 #include "sim_lab.hpp"
+#include "set_options.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -30,7 +31,7 @@ public:
         : sim_lab(1, plan_of(round_trip, bytes_per_second)) {
         for (std::size_t id = 1; id <= count; ++id) {
             node_options made = options(node_id(id));
-            made.delta = delta;
+            set_options(made, delta);
             made.store.key_bytes_max = delta.frames.key_bytes_max;
             for (std::size_t other = 1; other <= count; ++other) {
                 made.peers.push_back("10.0.0." + std::to_string(other) + ":7000");

@@ -7,6 +7,8 @@
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/protocol.hpp>
 
+#include "set_options.hpp"
+
 #include <utility>
 
 namespace phoenix::replication::listed {
@@ -39,8 +41,8 @@ net::task<> run_host(net::loop& here, host* own) {
                          .cluster = "tea",
                          .secret = "a secret of some length",
                          .listen = net::endpoint::any_v4(own->port),
-                         .peers = own->peers,
-                         .delta = own->delta};
+                         .peers = own->peers};
+    set_options(options, own->delta);
     options.memory_max = own->memory_max;
     options.members = own->configured;
     options.incarnation = own->incarnation;

@@ -251,11 +251,11 @@ net::task<> slow_reader(node_lab& here, node_log&) {
     relay between(here.loop(), *a->local_endpoint());
     node_options options = impatient_node(2);
     options.peers = {between.address()};
-    options.delta = first.delta;
+    options.tuning.delta = first.tuning.delta;
     test_node& b = here.start(options);
     node_options third = options_of_node(3);
     third.peers = {a.address()};
-    third.delta = first.delta;
+    third.tuning.delta = first.tuning.delta;
     test_node& c = here.start(third);
     here.expect("linked", [&] { return a.links() == 2 && b.links() == 1; });
     co_await here.expected();

@@ -307,7 +307,7 @@ BOOST_AUTO_TEST_CASE(a_node_warns_once_about_the_directory_of_another_id) {
 BOOST_AUTO_TEST_CASE(a_fresh_node_needs_4_megabytes_and_reserves_more_as_it_grows) {
     sim_lab here;
     node_options options = durable(1);
-    options.durability = {};
+    options.tuning.durability = {};
     const sim_peer& one = here.add(options);
     here.all.change_disk(one.machine(), {.capacity_bytes = 4'000'000});
     const auto lacks_reserve = [&] {

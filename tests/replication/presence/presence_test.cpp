@@ -431,7 +431,7 @@ struct detector_lab {
 
     const crdt::replica_id peer{2, 20};
     net::monotonic_time now{1h};
-    failure_detector detector{{}, 1s};
+    failure_detector detector{1s};
 };
 
 } // namespace

@@ -297,7 +297,7 @@ BOOST_AUTO_TEST_CASE(altered_messages_reach_no_assertion) {
     for (std::uint64_t seed = first; seed < first + cases; ++seed) {
         BOOST_TEST_CHECKPOINT("seed " << seed);
         std::mt19937_64 random(seed);
-        group_lab lab(members({1, 2, 3}), {.trailing_entries = 5}, seed);
+        group_lab lab(members({1, 2, 3}), {{}, {.trailing_entries = 5}}, seed);
         std::uint64_t refused = 0;
         for (node_id id = 1; id <= 200; ++id) {
             lab_member& chosen = lab.at(node_id(1 + random() % 3));

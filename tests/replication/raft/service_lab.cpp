@@ -6,6 +6,7 @@
 #include <phoenix/replication/telemetry.hpp>
 
 #include "../node/sim_lab.hpp"
+#include "../node/set_options.hpp"
 
 #include <algorithm>
 #include <stdexcept>
@@ -208,7 +209,9 @@ service_lab::service_lab(const lab_options& options) : all(options.seed, plan_of
             added.node_settings.raft.group.trailing_entries = 5;
         }
         if (options.adjust) {
-            options.adjust(added.node_settings.raft);
+            service_options adjusted = service_options_of(added.node_settings);
+options.adjust(adjusted);
+replication::testing::set_options(added.node_settings, adjusted);
         }
         net::loop_options logged;
         logged.log.sink = [&added](const net::log_record& each) {

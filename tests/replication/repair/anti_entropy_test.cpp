@@ -8,6 +8,7 @@
 #include "../delta/lab.hpp"
 #include "../node/sim_lab.hpp"
 #include "shard/repair/anti_entropy.hpp"
+#include "../node/set_options.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -42,7 +43,7 @@ public:
         }
         for (std::size_t id = 1; id <= nodes; ++id) {
             node_options options = sim_lab::options(node_id(id), addresses);
-            options.repair = settings;
+            set_options(options, settings);
             options.delta.buffer_batches_max = batches_kept;
             peers_.push_back(&here_.add(options));
         }
@@ -200,7 +201,7 @@ BOOST_AUTO_TEST_CASE(a_requested_comparison_includes_large_objects_that_have_cha
 }
 
 BOOST_AUTO_TEST_CASE(a_large_object_that_changes_in_every_round_is_compared_eventually) {
-    repair_lab here(2, {.interval = 4s});
+    repair_lab here(2, {{.interval = 4s}, {}});
     for (int i = 0; i < 10'000; ++i) {
         repair_lab::add(here[0], "large", "element " + std::to_string(i));
     }
@@ -216,7 +217,7 @@ BOOST_AUTO_TEST_CASE(a_large_object_that_changes_in_every_round_is_compared_even
 }
 
 BOOST_AUTO_TEST_CASE(a_large_set_that_is_never_quiet_is_repaired_and_holds_up_nothing) {
-    repair_lab here(2, {.interval = 200ms});
+    repair_lab here(2, {{.interval = 200ms}, {}});
     fill_basket(here[0]->objects());
     repair_lab::add(here[0], "shelf", "tea");
     repair_lab::add(here[0], "gone", "tea");
@@ -275,7 +276,7 @@ BOOST_AUTO_TEST_CASE(a_slice_that_is_longer_than_its_answer_is_refused) {
 }
 
 BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_involve_the_others) {
-    repair_lab here(3, {.interval = 0s});
+    repair_lab here(3, {{.interval = 0s}, {}});
     repair_lab::add(here[0], "basket", "tea");
     here.pass(3s);
     BOOST_TEST(!here[0]->repair_now(9));
@@ -295,7 +296,7 @@ BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_involve_the_others) {
 }
 
 BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_cancel_that_with_another) {
-    repair_lab here(3, {.interval = 0s});
+    repair_lab here(3, {{.interval = 0s}, {}});
     here.pass(3s);
     BOOST_TEST(here[0]->repair_now(2));
     here.pass(10us);
@@ -305,7 +306,7 @@ BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_cancel_that_with_anothe
 }
 
 BOOST_AUTO_TEST_CASE(a_peer_has_no_vote_in_a_comparison_unless_it_took_part) {
-    repair_lab here(3, {.interval = 20s, .scrub_interval = 0s});
+    repair_lab here(3, {{.interval = 20s}, {.scrub_interval = 0s}});
     for (int i = 0; i < 10'000; ++i) {
         repair_lab::add(here[0], "large", "element " + std::to_string(i));
     }
@@ -452,7 +453,7 @@ BOOST_AUTO_TEST_CASE(the_repair_of_one_element_does_not_transfer_the_whole_set) 
 }
 
 BOOST_AUTO_TEST_CASE(a_corrupt_copy_is_replaced_and_does_not_spread) {
-    repair_lab here(3, {.scrub_interval = 2s});
+    repair_lab here(3, {{}, {.scrub_interval = 2s}});
     repair_lab::add(here[0], "basket", "tea");
     BOOST_TEST(here.converges(31s));
     // Changes the state without telling the store, as a flipped bit in memory would.
@@ -468,7 +469,7 @@ BOOST_AUTO_TEST_CASE(a_corrupt_copy_is_replaced_and_does_not_spread) {
 
 BOOST_AUTO_TEST_CASE(a_corrupt_large_set_is_replaced_and_does_not_spread) {
     for (const bool is_found_by_transfer : {false, true}) {
-        repair_lab here(2, {.scrub_interval = 0s}, 1);
+        repair_lab here(2, {{}, {.scrub_interval = 0s}}, 1);
         here[0]->objects().edit<text_set>("basket", [](auto set) {
             for (std::size_t i = 0; i < crdt::unsliced_entries_max; ++i) {
                 set.add(std::to_string(i));
@@ -510,7 +511,7 @@ BOOST_AUTO_TEST_CASE(a_new_node_does_not_get_a_corrupt_copy) {
 BOOST_AUTO_TEST_CASE(one_requested_comparison_repairs_a_flipped_bit) {
     for (const bool was_hashed : {false, true}) {
         for (const bool is_pairwise : {false, true}) {
-            repair_lab here(3, {.interval = 0s, .scrub_interval = 0s});
+            repair_lab here(3, {{.interval = 0s}, {.scrub_interval = 0s}});
             repair_lab::add(here[0], "basket", "tea");
             if (was_hashed) {
                 here[0]->repair_now();
@@ -530,7 +531,7 @@ BOOST_AUTO_TEST_CASE(one_requested_comparison_repairs_a_flipped_bit) {
 
 BOOST_AUTO_TEST_CASE(a_damaged_key_does_not_spread_and_the_original_is_restored) {
     for (const bool was_hashed : {false, true}) {
-        repair_lab here(3, {.interval = 0s});
+        repair_lab here(3, {{.interval = 0s}, {}});
         repair_lab::add(here[0], "basket", "tea");
         repair_lab::add(here[0], "shelf", "tea");
         if (was_hashed) {

@@ -55,22 +55,6 @@ namespace raft {
 class raft_service;
 }
 
-struct member_options {
-    /// The address at which the other members dial this node, as "HOST:PORT". Empty if they cannot dial it.
-    std::string address = {};
-    /// An existing directory for the file `members`, which holds the latest list. By default, it is that of the node,
-    /// or else that of its Raft groups. Without any directory, the node gets the list from its peers after each start.
-    std::string directory = {};
-    /// If set, leave() first awaits this function with its timeout, so that other services can hand over their duties,
-    /// such as votes in Raft groups that do not follow the members. A result that is not empty rejects the call.
-    std::function<net::task<std::string>(net::nanoseconds)> before_leaving = {};
-    /// If false, this node never votes on the list. Otherwise, it can vote if it keeps its Raft groups on disk.
-    bool may_vote = true;
-
-    /// Throws errc::invalid_options with the name of the invalid field.
-    void validate() const;
-};
-
 /// The member list, as one node sees it. node_status::gc names the member that blocks garbage collection.
 struct members_status {
     struct member {

@@ -359,10 +359,11 @@ struct client_options {
     repair_method repair = repair_method::tree_and_sketches;
     /// Asks for whole states instead of deltas, so that the copy has no tombstones but those of the member.
     bool whole_states = false;
-    codec::limits frames = {};
-    session_options session = {};
+    link_options links = {};
     /// With TLS, the certificate needs the URI phoenix://CLUSTER/client. A client watches no files.
     security_options security = {};
+    /// Unstable, like node_options::tuning.
+    client_tuning tuning = {};
 
     /// Throws errc::invalid_options with the name of the invalid field, or net::errc::invalid_endpoint.
     void validate() const;

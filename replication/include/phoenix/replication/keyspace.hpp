@@ -46,6 +46,28 @@ class shard;
 
 namespace phoenix::replication::placement {
 
+/// The layout of a keyspace.
+/// All fields but `is_cache` must be equal on all nodes. To change `shards` or `factor`, add a keyspace with a new name.
+struct space_options {
+    /// 1 to 200 bytes.
+    std::string name = {};
+    /// The number of shards, 1 to 4096. With about ten shards for each node, the nodes get similar amounts of data.
+    std::uint32_t shards = 64;
+    /// The replication factor: the number of nodes that hold each shard, 1 to 64.
+    std::uint32_t factor = 3;
+    /// Returns the part of a key that decides its shard; an empty text stands for the whole key. If it finds a tag in a
+    /// prefix, all keys with that prefix must have the same tag. By default, the tag is the text between the first `{`
+    /// and the next `}`, as in Redis Cluster.
+    std::string_view (*tag_of)(std::string_view key) = nullptr;
+    /// If true, misses are preferred to errors. A shard whose holders cannot be reached then opens after
+    /// 3 s with the data that it has, and a majority read may miss a confirmed write. Data
+    /// that was removed meanwhile can return with those holders. See space_counters::opened_without_evidence.
+    bool is_cache = false;
+
+    /// Throws errc::invalid_options with the name of the invalid field.
+    void validate() const;
+};
+
 /// Numbers of shards, each below space_options::shards.
 using shard_list = std::vector<std::uint32_t>;
 

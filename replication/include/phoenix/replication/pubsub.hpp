@@ -21,17 +21,6 @@
 
 namespace phoenix::replication {
 
-struct pubsub_options {
-    /// Further messages for a node are dropped while this many bytes wait to be sent to it. At least 64 KiB.
-    std::size_t backlog_bytes_max = 32UL * 1024 * 1024;
-    /// The longest time for which an arrived message waits for the writes and messages that preceded it: at most 10 s.
-    /// pubsub::until_subscribed() waits twice as long.
-    net::nanoseconds wait_max = std::chrono::milliseconds(500);
-
-    /// Throws errc::invalid_options with the name of the invalid field.
-    void validate() const;
-};
-
 /// The views are valid until the callback returns. Both may hold any bytes.
 struct channel_message {
     std::string_view channel;

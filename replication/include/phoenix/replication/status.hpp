@@ -426,6 +426,21 @@ struct mesh_counters {
 
 // The status of a node: its links, how far its peers are behind, and its buffers.
 
+enum class link_protection : std::uint8_t { none, authenticated, tls };
+
+/// Returns the enumerator's name.
+[[nodiscard]] std::string_view to_string(link_protection protection) noexcept;
+
+/// Statistics of the frames that a session has packed. A short form counts with its own size in `raw_bytes`.
+struct compression_figures {
+    /// The current method; at first `none`.
+    codec::compression method{};
+    std::uint64_t raw_bytes = 0;
+    std::uint64_t compressed_bytes = 0;
+    /// The time spent on compression.
+    net::nanoseconds time{0};
+};
+
 struct link_status {
     crdt::replica_id peer;
     std::string software;

@@ -335,7 +335,7 @@ void cache_service::write_metrics(telemetry::metric_writer& out) const {
 
 void cache_options::validate() const {
     using namespace std::chrono_literals;
-    constexpr options_check expect("cache_options");
+    constexpr options_check expect("node_options", "cache.");
     constexpr std::size_t overhead = detail::cache_store::bytes_of(codec::cache_key_bytes_max, 0);
     expect(lease >= 10ms && lease <= 1h, "lease", "from 10 ms to 1 h");
     expect(lease_max >= 0s && lease_max <= 1h, "lease_max", "from 0 to 1 h");

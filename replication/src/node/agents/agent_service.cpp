@@ -49,7 +49,7 @@ public:
         : field_service(owner, host.objects(), changes, groups, declared, host.options().cache,
                         !host.options().directory.empty()),
           node_(host), tracing_(traces) {
-        place_fields(host.options().placement.field_shards, std::bind_front(&node::open_keyspace, &host));
+        place_fields(host.options().field_shards, std::bind_front(&node::open_keyspace, &host));
     }
 
     void take_part_in(detail::backup_catalog& backups) {

@@ -10,7 +10,7 @@ namespace phoenix::replication {
 
 causal::causal_service& node::open_causal(const std::shared_ptr<causal::handler>& handler) {
     services_->keep(handler);
-    const auto added = std::make_shared<causal::causal_service>(*handler, options().causal);
+    const auto added = std::make_shared<causal::causal_service>(*handler, options().tuning.causal);
     add(added);
     return *added;
 }

@@ -14,7 +14,7 @@ namespace phoenix::replication {
 
 placement::keyspace& node::open_keyspace(const placement::space_options& layout) {
     if (services_->keyspaces == nullptr) {
-        const auto added = std::make_shared<placement::placement_service>(options().placement);
+        const auto added = std::make_shared<placement::placement_service>(options().tuning.placement);
         services_->keep(added);
         services_->add_at_any_time(*added);
         services_->keyspaces = added.get();

@@ -17,6 +17,15 @@
 
 namespace phoenix::replication::raft {
 
+namespace {
+
+/// Limit on the size of the entries that stay in the log after a snapshot (raft_options::trailing_entries).
+constexpr std::size_t trailing_bytes_max = 16UL * 1024 * 1024;
+/// The leader keeps more entries for a follower that is catching up or receiving a snapshot, up to this size.
+constexpr std::size_t retained_bytes_max = 1024UL * 1024 * 1024;
+
+} // namespace
+
 consensus::consensus(const member_id& self, saved_state before, const raft_options& options,
                      std::uint64_t seed, net::monotonic_time now)
     : options_(options), log_(std::move(before.snapshot), std::move(before.entries), before.committed),
@@ -350,8 +359,8 @@ void consensus::compact(net::monotonic_time now, snapshot_point point, bool keep
     log_index keep_after = log_.last();
     for (std::size_t bytes = 0; keeps_tail && keep_after > log_.base(); keep_after = keep_after.previous()) {
         const bool is_trailing = log_.last().value - keep_after.value < options_.trailing_entries &&
-                                 bytes < options_.trailing_bytes_max;
-        if (!is_trailing && (keep_after <= needed || bytes >= options_.retained_bytes_max)) {
+                                 bytes < trailing_bytes_max;
+        if (!is_trailing && (keep_after <= needed || bytes >= retained_bytes_max)) {
             break;
         }
         bytes += log_.at(keep_after).cost();
@@ -701,21 +710,19 @@ void consensus::set_leader(const member_id& leader) {
 }
 
 void raft_options::validate() const {
-    constexpr options_check expect("raft_options");
+    constexpr options_check expect("node_options");
     constexpr net::nanoseconds zero(0);
-    expect(heartbeat_interval >= std::chrono::milliseconds(1), "heartbeat_interval", "at least 1 ms");
-    expect(election_timeout >= 2 * heartbeat_interval, "election_timeout",
-           "at least twice heartbeat_interval");
+    expect(election_timeout >= std::chrono::milliseconds(4), "elections.election_timeout",
+           "at least 4 ms");
     expect(election_timeout_max >= zero && election_timeout_max <= std::chrono::hours(1),
-           "election_timeout_max", "from 0 to 1 h");
-    expect(disk_timeout > zero, "disk_timeout", "more than zero");
-    expect(clock_drift_percent < 100, "clock_drift_percent", "less than 100");
-    expect(append_bytes_max > 0, "append_bytes_max", "at least 1");
-    expect(in_flight_messages_max > 0, "in_flight_messages_max", "at least 1");
-    expect(in_flight_bytes_max >= append_bytes_max, "in_flight_bytes_max", "at least append_bytes_max");
-    expect(forwarded_bytes_max > 0, "forwarded_bytes_max", "at least 1");
-    expect(uncommitted_bytes_max > 0, "uncommitted_bytes_max", "at least 1");
-    expect(quiet_after >= heartbeat_interval, "quiet_after", "at least heartbeat_interval");
+           "elections.election_timeout_max", "from 0 to 1 h");
+    expect(clock_drift_percent < 100, "tuning.raft_group.clock_drift_percent", "less than 100");
+    expect(append_bytes_max > 0, "tuning.raft_group.append_bytes_max", "at least 1");
+    expect(in_flight_messages_max > 0, "tuning.raft_group.in_flight_messages_max", "at least 1");
+    expect(in_flight_bytes_max >= append_bytes_max, "tuning.raft_group.in_flight_bytes_max", "at least append_bytes_max");
+    expect(forwarded_bytes_max > 0, "tuning.raft_group.forwarded_bytes_max", "at least 1");
+    expect(uncommitted_bytes_max > 0, "tuning.raft_group.uncommitted_bytes_max", "at least 1");
+    expect(quiet_after >= heartbeat_interval(), "tuning.raft_group.quiet_after", "at least the interval of heartbeats");
 }
 
 } // namespace phoenix::replication::raft

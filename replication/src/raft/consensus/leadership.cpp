@@ -7,6 +7,13 @@
 
 namespace phoenix::replication::raft {
 
+namespace {
+
+/// A leader whose disk has not completed a write for this long hands over to another member.
+constexpr net::nanoseconds leader_disk_timeout = std::chrono::seconds(1);
+
+} // namespace
+
 leadership::leadership(entry_log& log, const raft_options& options, outbox& out, election_cause cause,
                        net::nanoseconds promise, net::monotonic_time now)
     : log_(log), options_(options), out_(out), began_(now), time_before_(log.last_time()),
@@ -221,7 +228,7 @@ bool leadership::flush(net::monotonic_time now) {
         round = rounds_.begin(now);
     }
     if (is_beat) {
-        heartbeat_due_ = net::later(now, options_.heartbeat_interval);
+        heartbeat_due_ = net::later(now, options_.heartbeat_interval());
     }
     for (replica_progress& each : peers_) {
         if (is_beat) {
@@ -455,7 +462,7 @@ void leadership::check_own_fitness(net::monotonic_time now) {
     if (transfer_) {
         return;
     }
-    if (unwritten_since_ != net::no_deadline && now - unwritten_since_ >= options_.disk_timeout) {
+    if (unwritten_since_ != net::no_deadline && now - unwritten_since_ >= leader_disk_timeout) {
         // If all disks have stalled, another leader would be no better.
         const replica_progress* const next = successor(now);
         if (next != nullptr && next->matched() > log_.durable()) {

@@ -124,7 +124,7 @@ void group_driver::look_for_routes(net::monotonic_time now) {
         route_search_due_ = net::no_deadline;
         return;
     }
-    const net::monotonic_time next = net::later(now, context.options.group.heartbeat_interval);
+    const net::monotonic_time next = net::later(now, context.options.group.heartbeat_interval());
     if (now < route_search_due_) {
         route_search_due_ = std::min(route_search_due_, next);
         return;
@@ -208,7 +208,7 @@ net::monotonic_time group_driver::run() {
         const bool is_replacing = replace_lost_member(group_);
         const raft_options& options = group_.context().options.group;
         replacement_due_ =
-            net::later(now, is_replacing ? options.heartbeat_interval / 4 : options.heartbeat_interval);
+            net::later(now, is_replacing ? options.heartbeat_interval() / 4 : options.heartbeat_interval());
     }
     perform(group_.tick());
     // Without a directory, each write is durable at once, and may lead to more work.

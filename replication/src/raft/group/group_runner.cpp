@@ -168,7 +168,7 @@ net::task<> group_runner::hand_over() {
         }
         const bool has_to_wait = std::ranges::any_of(groups_, leads_others);
         const net::nanoseconds pause =
-            has_to_wait ? options.heartbeat_interval / 8 : std::chrono::milliseconds(1);
+            has_to_wait ? options.heartbeat_interval() / 8 : std::chrono::milliseconds(1);
         co_await net::sleep_for(pause);
     } while (is_running_ && std::ranges::any_of(groups_, leads_others) && context_.loop.now() < deadline);
 }

@@ -24,7 +24,7 @@ using namespace std::chrono_literals;
 hosted_group::hosted_group(service_context& context, std::string name, state_machine& machine)
     : context_(context), options_(context.options.group), name_(std::move(name)),
       id_(crdt::bytes_hash(name_)), state_(machine),
-      drafts_(context.loop, state_, context.options.apply_turn_max, options_.uncommitted_bytes_max),
+      drafts_(context.loop, state_, apply_turn_max, options_.uncommitted_bytes_max),
       proposals_(context.loop, options_, drafts_), reads_(context.loop.random(), options_) {}
 
 // --- Starting and stopping.
@@ -158,7 +158,7 @@ void hosted_group::follow_round_trip() {
     if (context_.loop.now() < round_trip_due_) {
         return;
     }
-    round_trip_due_ = net::later(context_.loop.now(), options_.heartbeat_interval);
+    round_trip_due_ = net::later(context_.loop.now(), options_.heartbeat_interval());
     // A member that is being added knows its leader before it knows the voters.
     net::nanoseconds longest = context_.links.round_trip_to(core_->leader().node);
     const configuration& members = core_->log().members();
@@ -267,7 +267,7 @@ net::monotonic_time hosted_group::next_tick() const {
     // Wake up when give_up_without_quorum() may have to end the oldest request.
     const net::monotonic_time last_chance =
         net::later(std::min(proposals_.oldest(), reads_.oldest()), 2 * options_.election_timeout);
-    return std::min(next, last_chance > now ? last_chance : net::later(now, options_.heartbeat_interval / 4));
+    return std::min(next, last_chance > now ? last_chance : net::later(now, options_.heartbeat_interval() / 4));
 }
 
 // --- The state.
@@ -650,7 +650,7 @@ net::task<> hosted_group::wait_while(obstacle reason, std::string action, net::n
         if (!failure_.empty() || context_.loop.now() >= deadline) {
             throw_unavailable(action, why);
         }
-        timer.set(std::min(deadline, net::later(context_.loop.now(), options_.heartbeat_interval / 4)));
+        timer.set(std::min(deadline, net::later(context_.loop.now(), options_.heartbeat_interval() / 4)));
         changed_.reset();
         co_await changed_.wait();
     }

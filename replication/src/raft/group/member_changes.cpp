@@ -429,7 +429,7 @@ net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {
         // wait_while() would report the failure, which ends only when the group starts again.
         const net::monotonic_time deadline = net::later(group->context().loop.now(), timeout);
         while (!discarding().empty() && group->context().loop.now() < deadline) {
-            co_await net::sleep_for(group->context().options.group.heartbeat_interval);
+            co_await net::sleep_for(group->context().options.group.heartbeat_interval());
         }
     }
     co_await group->wait_while(discarding, "discarding", timeout);

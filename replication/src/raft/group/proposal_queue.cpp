@@ -155,7 +155,7 @@ void proposal_queue::retry() noexcept {
 void proposal_queue::refused(const proposal_refused& which) {
     const bool is_busy = which.why == refusal::too_much;
     const net::monotonic_time due =
-        net::later(loop_.now(), is_busy ? options_.heartbeat_interval : options_.heartbeat_interval / 4);
+        net::later(loop_.now(), is_busy ? options_.heartbeat_interval() : options_.heartbeat_interval() / 4);
     if (which.id == proposal_base_) {
         session_due_ = std::min(session_due_, due);
     } else if (const auto found = waiting_.find(which.id - proposal_base_);

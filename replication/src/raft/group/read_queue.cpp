@@ -27,7 +27,7 @@ void read_queue::answered(net::monotonic_time now, const read_outcome& answer) n
     for (waiting_read& each : waiting_) {
         if (each.request == answer.id && each.index == log_index()) {
             each.index = answer.index;
-            each.due = is_refused ? net::later(now, options_.heartbeat_interval / 4) : net::no_deadline;
+            each.due = is_refused ? net::later(now, options_.heartbeat_interval() / 4) : net::no_deadline;
         }
     }
 }

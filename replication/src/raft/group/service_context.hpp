@@ -25,6 +25,9 @@
 
 namespace phoenix::replication::raft {
 
+/// The time for which all groups together apply entries in one turn of the loop. The last entry may exceed it.
+inline constexpr net::nanoseconds apply_turn_max = std::chrono::milliseconds(2);
+
 class service_context {
 public:
     service_context(net::loop& owner, node_id node, service_settings settings, std::function<void()> wake)
@@ -33,7 +36,7 @@ public:
 
     net::loop& loop;
     const service_settings options;
-    apply_budget applying{options.apply_turn_max};
+    apply_budget applying{apply_turn_max};
     /// The disk id is 0 until the service has read its directory.
     member_id self;
     /// Makes the node call the service's tick() at the end of this turn.
@@ -41,7 +44,7 @@ public:
     /// See raft_service::set_scheduler().
     std::function<void(std::function<void()>)> defer;
     peer_links links;
-    relay_routes routes{loop, self.node, links, 2 * options.group.heartbeat_interval};
+    relay_routes routes{loop, self.node, links, 2 * options.group.heartbeat_interval()};
     cluster_view cluster;
     /// True if the directory has files that were set aside because of damage.
     bool has_damaged_files = false;

@@ -47,7 +47,7 @@ net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
     });
     const service_context& context = group_.context();
     if (!context.links.reaches(own->task.to)) {
-        co_await net::sleep_for(context.options.group.heartbeat_interval);
+        co_await net::sleep_for(context.options.group.heartbeat_interval());
         co_return;
     }
     const std::string failure = co_await failure_of(send_records(&*own));

@@ -61,7 +61,7 @@ namespace {
                               std::string("a snapshot cannot be restored at the moment: ") + e.what(),
                               {{"reason", e.what()}});
         }
-        co_await net::sleep_for(context->options.group.heartbeat_interval);
+        co_await net::sleep_for(context->options.group.heartbeat_interval());
     }
 }
 

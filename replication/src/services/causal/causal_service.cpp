@@ -371,7 +371,7 @@ void causal_service::write_metrics(telemetry::metric_writer& out) const {
 }
 
 void causal_options::validate() const {
-    constexpr options_check expect("causal_options");
+    constexpr options_check expect("node_options", "tuning.causal.");
     constexpr net::nanoseconds zero{0};
     expect(queue_bytes_max > 0, "queue_bytes_max", "at least 1");
     expect(log_bytes_max > 0, "log_bytes_max", "at least 1");
@@ -379,10 +379,7 @@ void causal_options::validate() const {
     expect(state_bytes_max > 0, "state_bytes_max", "at least 1");
     expect(queue_timeout > zero, "queue_timeout", "positive");
     expect(load_timeout >= zero, "load_timeout", "0 or more");
-    expect(report_interval > zero, "report_interval", "positive");
     expect(fetch_delay > zero, "fetch_delay", "positive");
-    expect(fetch_timeout > zero, "fetch_timeout", "positive");
-    expect(state_timeout > zero, "state_timeout", "positive");
 }
 
 } // namespace phoenix::replication::causal

@@ -88,7 +88,7 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, const cod
     if (state->bytes.size() == state->total_bytes) {
         merge(now, *state);
     } else {
-        state->deadline = net::later(now, shared_.options.state_timeout);
+        state->deadline = net::later(now, state_timeout);
         state_ = std::move(state);
     }
 }
@@ -99,8 +99,8 @@ void operation_fetcher::record_push(net::monotonic_time now, link_id from, const
     }
     links_[from].pushed = pushed.counter;
     if (contains(order_.delivered(), pushed) && std::exchange(has_timed_out_, false) &&
-        push_timeout_ < shared_.options.fetch_timeout) {
-        push_timeout_ += std::min(push_timeout_, shared_.options.fetch_timeout - push_timeout_);
+        push_timeout_ < fetch_timeout) {
+        push_timeout_ += std::min(push_timeout_, fetch_timeout - push_timeout_);
     }
     for (const link_id id : awake_) {
         source& peer = links_[id];
@@ -129,7 +129,7 @@ void operation_fetcher::fail(net::monotonic_time now, link_id from, const std::s
         shared_.links.at(from).peer.node, reason);
     ++shared_.counters.states_failed;
     shared_.log(net::log_level::error, "causal_state_failed", failure_);
-    links_[from].due = net::later(now, shared_.options.state_timeout);
+    links_[from].due = net::later(now, state_timeout);
 }
 
 void operation_fetcher::link_down(link_id link) noexcept {
@@ -206,7 +206,7 @@ void operation_fetcher::ask(net::monotonic_time now, link_id link, std::uint64_t
     links_[link].is_asked = true;
     has_timed_out_ = std::exchange(links_[link].awaits_pushes, false) || has_timed_out_;
     asked_ = link;
-    answer_deadline_ = net::later(now, shared_.options.fetch_timeout);
+    answer_deadline_ = net::later(now, fetch_timeout);
     ++shared_.counters.fetches;
 }
 

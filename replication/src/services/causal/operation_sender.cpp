@@ -171,7 +171,7 @@ void operation_sender::send_state_part(net::monotonic_time now, link_id id, rece
     out.send(id, codec::encode(part));
     to.request.reset();
     to.state_offset = data.size() < rest.size() ? to.state_offset + data.size() : 0;
-    to.state_deadline = net::later(now, shared_.options.state_timeout);
+    to.state_deadline = net::later(now, state_timeout);
 }
 
 void operation_sender::release_unused_state() noexcept {

@@ -148,7 +148,7 @@ void progress_exchange::tick(net::monotonic_time now, const crdt::version_vector
         const causal_link& link = shared_.links.at(id);
         sent_reports& sent = links_[id];
         const bool is_first = sent.earliest == net::monotonic_time();
-        sent.earliest = net::later(now, shared_.options.report_interval);
+        sent.earliest = net::later(now, report_interval);
         if (!is_first && link.backlog && link.backlog() > backlog_bytes_max) {
             schedule(id);
             continue;

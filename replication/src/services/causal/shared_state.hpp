@@ -11,6 +11,7 @@
 
 #include "base/number_max.hpp"
 
+#include <chrono>
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -23,6 +24,13 @@
 #include <vector>
 
 namespace phoenix::replication::causal::detail {
+
+/// Shortest time between two progress reports on a link.
+inline constexpr net::nanoseconds report_interval = std::chrono::milliseconds(20);
+/// Time after which another peer is asked if a fetch has no answer.
+inline constexpr net::nanoseconds fetch_timeout = std::chrono::seconds(1);
+/// Time after which a state transfer without progress is abandoned, and a failed one is repeated.
+inline constexpr net::nanoseconds state_timeout = std::chrono::seconds(10);
 
 /// A codec::causal_report in memory.
 struct progress {

@@ -23,7 +23,7 @@
 namespace phoenix::replication {
 
 void presence_options::validate() const {
-    constexpr options_check expect("presence_options");
+    constexpr options_check expect("node_options", "presence.");
     expect(timeout >= std::chrono::milliseconds(100) && timeout <= std::chrono::hours(1), "timeout",
            "from 100 ms to 1 h");
     expect(own_bytes_max > 0, "own_bytes_max", "at least 1");

@@ -45,7 +45,7 @@ void expect_message_part(std::string_view what, std::size_t bytes_max, std::size
 } // namespace
 
 void pubsub_options::validate() const {
-    constexpr options_check expect("pubsub_options");
+    constexpr options_check expect("node_options", "pubsub.");
     expect(backlog_bytes_max >= 64UL * 1024, "backlog_bytes_max", "at least 64 KiB");
     expect(wait_max >= net::nanoseconds(0) && wait_max <= std::chrono::seconds(10), "wait_max",
            "from 0 to 10 s");

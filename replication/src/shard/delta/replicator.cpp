@@ -46,7 +46,7 @@ replicator::replicator(object_store& objects, member_list& members, const delta_
     });
     if (objects_.options().key_bytes_max > options_.frames.key_bytes_max) {
         throw_error(errc::invalid_options,
-                    fmt::format("delta_options: expected frames.key_bytes_max to be at least the store's "
+                    fmt::format("node_options: expected tuning.delta.frames.key_bytes_max to be at least the store's "
                                 "limit of {}, found {}",
                                 objects_.options().key_bytes_max, options_.frames.key_bytes_max));
     }

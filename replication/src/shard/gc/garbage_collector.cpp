@@ -169,13 +169,13 @@ gc_status garbage_collector::status(net::monotonic_time now) const {
 }
 
 void gc_options::validate() const {
-    constexpr options_check expect("gc_options");
-    expect(interval > net::nanoseconds(0), "interval", "above zero");
-    expect(search_interval > net::nanoseconds(0), "search_interval", "above zero");
-    expect(copies_bytes_max > 0, "copies_bytes_max", "at least 1");
-    expect(absence_min >= net::nanoseconds(0), "absence_min", "no less than zero");
-    expect(incarnations_kept > 0, "incarnations_kept", "at least 1");
-    expect(incarnation_retention >= net::nanoseconds(0), "incarnation_retention", "no less than zero");
+    constexpr options_check expect("node_options");
+    expect(interval > net::nanoseconds(0), "tuning.gc.interval", "above zero");
+    expect(search_interval > net::nanoseconds(0), "tuning.gc.search_interval", "above zero");
+    expect(copies_bytes_max > 0, "tuning.gc.copies_bytes_max", "at least 1");
+    expect(absence_min >= net::nanoseconds(0), "tuning.gc.absence_min", "no less than zero");
+    expect(incarnations_kept > 0, "tuning.gc.incarnations_kept", "at least 1");
+    expect(incarnation_retention >= net::nanoseconds(0), "gc.incarnation_retention", "no less than zero");
 }
 
 } // namespace phoenix::replication

@@ -565,11 +565,11 @@ net::task<> shard_log::draw_on_reserve(std::uint64_t bytes) {
 }
 
 void durability_options::validate() const {
-    constexpr options_check expect("durability_options");
-    expect(snapshot_after_bytes > 0, "snapshot_after_bytes", "at least 1");
+    constexpr options_check expect("node_options");
+    expect(snapshot_after_bytes > 0, "tuning.durability.snapshot_after_bytes", "at least 1");
     expect(codec::is_available(snapshot_compression), "snapshot_compression",
            "an algorithm that this build has, such as zlib");
-    journal.validate();
+    journal.validate("tuning.durability.journal.");
 }
 
 } // namespace phoenix::replication

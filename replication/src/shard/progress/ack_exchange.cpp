@@ -584,7 +584,7 @@ void ack_exchange::check() const noexcept {
 }
 
 void ack_options::validate() const {
-    constexpr options_check expect("ack_options");
+    constexpr options_check expect("node_options", "tuning.delta.acks.");
     expect(interval >= net::nanoseconds(0), "interval", "no less than zero");
     expect(repeat_interval > net::nanoseconds(0), "repeat_interval", "more than zero");
     expect(links_per_turn > 0, "links_per_turn", "at least 1");

@@ -10,7 +10,7 @@ using codec::node_phase;
 
 void life_cycle_options::validate() const {
     loading.validate();
-    constexpr options_check expect("life_cycle_options");
+    constexpr options_check expect("node_options", "life.");
     expect(handover_max >= net::nanoseconds(0), "handover_max", "no less than zero");
 }
 
@@ -80,7 +80,7 @@ bool life_cycle::take_turn(net::monotonic_time now) noexcept {
 bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer,
                          std::string_view unheard) {
     awaited_ = loading_ && evidence_ ? evidence_->update(unheard) : std::string();
-    const bool lacks_evidence = !awaited_.empty() && !options_.loading.is_lenient;
+    const bool lacks_evidence = !awaited_.empty() && !options_.starts_leniently;
     if (loading_ && loading_->is_done(now, named, needs_open_peer, lacks_evidence)) {
         PHOENIX_ASSERT(!lacks_evidence, "a node without data opens only on evidence");
         skipped_peers_ = loading_->stalls().stalled();

@@ -18,7 +18,7 @@ constexpr std::size_t breaks_max = 3;
 } // namespace
 
 void loading_options::validate() const {
-    constexpr options_check expect("loading_options");
+    constexpr options_check expect("node_options", "tuning.loading.");
     expect(links_max >= net::nanoseconds(0), "links_max", "no less than zero");
     expect(links_max_beside_open >= net::nanoseconds(0), "links_max_beside_open", "no less than zero");
     expect(stall_max > net::nanoseconds(0), "stall_max", "more than zero");

@@ -490,11 +490,9 @@ convergence_status anti_entropy::status() const {
 }
 
 void repair_options::validate() const {
-    constexpr options_check expect("repair_options");
-    expect(interval >= net::nanoseconds(0), "interval", "no less than zero");
-    expect(scrub_interval >= net::nanoseconds(0), "scrub_interval", "no less than zero");
-    expect(divergence_threshold >= 0, "divergence_threshold", "no less than zero");
-    expect(bytes_per_second_max > 0, "bytes_per_second_max", "at least 1");
+    constexpr options_check expect("node_options");
+    expect(interval >= net::nanoseconds(0), "repair.interval", "no less than zero");
+    expect(scrub_interval >= net::nanoseconds(0), "tuning.repair.scrub_interval", "no less than zero");
 }
 
 } // namespace phoenix::replication

@@ -34,9 +34,9 @@ namespace phoenix::replication {
 class difference_search {
 public:
     /// Searches only the objects in `part`. `index` must outlive the search, and be up to date at each call.
-    /// `threshold` is repair_options::divergence_threshold.
+    /// If more than the fraction `threshold` of a subtree's objects differs, their hashes are listed instead of sketched.
     explicit difference_search(const state_index& index, const key_range& part = {},
-                               double threshold = repair_options().divergence_threshold);
+                               double threshold = 0.4);
 
     [[nodiscard]] const key_range& part() const noexcept { return part_; }
 

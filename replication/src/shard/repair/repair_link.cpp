@@ -14,6 +14,9 @@ namespace phoenix::replication {
 
 namespace {
 
+/// Maximum rate at which this node requests objects from each peer.
+constexpr double repair_bytes_per_second_max = 32.0 * 1024 * 1024;
+
 /// A peer sends its next request only after the answer to the previous one, so few frames wait here.
 constexpr std::size_t inbox_max = 16;
 /// Maximum size of a frame with an answer. Larger frames would delay other frames for too long.
@@ -86,7 +89,7 @@ void repair_link::compare(const codec::state_digest& ours) {
     } else if (digest_->root == ours.root) {
         end_comparison({});
     } else if (!is_busy() && context_.objects.self().node < peer().node) {
-        search_.emplace(context_.index, next_part(), context_.options.divergence_threshold);
+        search_.emplace(context_.index, next_part());
         searched_round_ = round_;
     }
 }
@@ -333,7 +336,7 @@ void repair_link::take_copies(net::monotonic_time now, const codec::frame& frame
     const std::vector<difference> joined =
         fetcher_.take(codec::decode<codec::object_copies>(frame.payload(), context_.frames), context_.frames);
     const std::chrono::duration<double> pause(static_cast<double>(frame.payload().size()) /
-                                              static_cast<double>(context_.options.bytes_per_second_max));
+                                              repair_bytes_per_second_max);
     next_request_ =
         net::later(std::max(now, next_request_), std::chrono::duration_cast<net::nanoseconds>(pause));
     record_copies(joined, out);

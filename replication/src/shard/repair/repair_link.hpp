@@ -150,7 +150,7 @@ private:
     object_server server_;
     /// The request that `server_` has yet to answer.
     std::optional<codec::object_request> requested_;
-    /// No request is sent before this time, to stay within repair_options::bytes_per_second_max.
+    /// No request is sent before this time, to stay within the maximum rate of repairs.
     net::monotonic_time next_request_{};
     /// The objects of which the peer has a damaged copy: their key hashes and their correct value hashes.
     std::map<std::uint64_t, std::uint64_t> replacements_;

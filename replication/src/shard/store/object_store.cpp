@@ -71,7 +71,7 @@ struct latest_version {
 } // namespace
 
 void store_options::validate() const {
-    constexpr options_check expect("store_options");
+    constexpr options_check expect("node_options", "tuning.store.");
     expect(unpacked_objects_min <= unpacked_objects_max, "unpacked_objects_min",
            "at most unpacked_objects_max");
 }

@@ -43,21 +43,6 @@ namespace phoenix::replication {
 
 class working_set;
 
-struct store_options {
-    /// Local changes of objects with longer keys are refused.
-    std::size_t key_bytes_max = 64UL * 1024;
-
-    crdt::hybrid_clock_options clock;
-
-    /// Limits for the number of recently used objects that stay unpacked (docs/guides/memory.md). Between them, the
-    /// number follows the demand. A store with at most `unpacked_objects_min` objects packs none.
-    std::size_t unpacked_objects_min = 4096;
-    std::size_t unpacked_objects_max = 256UL * 1024;
-
-    /// Throws errc::invalid_options with the name of the first invalid field.
-    void validate() const;
-};
-
 class object_store {
 public:
     /// `types` must outlive the store. `self` is the origin of local changes.
