@@ -78,7 +78,7 @@ class text_machine final : public raft::state_machine {
     options.secret = "the secret of a benchmark without links";
     options.members = {1};
     options.directory = std::move(directory);
-    options.life.loading.links_max_beside_open = 10ms;
+    options.tuning.loading.links_max_beside_open = 10ms;
     return options;
 }
 

@@ -124,7 +124,7 @@ int main(int count, char** words) {
     options.cluster = "books";
     options.secret = "the secret of a test on loopback";
     options.members = {1, 2, 3};
-    options.placement.field_shards = 4;
+    options.field_shards = 4;
     for (int at = 3; at < count; ++at) {
         options.peers.push_back(std::string("127.0.0.1:") + words[at]);
     }

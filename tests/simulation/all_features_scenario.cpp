@@ -183,7 +183,7 @@ private:
         options.directory = "/data" + std::to_string(own.volume);
         options.memory_max = has_memory_limit_ ? 16UL << 20 : 0;
         options.bootstrap_expect = 3;
-        options.placement.field_shards = 4; // the default would only take longer
+        options.field_shards = 4; // the default would only take longer
         if (agrees_on_members_) {
             options.raft_members = {.address = address_of(own)};
         }

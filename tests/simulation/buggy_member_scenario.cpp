@@ -97,19 +97,19 @@ private:
             }
         }
         // Short pauses and small buffers let a few seconds contain every kind of frame.
-        options.session.longest_pause = 500ms;
-        options.life.loading.links_max_beside_open = 500ms;
+        options.tuning.session.longest_pause = 500ms;
+        options.tuning.loading.links_max_beside_open = 500ms;
         options.repair.interval = 5s;
-        options.delta.stall_max = id == buggy_ ? 300ms : options.delta.stall_max;
-        options.delta.filled_frame_bytes = 2048;
-        options.store.key_bytes_max = options.delta.frames.key_bytes_max = 512;
-        options.delta.buffer_batches_max = batches_kept_;
-        options.durability.journal.segment_bytes = options.durability.snapshot_after_bytes = 64UL * 1024;
+        options.tuning.delta.stall_max = id == buggy_ ? 300ms : options.tuning.delta.stall_max;
+        options.tuning.delta.filled_frame_bytes = 2048;
+        options.tuning.store.key_bytes_max = options.tuning.delta.frames.key_bytes_max = 512;
+        options.tuning.delta.buffer_batches_max = batches_kept_;
+        options.tuning.durability.journal.segment_bytes = options.tuning.durability.snapshot_after_bytes = 64UL * 1024;
         options.cache.lease = 500ms;
-        options.placement.field_shards = 2;
-        options.raft.log.journal.segment_bytes = 64UL * 1024;
-        options.raft.snapshot_after_entries = 10;
-        options.raft.group.trailing_entries = 2;
+        options.field_shards = 2;
+        options.tuning.raft.log.journal.segment_bytes = 64UL * 1024;
+        options.tuning.raft.snapshot_after_entries = 10;
+        options.tuning.raft_group.trailing_entries = 2;
         if (is_agreed_) {
             options.raft_members.emplace();
             options.bootstrap_delay = 100ms;

@@ -101,8 +101,8 @@ private:
         made.options.security.frames = replication::frame_authentication::off;
         made.options.listen = net::endpoint::any_v4(7000);
         made.options.life.handover_max = 100ms;
-        made.options.delta.frames.frame_bytes_max = frame_bytes_;
-        made.options.store.key_bytes_max = made.options.delta.frames.key_bytes_max = 64;
+        made.options.tuning.delta.frames.frame_bytes_max = frame_bytes_;
+        made.options.tuning.store.key_bytes_max = made.options.tuning.delta.frames.key_bytes_max = 64;
         const std::uint64_t parent = 1 + random_.below(std::max<std::uint64_t>(made.options.id - 1, 1));
         for (node_id other = 1; other <= size_; ++other) {
             if (other < made.options.id && (is_full_mesh_ || other == parent || random_.below(4) == 0)) {

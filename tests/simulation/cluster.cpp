@@ -154,9 +154,9 @@ replication::node_options cluster_shape::options_of(node_id id,
         options.directory = "/";
         replication::testing::set_options(options, *durability);
     }
-    options.store.key_bytes_max = delta.frames.key_bytes_max;
+    options.tuning.store.key_bytes_max = delta.frames.key_bytes_max;
     // The checks compare whole states, which would differ while nodes are discarding the metadata of removals.
-    options.gc.is_enabled = false;
+    options.tuning.gc.is_enabled = false;
     if (adjust) {
         adjust(options);
     }

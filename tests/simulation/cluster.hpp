@@ -18,6 +18,8 @@
 
 #include <peer/keyspace/redis_value.hpp>
 
+#include "base/part_options.hpp"
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>

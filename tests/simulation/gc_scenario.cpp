@@ -153,14 +153,14 @@ private:
     [[nodiscard]] replication::node_options options_of(const machine& own) const {
         replication::node_options options =
             shape_.options_of(node_id(own.index + 1), shape_.dials[own.index]);
-        options.session.ping_interval = 400ms;
-        options.session.silence_max = 1200ms;
-        options.session.longest_pause = 500ms;
-        options.delta.acks.repeat_interval = 1s;
-        options.life.loading = {.links_max = 3s, .links_max_beside_open = 1s};
+        options.tuning.session.ping_interval = 400ms;
+        options.links.silence_max = 1200ms;
+        options.tuning.session.longest_pause = 500ms;
+        options.tuning.delta.acks.repeat_interval = 1s;
+        options.tuning.loading = {.links_max = 3s, .links_max_beside_open = 1s};
         options.tuning.gc = {.interval = 200ms, .search_interval = 1s};
         if (retires_early_) {
-            options.gc.incarnations_kept = 1;
+            options.tuning.gc.incarnations_kept = 1;
             options.gc.incarnation_retention = {};
         }
         return options;

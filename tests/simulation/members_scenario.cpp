@@ -211,10 +211,10 @@ private:
         const bool has_moved = own.port != first_member_port;
         options.peers = {
             (!has_moved && judge_.members().contains(any.id) ? any : machines_.front()).address()};
-        options.session.ping_interval = 400ms;
-        options.session.silence_max = 1200ms;
-        options.session.longest_pause = 500ms;
-        options.delta.acks.repeat_interval = 1s;
+        options.tuning.session.ping_interval = 400ms;
+        options.links.silence_max = 1200ms;
+        options.tuning.session.longest_pause = 500ms;
+        options.tuning.delta.acks.repeat_interval = 1s;
         options.tuning.loading = {.links_max = 3s, .links_max_beside_open = 1s};
         options.life.handover_max = 2s;
         options.tuning.gc = {.interval = 400ms, .search_interval = 2s};
@@ -226,12 +226,12 @@ private:
         options.raft = {.directory = own.can_vote ? "/raft" : "",
                         .voters_max = voters_max_};
         options.tuning.raft.snapshot_after_entries = 20;
-        options.raft.log.journal.segment_bytes = 16UL * 1024;
-        options.raft.group.trailing_entries = 5;
+        options.tuning.raft.log.journal.segment_bytes = 16UL * 1024;
+        options.tuning.raft_group.trailing_entries = 5;
         if (own.keeps_data) {
             options.directory = "/data";
-            options.durability.journal.segment_bytes = 32UL * 1024;
-            options.durability.snapshot_after_bytes = 32UL * 1024;
+            options.tuning.durability.journal.segment_bytes = 32UL * 1024;
+            options.tuning.durability.snapshot_after_bytes = 32UL * 1024;
         }
         return options;
     }

@@ -101,18 +101,18 @@ private:
     void add_machine() {
         placed_machine& made = machines_.emplace_back(node_id(machines_.size() + 1), initial_members_);
         made.layout = layout_;
-        made.options.placement.moves_max = random_.between(1, 4);
-        made.options.placement.requests_max = random_.between(1, 16);
-        made.options.placement.load_timeout = std::chrono::milliseconds(random_.below(2'000));
+        made.options.tuning.placement.moves_max = random_.between(1, 4);
+        made.options.tuning.placement.requests_max = random_.between(1, 16);
+        made.options.tuning.placement.load_timeout = std::chrono::milliseconds(random_.below(2'000));
         made.options.life.handover_max = 100ms;
         made.options.repair.interval = 2s;
         if (has_small_frames_) {
-            made.options.delta.frames.frame_bytes_max = 2048;
-            made.options.store.key_bytes_max = made.options.delta.frames.key_bytes_max = 64;
-            made.options.placement.log_bytes_max = 0;
+            made.options.tuning.delta.frames.frame_bytes_max = 2048;
+            made.options.tuning.store.key_bytes_max = made.options.tuning.delta.frames.key_bytes_max = 64;
+            made.options.tuning.placement.log_bytes_max = 0;
         }
         if (keeps_members_) {
-            made.options.life.loading.links_max = made.options.life.loading.links_max_beside_open = 1h;
+            made.options.tuning.loading.links_max = made.options.tuning.loading.links_max_beside_open = 1h;
         }
         made.on_start = [this, &made](net::scope& children) {
             children.spawn(forgetters_[made.options.id].run(made.node, made.running));

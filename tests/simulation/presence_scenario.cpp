@@ -129,10 +129,10 @@ private:
         made.options.security.frames = replication::frame_authentication::off;
         made.options.listen = net::endpoint::any_v4(7000);
         made.options.life.handover_max = 100ms;
-        made.options.life.loading.links_max_beside_open = 500ms;
-        made.options.delta.frames.frame_bytes_max = random_.below(2) == 0 ? 8192 : 65536;
+        made.options.tuning.loading.links_max_beside_open = 500ms;
+        made.options.tuning.delta.frames.frame_bytes_max = random_.below(2) == 0 ? 8192 : 65536;
         made.options.admits_restrictive_nodes = true;
-        made.options.store.key_bytes_max = made.options.delta.frames.key_bytes_max = 64;
+        made.options.tuning.store.key_bytes_max = made.options.tuning.delta.frames.key_bytes_max = 64;
         made.makes_entries = random_.below(3) == 0;
         const std::size_t parent = random_.below(2) == 0 ? index - 1 : random_.below(index);
         for (std::size_t earlier = 0; earlier < index; ++earlier) {

@@ -59,7 +59,7 @@ public:
 
     void add_machine() {
         placed_machine& made = machines_.emplace_back(node_id(machines_.size() + 1), rebalance_founders);
-        made.options.session.compression = replication::link_compression::none;
+        made.options.links.compression = replication::link_compression::none;
         made.start_in(world_);
     }
 

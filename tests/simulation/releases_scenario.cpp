@@ -40,19 +40,19 @@ constexpr net::nanoseconds releases_phase = 5s;
     node.directory = "/";
     node.bootstrap_expect = 3;
     node.bootstrap_delay = {};
-    node.session.ping_interval = node.session.longest_pause = 400ms;
-    node.session.silence_max = node.session.connect_deadline = node.session.handshake_deadline = 1500ms;
-    node.life.loading.links_max = node.life.loading.links_max_beside_open = node.life.handover_max = 500ms;
+    node.tuning.session.ping_interval = node.tuning.session.longest_pause = 400ms;
+    node.links.silence_max = node.links.connect_deadline = node.links.handshake_deadline = 1500ms;
+    node.tuning.loading.links_max = node.tuning.loading.links_max_beside_open = node.life.handover_max = 500ms;
     node.repair.interval = 700ms;
-    node.durability.journal.segment_bytes = node.raft.log.journal.segment_bytes = 4096 * random.between(2, 8);
-    node.durability.snapshot_after_bytes = 4096 * random.between(1, 16);
+    node.tuning.durability.journal.segment_bytes = node.tuning.raft.log.journal.segment_bytes = 4096 * random.between(2, 8);
+    node.tuning.durability.snapshot_after_bytes = 4096 * random.between(1, 16);
     if (random.below(2) == 0) {
         // A node that returns needs a state transfer.
-        node.delta.buffer_batches_max = random.between(4, 50);
+        node.tuning.delta.buffer_batches_max = random.between(4, 50);
     }
-    node.raft.log.checkpoint_after_bytes = random.between(10'000, 100'000);
-    node.raft.snapshot_after_entries = random.between(5, 60);
-    node.raft.group.trailing_entries = random.between(0, 20);
+    node.tuning.raft.log.checkpoint_after_bytes = random.between(10'000, 100'000);
+    node.tuning.raft.snapshot_after_entries = random.between(5, 60);
+    node.tuning.raft_group.trailing_entries = random.between(0, 20);
     return node;
 }
 
@@ -109,7 +109,7 @@ private:
         const bool must_be_refused = release == 1 && is_finalized_;
         replication::node_options options = options_;
         options.id = node_id(index + 1);
-        options.placement.field_shards = 2;
+        options.field_shards = 2;
         vary_packing(options);
         try {
             const auto program = release_program::start(release, on->here(), options, ledger_);

@@ -164,7 +164,7 @@ net::sim::outcome run_repair_by(replication::repair_method method, const net::si
     if (kind == damage::flipped_bits) {
         // flip_bit() damages the unpacked form. Putting the packed form back would undo the damage.
         shape.adjust = [](replication::node_options& node) {
-            node.store.unpacked_objects_min = node.store.unpacked_objects_max = SIZE_MAX;
+            node.tuning.store.unpacked_objects_min = node.tuning.store.unpacked_objects_max = SIZE_MAX;
         };
     }
     shape.compares_only_content = true;

@@ -173,13 +173,13 @@ private:
 
     void configure(replication::node_options& options) {
         options.directory = "/";
-        options.durability.journal.first_segment_bytes = options.durability.journal.segment_bytes =
+        options.tuning.durability.journal.first_segment_bytes = options.tuning.durability.journal.segment_bytes =
             16UL * 1024;
-        options.durability.snapshot_after_bytes = 4096 * random_.between(1, 16);
-        options.session.ping_interval = 400ms;
-        options.session.silence_max = 1200ms;
-        options.session.longest_pause = 500ms;
-        options.delta.acks.repeat_interval = 1s;
+        options.tuning.durability.snapshot_after_bytes = 4096 * random_.between(1, 16);
+        options.tuning.session.ping_interval = 400ms;
+        options.links.silence_max = 1200ms;
+        options.tuning.session.longest_pause = 500ms;
+        options.tuning.delta.acks.repeat_interval = 1s;
         options.tuning.loading = {.links_max = 1s, .links_max_beside_open = 300ms};
         options.life.handover_max = 500ms;
         options.tuning.gc = {.interval = 300ms, .search_interval = 1s};
@@ -187,24 +187,24 @@ private:
         options.repair.interval = options.tuning.repair.scrub_interval = {};
         options.updates_kept = 0;
         options.zone = has_zones_ ? "zone-" + std::to_string(options.id % 3) : "";
-        options.placement.moves_max = random_.between(1, 4);
-        options.placement.load_timeout = std::chrono::milliseconds(random_.below(2'000));
+        options.tuning.placement.moves_max = random_.between(1, 4);
+        options.tuning.placement.load_timeout = std::chrono::milliseconds(random_.below(2'000));
         if (has_memory_limit_) {
             options.memory_max = 32UL << 20;
             options.gc.pinned_bytes_max = 1024;
-            options.gc.absence_min = 500ms;
+            options.tuning.gc.absence_min = 500ms;
         }
         if (has_short_logs_) {
-            options.delta.frames.frame_bytes_max = 4096;
-            options.store.key_bytes_max = options.delta.frames.key_bytes_max = 64;
-            options.placement.log_bytes_max = 0;
+            options.tuning.delta.frames.frame_bytes_max = 4096;
+            options.tuning.store.key_bytes_max = options.tuning.delta.frames.key_bytes_max = 64;
+            options.tuning.placement.log_bytes_max = 0;
         }
         if (list_ == list_kind::raft) {
             options.raft_members = {.address = fmt::format("10.0.0.{}:7000", std::uint64_t{options.id}),
                                     .may_vote = options.id <= shards_founders};
             options.bootstrap_expect = shards_founders;
             options.bootstrap_delay = 0s; // the founders never lose their disks
-            options.raft.log.journal.segment_bytes = 16UL * 1024;
+            options.tuning.raft.log.journal.segment_bytes = 16UL * 1024;
         }
     }
 

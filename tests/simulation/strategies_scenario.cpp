@@ -78,9 +78,9 @@ private:
             options.peers.push_back("10.0.0." + std::to_string(id) + ":7000");
         }
         options.directory = "/";
-        options.placement.field_shards = 1;
-        options.durability.journal.segment_bytes = options.raft.log.journal.segment_bytes = 64UL * 1024;
-        options.gc.interval = 100ms;
+        options.field_shards = 1;
+        options.tuning.durability.journal.segment_bytes = options.tuning.raft.log.journal.segment_bytes = 64UL * 1024;
+        options.tuning.gc.interval = 100ms;
         return options;
     }
 

@@ -55,7 +55,7 @@ struct tiers_shape {
 
         replication::node_options& node = drawn.node;
         node.cluster = "tiers";
-        node.placement.field_shards = 2;
+        node.field_shards = 2;
         node.secret = "a secret of some length";
         node.security.frames = replication::frame_authentication::off;
         node.listen = net::endpoint::any_v4(7000);
@@ -64,15 +64,15 @@ struct tiers_shape {
             node.peers.push_back("10.0.0." + std::to_string(id) + ":7000");
         }
         // With the default timeouts, a broken link would stay down for most of a run.
-        node.session.ping_interval = node.session.longest_pause = 400ms;
-        node.session.silence_max = node.session.connect_deadline = node.session.handshake_deadline = 1500ms;
+        node.tuning.session.ping_interval = node.tuning.session.longest_pause = 400ms;
+        node.links.silence_max = node.links.connect_deadline = node.links.handshake_deadline = 1500ms;
         // Repairs would hide lost changes.
         node.repair.interval = node.tuning.repair.scrub_interval = {};
-        node.durability.journal.segment_bytes = 4096 * random.between(2, 16);
-        node.durability.snapshot_after_bytes = 4096 * random.between(1, 16);
+        node.tuning.durability.journal.segment_bytes = 4096 * random.between(2, 16);
+        node.tuning.durability.snapshot_after_bytes = 4096 * random.between(1, 16);
         if (random.below(2) == 0) {
             // A node that returns needs a state transfer.
-            node.delta.buffer_batches_max = random.between(4, 50);
+            node.tuning.delta.buffer_batches_max = random.between(4, 50);
         }
 
         replication::raft::service_tuning& raft = node.tuning.raft;
@@ -95,7 +95,7 @@ struct tiers_shape {
         plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
         if (plan.disk.capacity_bytes > 0) {
             plan.disk.capacity_bytes +=
-                4 * (node.durability.journal.segment_bytes + node.raft.log.journal.segment_bytes);
+                4 * (node.tuning.durability.journal.segment_bytes + node.tuning.raft.log.journal.segment_bytes);
         }
         if (are_clocks_close) {
             plan.faults.clock_jumps = {};

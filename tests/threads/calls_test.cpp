@@ -312,8 +312,8 @@ BOOST_AUTO_TEST_CASE(queued_writes_wait_while_a_peer_exceeds_the_limit_on_lag) {
     node_thread first(options_of(1), quiet());
     first.wait_until_caught_up();
     node_options options = options_beside(first);
-    options.delta.lag_max = 1ms;
-    options.delta.stall_max = 1min;
+    options.slow_peers.lag_max = 1ms;
+    options.tuning.delta.stall_max = 1min;
     node_thread second(options, quiet());
     second.wait_until_caught_up();
     {

@@ -35,7 +35,7 @@ struct field_lab {
     static node_options lone_options() {
         node_options options = options_of(1);
         options.members = {1};
-        options.placement.field_shards = 2;
+        options.field_shards = 2;
         options.cache.lease = options.cache.lease_max = 50ms;
         return options;
     }
@@ -100,7 +100,7 @@ BOOST_AUTO_TEST_CASE(a_view_starts_with_the_last_commit_after_a_restart) {
     const net::testing::temporary_folder folder;
     node_options options = field_lab::lone_options();
     options.directory = folder.path();
-    options.durability.journal.segment_bytes = options.raft.log.journal.segment_bytes = 64UL * 1024;
+    options.tuning.durability.journal.segment_bytes = options.tuning.raft.log.journal.segment_bytes = 64UL * 1024;
     const auto schema = agents::schema().add<viewed_state>("viewed");
     {
         node_thread first(options, schema, quiet());

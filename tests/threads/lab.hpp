@@ -19,8 +19,8 @@ using texts = map<std::string, std::string>;
 inline node_options options_of(node_id id) {
     node_options options{.id = id, .cluster = "lab", .secret = "a secret of some length"};
     options.listen = net::endpoint::loopback_v4(0);
-    options.session.silence_max = 1min;
-    options.life.loading.links_max_beside_open = 20ms;
+    options.links.silence_max = 1min;
+    options.tuning.loading.links_max_beside_open = 20ms;
     options.life.handover_max = 20ms;
     return options;
 }
@@ -29,7 +29,7 @@ inline node_options options_of(node_id id) {
 inline node_options options_beside(node_thread& first) {
     node_options options = options_of(2);
     options.peers = {first.call([](node& self) { return self.local_endpoint()->to_string(); }).get()};
-    options.life.loading.links_max = options.life.handover_max = 1min;
+    options.tuning.loading.links_max = options.life.handover_max = 1min;
     return options;
 }
 

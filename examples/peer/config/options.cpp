@@ -135,7 +135,7 @@ void add_timeouts(CLI::App& app, peer_options& made) {
         "Milliseconds without a Raft leader before an election; use the same value on all peers");
     add("--election-timeout-max", made.elections.election_timeout_max, {0, 60'000},
         "Milliseconds up to which that timeout grows with the round trip; 0 keeps it fixed");
-    add("--link-timeout", made.session.silence_max, {2'000, 3'600'000},
+    add("--link-timeout", made.links.silence_max, {2'000, 3'600'000},
         "Milliseconds for which a peer may be silent, or take to connect or to authenticate");
     add("--bulk-delay", made.bulk_delay, {0, 10'000},
         "Milliseconds of bulk data that may be queued ahead of Raft's messages; 0 for no limit");
@@ -226,7 +226,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     options.peers = peers;
     options.members = {members.begin(), members.end()};
     options.admits_restrictive_nodes = admits_restrictive_nodes;
-    options.life.loading.is_lenient = starts_leniently;
+    options.life.starts_leniently = starts_leniently;
     options.software = "phoenix-peer " PHOENIX_VERSION_STRING;
     options.shared_settings = "--consensus-prefix " + consensus_prefixes.to_string();
     if (placed.is_enabled()) {
@@ -241,19 +241,19 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     }
     options.directory = data;
     options.on_copy = on_copy;
-    options.durability.snapshot_compression = snapshot_compression;
+    options.snapshot_compression = snapshot_compression;
     options.memory_max = memory_max;
     options.gc.on_absence = on_absence;
     options.updates_kept = updates_kept;
     options.recording = recording;
-    options.delta.lag_max = lag_max;
-    options.delta.transfer_after = transfer_after;
+    options.slow_peers.lag_max = lag_max;
+    options.slow_peers.transfer_after = transfer_after;
     // With their dots and timestamps, the changes of tiny commands are several times as large as the commands.
-    options.delta.atomic_batch_bytes_max =
-        std::max(options.delta.atomic_batch_bytes_max, 8 * multi_bytes_max);
-    options.delta.buffer_bytes_max = std::max(options.delta.buffer_bytes_max, 4 * multi_bytes_max);
+    options.tuning.delta.atomic_batch_bytes_max =
+        std::max(options.tuning.delta.atomic_batch_bytes_max, 8 * multi_bytes_max);
+    options.tuning.delta.buffer_bytes_max = std::max(options.tuning.delta.buffer_bytes_max, 4 * multi_bytes_max);
     if (delta_buffer_bytes > 0) {
-        options.delta.buffer_bytes_max = delta_buffer_bytes;
+        options.tuning.delta.buffer_bytes_max = delta_buffer_bytes;
     }
     return options;
 }
@@ -561,7 +561,7 @@ parsed_options parse_options(int argc, char** argv) {
         }
         made.clients.commits_writes = !made.data.empty() && made.durability == durability::disk;
         made.links.connect_deadline = made.links.handshake_deadline = made.links.silence_max;
-        made.session.compression = phoenix::replication::link_compression_of(compression).value();
+        made.links.compression = phoenix::replication::link_compression_of(compression).value();
         made.security = links.read(secret->count() > 0, "--secret-file");
         if (secret->count() > 0) {
             made.secrets = load_secrets("--secret-file", secret_file, made);

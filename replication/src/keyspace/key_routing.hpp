@@ -1,6 +1,7 @@
 // Finds the shard of a key, and the shards in which keys with a prefix can be.
 #pragma once
 
+#include <phoenix/replication/keyspace.hpp>
 #include <phoenix/replication/options.hpp>
 
 #include "keyspace/rendezvous.hpp"

@@ -84,7 +84,7 @@ std::optional<codec::placement_reply> large_bodies::check_room(std::size_t bytes
     return failure_reply(bytes > bytes_max_ ? codec::reply_status::refused : codec::reply_status::elsewhere,
                          errc::limit_exceeded,
                          fmt::format("expected at most {} large arguments and results with {} bytes "
-                                     "(placement_options::large_bytes_max), found {} with {}",
+                                     "(tuning.placement.large_bytes_max), found {} with {}",
                                      bodies_max, bytes_max_, bodies_.size() + 1, total));
 }
 

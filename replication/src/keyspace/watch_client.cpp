@@ -287,7 +287,7 @@ std::shared_ptr<watch_client::subscriber> watch_client::add(replication::detail:
     const codec::limits& frames = space_.shared().node.shard.delta.frames;
     expect(request.key.size(), std::min(frames.key_bytes_max, frames.frame_bytes_max / 4), "bytes in a key");
     expect(agenda_->added.size() + agenda_->active.size() + 1, space_.shared().options.watches_max,
-           "subscriptions (placement_options::watches_max)");
+           "subscriptions (tuning.placement.watches_max)");
     const shard_range shards = shards_of(space_.options(), request.key, request.is_prefix);
     auto added = std::make_shared<subscriber>(agenda_, std::move(request), shards);
     added->position->owner = added;

@@ -21,7 +21,7 @@ namespace detail {
 handshake_options handshake_of(const node_options& options, const type_registry& types,
                                const crdt::replica_id& self) {
     handshake_options made;
-    made.compression_window_bytes = options.session.compression_window_bytes;
+    made.compression_window_bytes = options.tuning.session.compression_window_bytes;
     made.self = self;
     made.cluster = options.cluster;
     made.secret = options.secret;
@@ -36,8 +36,8 @@ handshake_options handshake_of(const node_options& options, const type_registry&
                 {each->name(), type_fingerprint(each->name(), each->version() - 1)});
         }
     }
-    made.window_bytes = options.delta.window_bytes;
-    made.frames = options.delta.frames;
+    made.window_bytes = options.tuning.delta.window_bytes;
+    made.frames = options.tuning.delta.frames;
     made.software = options.software;
     made.accepts_traces = options.tracing.writes_max > 0;
     made.security = options.security;

@@ -60,7 +60,7 @@ namespace {
             repair_key_of(options.cluster, options.secret),
             options.memory_max,
             memory_shares_of(options).objects_share,
-            options.session.client_bytes_max,
+            options.clients.client_bytes_max,
             options.updates_kept,
             options.tuning.store, delta_options_of(options), repair_options_of(options), gc_options_of(options), life_cycle_options_of(options),
             std::move(tracing)};
@@ -81,8 +81,8 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       zone_(options.zone.empty() ? 0 : crdt::bytes_hash(options.zone) | 1U),
       initial_members_(options.raft_members ? options.bootstrap_expect : 0), types_(std::move(types)),
       list_(options.id, options.members),
-      members_(list_, options.delta.frames, options.delta.acks.nodes_max, [this] { members_changed(); }),
-      clocks_(options.delta.frames, owner.now(),
+      members_(list_, options.tuning.delta.frames, options.tuning.delta.acks.nodes_max, [this] { members_changed(); }),
+      clocks_(options.tuning.delta.frames, owner.now(),
               {std::bind_front(wall_us, std::ref(owner)), std::bind_front(&node_impl::named_nodes, this),
                [this] {
                    return shard_.absences().needs_exclusion();
@@ -94,21 +94,21 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                                              options.directory, durability_options_of(options))),
       shard_({owner, types_, members_, clocks_, work_, *this, log_.get()}, first_identity(owner, options),
              shard_options_of(options, std::make_shared<trace_hub>(trace_hub{options.tracing}))),
-      placed_({owner, types_, list_, clocks_, shard_, work_, log_.get(), options.placement.log_bytes_max},
+      placed_({owner, types_, list_, clocks_, shard_, work_, log_.get(), options.tuning.placement.log_bytes_max},
               shard_options_of(options, shard_.tracing().hub())),
       domains_(domain_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), session_options_of(options), *this),
-      detector_(options.session.ping_interval),
+      detector_(options.tuning.session.ping_interval),
       presence_(std::make_shared<presence_service>(
-          options.presence, options.delta.frames,
+          options.presence, options.tuning.delta.frames,
           [this, timeout = options.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
-      pubsub_(options.pubsub, options.delta.frames, presence_,
+      pubsub_(options.pubsub, options.tuning.delta.frames, presence_,
               {std::bind_front(&shard::close_batch, &shard_),
                [this](const crdt::replica_id& origin) {
                    return shard_.delta().joined().at(origin);
                }}),
-      clients_(shard_.objects(), *this, options.delta.frames, options.session.client_bytes_max),
-      rpc_(std::make_shared<rpc_service>(owner, options.id, options.delta.frames)),
+      clients_(shard_.objects(), *this, options.tuning.delta.frames, options.clients.client_bytes_max),
+      rpc_(std::make_shared<rpc_service>(owner, options.id, options.tuning.delta.frames)),
       protocols_(owner, options.id), memory_(memory_shares_of(options)),
       admits_restrictive_nodes_(options.admits_restrictive_nodes),
       upgrades_(owner, list_, shard_, placed_, log_.get(), *this, options.finalizes_upgrades) {
@@ -1059,31 +1059,31 @@ node_options with_memory_shares(node_options options) {
         const auto lower = [&](std::size_t& limit, std::size_t divisor) {
             limit = std::min(limit, options.memory_max / divisor);
         };
-        lower(options.delta.buffer_bytes_max, 8);
+        lower(options.tuning.delta.buffer_bytes_max, 8);
         // That limit counts only frames. A small batch takes several times their size.
         constexpr std::size_t small_batch_bytes = 768;
-        lower(options.delta.buffer_batches_max, 8 * small_batch_bytes);
-        lower(options.durability.journal.backlog_bytes_max, 8);
-        lower(options.recording.buffer_bytes_max, 8);
-        lower(options.gc.copies_bytes_max, 64);
+        lower(options.tuning.delta.buffer_batches_max, 8 * small_batch_bytes);
+        lower(options.tuning.durability.journal.backlog_bytes_max, 8);
+        lower(options.tuning.recording_buffer_bytes_max, 8);
+        lower(options.tuning.gc.copies_bytes_max, 64);
         if (options.gc.pinned_bytes_max == 0) {
             options.gc.pinned_bytes_max = options.memory_max / 4;
         }
         // Batches in flight are usually in the log too, so their windows need no share of their own.
-        lower(options.delta.buffer_bytes_kept, 8);
-        lower(options.delta.window_bytes, 8);
-        lower(options.delta.transfer_window_bytes, 64);
-        lower(options.session.client_bytes_max, 16);
+        lower(options.tuning.delta.buffer_bytes_kept, 8);
+        lower(options.tuning.delta.window_bytes, 8);
+        lower(options.tuning.delta.transfer_window_bytes, 64);
+        lower(options.clients.client_bytes_max, 16);
         lower(options.pubsub.backlog_bytes_max, 16);
         // Presence entries count as objects.
         lower(options.presence.others_bytes_max, 8);
         lower(options.presence.own_bytes_max, 32);
         // Unpacked objects take an eighth.
-        lower(options.store.unpacked_objects_min, 8 * working_set::place_bytes);
-        lower(options.store.unpacked_objects_max, 8 * working_set::place_bytes);
+        lower(options.tuning.store.unpacked_objects_min, 8 * working_set::place_bytes);
+        lower(options.tuning.store.unpacked_objects_max, 8 * working_set::place_bytes);
     }
     if (!options.directory.empty()) {
-        options.delta.buffer_bytes_kept = options.delta.buffer_bytes_max;
+        options.tuning.delta.buffer_bytes_kept = options.tuning.delta.buffer_bytes_max;
     }
     return options;
 }
@@ -1091,12 +1091,12 @@ node_options with_memory_shares(node_options options) {
 memory_status memory_shares_of(const node_options& options) noexcept {
     memory_status all;
     all.limit = options.memory_max;
-    all.batches.share = options.delta.buffer_bytes_max;
-    all.journal.share = options.directory.empty() ? 0 : options.durability.journal.backlog_bytes_max;
-    all.gc.share = options.gc.copies_bytes_max;
+    all.batches.share = options.tuning.delta.buffer_bytes_max;
+    all.journal.share = options.directory.empty() ? 0 : options.tuning.durability.journal.backlog_bytes_max;
+    all.gc.share = options.tuning.gc.copies_bytes_max;
     if (all.limit != 0) {
         all.objects_share = all.limit - all.batches.share - all.journal.share - all.gc.share;
-        all.objects_share -= options.recording.path.empty() ? 0 : options.recording.buffer_bytes_max;
+        all.objects_share -= options.recording.path.empty() ? 0 : options.tuning.recording_buffer_bytes_max;
     }
     return all;
 }

@@ -278,7 +278,7 @@ std::string shard::loading_obstacle() const {
     return fmt::format("it has no data of its own, and waits for {}. If a peer will never come, drop it "
                        "(PHOENIX.PEER REMOVE, node::stop_dialling; also from a fixed member list), or "
                        "restart one node with --lenient-start "
-                       "(loading_options::is_lenient)",
+                       "(node_options::life.starts_leniently)",
                        life_.awaited());
 }
 

@@ -6,6 +6,7 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "transport/session_constants.hpp"
 #include "transport/tls_transport.hpp"
 
 #include <fmt/format.h>

@@ -6,6 +6,7 @@
 
 #include "base/pacing.hpp"
 #include "transport/backoff.hpp"
+#include "transport/session_constants.hpp"
 
 #include <fmt/format.h>
 

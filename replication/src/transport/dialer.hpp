@@ -14,9 +14,9 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/part_options.hpp"
 #include "transport/session_table.hpp"
 
 #include <optional>

@@ -7,6 +7,7 @@
 #include <phoenix/net/with_scope.hpp>
 
 #include "transport/backoff.hpp"
+#include "transport/session_constants.hpp"
 
 #include <fmt/format.h>
 

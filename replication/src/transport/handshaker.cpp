@@ -6,6 +6,7 @@
 #include <phoenix/net/tls/context.hpp>
 #include <phoenix/net/when_any.hpp>
 
+#include "transport/session_constants.hpp"
 #include "transport/tls_transport.hpp"
 
 #include <fmt/format.h>

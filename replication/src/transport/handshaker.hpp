@@ -13,9 +13,9 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/part_options.hpp"
 #include "transport/connection_storm.hpp"
 #include "transport/frame_stream.hpp"
 #include "transport/handshake.hpp"

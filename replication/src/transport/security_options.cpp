@@ -1,5 +1,6 @@
 #include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/replication/options.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "base/options_check.hpp"
 

@@ -21,8 +21,8 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/options.hpp>
 
+#include "base/part_options.hpp"
 #include "transport/bulk_throttle.hpp"
 #include "transport/compression_choice.hpp"
 #include "transport/frame_compressor.hpp"

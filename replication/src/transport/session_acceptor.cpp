@@ -5,6 +5,8 @@
 
 #include <fmt/format.h>
 
+#include "transport/session_constants.hpp"
+
 #include <algorithm>
 #include <system_error>
 #include <utility>

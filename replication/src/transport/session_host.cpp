@@ -8,6 +8,8 @@
 
 #include <fmt/format.h>
 
+#include "transport/session_constants.hpp"
+
 #include <algorithm>
 #include <exception>
 #include <utility>

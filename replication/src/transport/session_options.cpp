@@ -1,7 +1,7 @@
 #include <phoenix/codec/detail/compressor.hpp>
-#include <phoenix/replication/options.hpp>
 
 #include "base/options_check.hpp"
+#include "base/part_options.hpp"
 
 #include <array>
 #include <cstddef>

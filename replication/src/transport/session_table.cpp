@@ -66,7 +66,7 @@ void session_table::check(const crdt::replica_id& peer, handshake::side side) co
     if (present == nullptr && peer.node == codec::client_node && count(peer.node) >= clients_max_) {
         throw handshake_refused(close_reason::too_many_admin_clients,
                                 fmt::format("node {} already serves {} clients: use another member, or raise "
-                                            "session_options::clients_max",
+                                            "node_options::clients.clients_max",
                                             self_, clients_max_));
     }
     if (present == nullptr) {

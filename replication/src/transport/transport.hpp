@@ -12,6 +12,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/options.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include <array>
 #include <cstddef>

@@ -389,7 +389,7 @@ BOOST_AUTO_TEST_CASE(a_restarted_owner_outwaits_the_grown_lease_of_a_removed_hol
     lab.world.kill(lab.machine(1));
     lab.at(1).options.members = {1};
     lab.at(1).options.peers.clear();
-    lab.at(1).options.life.loading.links_max_beside_open = 10ms;
+    lab.at(1).options.tuning.loading.links_max_beside_open = 10ms;
     lab.world.run_for(1ms);
     lab.world.start(lab.machine(1));
     lab.world.run_for(1ms);

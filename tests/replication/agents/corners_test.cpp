@@ -276,7 +276,7 @@ BOOST_AUTO_TEST_SUITE_END()
 BOOST_AUTO_TEST_CASE(a_snapshot_of_the_group_keeps_deadlines) {
     state_lab<worker> lab;
     for (const node_id id : {1, 2, 3}) {
-        lab.at(id).options.raft.snapshot_after_entries = 10;
+        lab.at(id).options.tuning.raft.snapshot_after_entries = 10;
     }
     lab.bootstrap();
     lab.world.isolate(lab.machine(3));

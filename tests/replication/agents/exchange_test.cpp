@@ -97,7 +97,7 @@ struct agent_host {
 node_options with_raft_options(const agent_host& host) {
     node_options options = host.options;
     options.raft.directory = host.has_disk ? "/" : "";
-    options.raft.log.journal.segment_bytes = 65'536;
+    options.tuning.raft.log.journal.segment_bytes = 65'536;
     return options;
 }
 
@@ -222,7 +222,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_met_none_of_its_peers_does_not_take_itself_
     exchange_lab here;
     const agent_host& one = here.add({request_count});
     agent_host& two = here.add({request_count});
-    two.options.life.loading.is_lenient = true;
+    two.options.life.starts_leniently = true;
     here.all.isolate(*two.machine);
     here.all.run_for(15s);
     BOOST_TEST_REQUIRE(!two->self.is_loading());

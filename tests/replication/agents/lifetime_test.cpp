@@ -59,7 +59,7 @@ struct session_lab : testing::state_lab<session> {
             at(id).options.memory_max = 16UL * 1024 * 1024;
         }
         // Node 2 restarts from snapshots of the group, and the others from its log.
-        at(2).options.raft.snapshot_after_entries = 20;
+        at(2).options.tuning.raft.snapshot_after_entries = 20;
         bootstrap();
     }
 
@@ -401,7 +401,7 @@ BOOST_FIXTURE_TEST_CASE(any_node_deletes_an_agent_with_the_default_types_of_the_
 BOOST_AUTO_TEST_CASE(a_large_state_that_is_sent_in_slices_replaces_the_removed_one) {
     testing::state_lab<specified> lab;
     for (const node_id id : {1, 2, 3}) {
-        lab.at(id).options.delta.buffer_batches_max = 2;
+        lab.at(id).options.tuning.delta.buffer_batches_max = 2;
     }
     const auto fill = [](const char* prefix) {
         return [prefix](auto names) {

@@ -129,9 +129,9 @@ struct release_lab : testing::any_state_lab {
         : any_state_lab(nodes, initial) {
         for (node_id id = 1; id <= nodes; ++id) {
             at(id).options.directory = has_disks ? "/" : "";
-            at(id).options.durability.snapshot_after_bytes = 4096;
-            at(id).options.raft.snapshot_after_entries = 10;
-            at(id).options.raft.log.checkpoint_after_bytes = 64UL * 1024;
+            at(id).options.tuning.durability.snapshot_after_bytes = 4096;
+            at(id).options.tuning.raft.snapshot_after_entries = 10;
+            at(id).options.tuning.raft.log.checkpoint_after_bytes = 64UL * 1024;
         }
         world.run_for(1s);
     }

@@ -112,10 +112,10 @@ public:
             added.options = sim_lab::options(id, addresses);
             added.options.members = members;
             added.options.directory = "/";
-            added.options.placement.field_shards = 2;
+            added.options.field_shards = 2;
             // Filling a simulated segment of the default size takes longer than most tests.
-            added.options.durability.journal.segment_bytes = 64UL * 1024;
-            added.options.raft.log.journal.segment_bytes = 64UL * 1024;
+            added.options.tuning.durability.journal.segment_bytes = 64UL * 1024;
+            added.options.tuning.raft.log.journal.segment_bytes = 64UL * 1024;
             added.declare = declare;
             net::loop_options logged;
             logged.log.sink = [&added](const net::log_record& each) {

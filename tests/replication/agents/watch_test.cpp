@@ -36,8 +36,8 @@ struct watched_state {
 struct watch_lab : testing::state_lab<watched_state> {
     explicit watch_lab(std::uint64_t snapshot_after = 100'000) {
         for (node_id id = 1; id <= 3; ++id) {
-            at(id).options.raft.snapshot_after_entries = snapshot_after;
-            at(id).options.raft.group.trailing_entries = 5;
+            at(id).options.tuning.raft.snapshot_after_entries = snapshot_after;
+            at(id).options.tuning.raft_group.trailing_entries = 5;
         }
         bootstrap();
     }

@@ -425,7 +425,7 @@ BOOST_AUTO_TEST_CASE(a_state_above_the_limit_of_either_side_is_an_error) {
     here.options.state_bytes_max = 50;
     lab_process& dan = here.start(4);
     here.link(here.ann, dan);
-    BOOST_TEST(mentions(dan.said, "expected at most 50: raise causal_options::state_bytes_max"));
+    BOOST_TEST(mentions(dan.said, "expected at most 50: raise tuning.causal.state_bytes_max"));
 
     here.ann.say(std::string(60, 'y'));
     here.run_for(10s);

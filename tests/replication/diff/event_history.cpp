@@ -23,8 +23,8 @@ public:
         for (node_id id = 1; id <= 3; ++id) {
             node_options options = lab_.options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
             options.members = {1, 2, 3};
-            options.delta.buffer_batches_max = 8;
-            options.gc.search_interval = 1s;
+            options.tuning.delta.buffer_batches_max = 8;
+            options.tuning.gc.search_interval = 1s;
             options.repair.interval = 0s;
             peers_.push_back(&lab_.add(options));
             peers_.back()->has_usual_types = false;

@@ -105,14 +105,14 @@ struct cluster : sim_lab {
 
 void with_disk(node_options& options) {
     options.directory = "/";
-    options.durability.journal.segment_bytes = 65'536;
-    options.durability.snapshot_after_bytes = 65'536;
+    options.tuning.durability.journal.segment_bytes = 65'536;
+    options.tuning.durability.snapshot_after_bytes = 65'536;
 }
 
 void with_small_log(node_options& options) {
-    options.delta.buffer_batches_max = 16;
-    options.delta.window_bytes = options.delta.frames.frame_bytes_max = 8192;
-    options.store.key_bytes_max = options.delta.frames.key_bytes_max = 64;
+    options.tuning.delta.buffer_batches_max = 16;
+    options.tuning.delta.window_bytes = options.tuning.delta.frames.frame_bytes_max = 8192;
+    options.tuning.store.key_bytes_max = options.tuning.delta.frames.key_bytes_max = 64;
 }
 
 /// Node 3 writes while it is cut off, far more than its log holds. The others remove its earlier data, and forget that.
@@ -236,7 +236,7 @@ BOOST_AUTO_TEST_CASE(lone_start_deletes_renewed_keys) {
 BOOST_AUTO_TEST_CASE(expiry_waits_for_a_named_peer_that_may_have_joined_during_the_downtime) {
     cluster here(2, [](node_options& options) {
         options.peers.push_back(address_of(3));
-        options.life.loading.is_lenient = true;
+        options.life.starts_leniently = true;
         if (options.id == 1) {
             with_disk(options);
         }
@@ -264,7 +264,7 @@ BOOST_AUTO_TEST_CASE(expiry_waits_for_a_named_peer_that_may_have_joined_during_t
 BOOST_AUTO_TEST_CASE(an_address_that_never_answers_delays_expiry_only_within_the_bound) {
     cluster here(2, [](node_options& options) {
         options.peers.push_back(address_of(3));
-        options.life.loading.is_lenient = true;
+        options.life.starts_leniently = true;
         with_disk(options);
     });
     here.all.run_for(15s);
@@ -388,7 +388,7 @@ BOOST_AUTO_TEST_CASE(a_program_that_is_short_of_memory_lowers_the_bound) {
 BOOST_AUTO_TEST_CASE(a_member_that_may_be_restarting_is_excluded_only_if_memory_is_nearly_full) {
     cluster here(3, [](node_options& options) {
         options.memory_max = 16UL << 20;
-        options.gc.absence_min = 60s;
+        options.tuning.gc.absence_min = 60s;
     });
     here[1]->set_memory_gauge([] { return 13UL << 20; });
     here.all.kill(here.machine(3));
@@ -477,7 +477,7 @@ BOOST_AUTO_TEST_CASE(unsent_changes_survive_a_restart) {
         cluster here(3, [&](node_options& options) {
             with_small_log(options);
             with_disk(options);
-            options.durability.snapshot_after_bytes = snapshot_after;
+            options.tuning.durability.snapshot_after_bytes = snapshot_after;
         });
         for (int index = 0; index < 100; ++index) {
             count(here[3], 1000);
@@ -511,7 +511,7 @@ BOOST_AUTO_TEST_CASE(a_replay_drops_the_unsent_changes_of_an_earlier_absence) {
     cluster here(3, [](node_options& options) {
         with_small_log(options);
         with_disk(options);
-        options.durability.snapshot_after_bytes = 1UL << 30;
+        options.tuning.durability.snapshot_after_bytes = 1UL << 30;
     });
     here.all.isolate(here.machine(3));
     fill_basket(here, 3, "earlier");

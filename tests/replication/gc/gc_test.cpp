@@ -95,8 +95,8 @@ struct trio : sim_lab {
 
 void with_disk(node_options& options) {
     options.directory = "/";
-    options.durability.journal.segment_bytes = 16'384;
-    options.durability.snapshot_after_bytes = 4096;
+    options.tuning.durability.journal.segment_bytes = 16'384;
+    options.tuning.durability.snapshot_after_bytes = 4096;
 }
 
 /// Node 3 removes two objects of node 1, and is then isolated. Node 1 loses power, so only node 3 keeps the batches
@@ -162,10 +162,10 @@ void remove_objects_of_absent_batches(trio& here) {
 }
 
 void with_slow_transfers(node_options& options) {
-    options.delta.buffer_batches_max = 2;
-    options.delta.transfer_window_bytes = 1;
+    options.tuning.delta.buffer_batches_max = 2;
+    options.tuning.delta.transfer_window_bytes = 1;
     // The nodes open with the part of a transfer that they have received.
-    options.life.loading.is_lenient = true;
+    options.life.starts_leniently = true;
 }
 
 void with_disk_on_third(node_options& options) {
@@ -280,7 +280,7 @@ BOOST_AUTO_TEST_CASE(a_removal_that_arrived_before_the_addition_still_applies_af
 }
 
 BOOST_AUTO_TEST_CASE(removals_are_repeated_for_a_peer_that_is_still_loading) {
-    trio here([](node_options& options) { options.life.loading.links_max_beside_open = 10s; });
+    trio here([](node_options& options) { options.tuning.loading.links_max_beside_open = 10s; });
     leave_additions_with_absent_remover(here);
     here.restart(1);
     BOOST_TEST(here[1]->is_loading());
@@ -291,7 +291,7 @@ BOOST_AUTO_TEST_CASE(removals_are_repeated_for_a_peer_that_is_still_loading) {
 }
 
 BOOST_AUTO_TEST_CASE(a_node_whose_batches_were_evicted_hands_over_only_its_own_data) {
-    trio here([](node_options& options) { options.delta.buffer_batches_max = 2; });
+    trio here([](node_options& options) { options.tuning.delta.buffer_batches_max = 2; });
     add(here[1], "basket", "old");
     add(here[1], "untouched");
     here.send_away();
@@ -615,7 +615,7 @@ BOOST_AUTO_TEST_CASE(short_list_grows_for_ever) {
 }
 
 BOOST_AUTO_TEST_CASE(a_busy_queue_is_collected_although_it_is_always_empty) {
-    trio here([](node_options& options) { options.gc.search_interval = 20ms; });
+    trio here([](node_options& options) { options.tuning.gc.search_interval = 20ms; });
     auto queue = here[1]->open<item_list>("queue");
     for (int item = 0; item < 2000; ++item) {
         queue.update([](auto all) {
@@ -628,7 +628,7 @@ BOOST_AUTO_TEST_CASE(a_busy_queue_is_collected_although_it_is_always_empty) {
 }
 
 BOOST_AUTO_TEST_CASE(an_insertion_of_a_former_member_survives_the_collection_of_its_neighbour) {
-    trio here([](node_options& options) { options.gc.search_interval = 2s; });
+    trio here([](node_options& options) { options.tuning.gc.search_interval = 2s; });
     here[1]->open<item_list>("list").update([](auto all) { all.insert(0, "ab"); });
     here.send_away();
     here[3]->open<item_list>("list").update([](auto all) { all.insert(2, "cd"); });
@@ -670,7 +670,7 @@ BOOST_AUTO_TEST_CASE(forgetting_metadata_inside_an_object_increments_the_rebuild
 }
 
 BOOST_AUTO_TEST_CASE(writes_reuse_no_dots_after_an_object_is_replaced_by_a_copy_without_its_history) {
-    trio here([](node_options& options) { options.gc.is_enabled = false; });
+    trio here([](node_options& options) { options.tuning.gc.is_enabled = false; });
     add(here[1], "basket", "old");
     count(here[1], 5);
     here[1]->open<names>("basket").remove();

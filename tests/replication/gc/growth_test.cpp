@@ -137,14 +137,14 @@ BOOST_AUTO_TEST_CASE(memory_and_transfers_stop_growing_under_churn_and_restarts)
     std::vector<sim_peer*> peers;
     for (const node_id id : {1, 2, 3}) {
         node_options options = sim_lab::options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
-        options.gc.search_interval = 1s;
+        options.tuning.gc.search_interval = 1s;
         if (!is_long) {
-            options.gc.incarnations_kept = restarts / 32;
+            options.tuning.gc.incarnations_kept = restarts / 32;
             options.gc.incarnation_retention = {};
         }
         options.directory = id == 1 ? "/" : "";
-        options.durability.journal.segment_bytes = 16'384;
-        options.durability.snapshot_after_bytes = 4096;
+        options.tuning.durability.journal.segment_bytes = 16'384;
+        options.tuning.durability.snapshot_after_bytes = 4096;
         peers.push_back(&here.add(options));
         peers.back()->has_usual_types = false;
         peers.back()->add_types = &add_removable_types;

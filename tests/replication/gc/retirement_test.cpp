@@ -29,12 +29,12 @@ struct retiring_trio : sim_lab {
     retiring_trio() {
         for (const node_id id : {1, 2, 3}) {
             node_options settings = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
-            settings.gc.incarnations_kept = 2;
+            settings.tuning.gc.incarnations_kept = 2;
             settings.gc.incarnation_retention = {};
             // Repair would hide a lost batch.
-            settings.repair.interval = settings.repair.scrub_interval = {};
-            settings.durability.journal.segment_bytes = 16'384;
-            settings.durability.snapshot_after_bytes = 65'536;
+            settings.repair.interval = settings.tuning.repair.scrub_interval = {};
+            settings.tuning.durability.journal.segment_bytes = 16'384;
+            settings.tuning.durability.snapshot_after_bytes = 65'536;
             peers.push_back(&add(settings));
         }
         all.run_for(1s);

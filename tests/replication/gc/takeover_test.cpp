@@ -52,8 +52,8 @@ struct shops {
         }
         for (node_id id = 1; id <= count; ++id) {
             shop& added = all.emplace_back(shop{sim_lab::options(id, addresses)});
-            added.options.durability.journal.segment_bytes = 64UL * 1024;
-            added.options.gc.search_interval = 1s;
+            added.options.tuning.durability.journal.segment_bytes = 64UL * 1024;
+            added.options.tuning.gc.search_interval = 1s;
             net::loop_options quiet;
             quiet.log.sink = [](const net::log_record&) {
             };
@@ -130,8 +130,8 @@ public:
         for (shops::shop& each : lab_.all) {
             each.options.directory = has_disks_ ? "/" : "";
             // Nodes finish loading while a partition lasts.
-            each.options.life.loading.links_max = each.options.life.loading.links_max_beside_open = 100ms;
-            each.options.life.loading.is_lenient = true;
+            each.options.tuning.loading.links_max = each.options.tuning.loading.links_max_beside_open = 100ms;
+            each.options.life.starts_leniently = true;
             for (node_id id = 1; id <= count_ && has_fixed_members; ++id) {
                 each.options.members.push_back(id);
             }
@@ -458,7 +458,7 @@ BOOST_AUTO_TEST_CASE(a_large_map_of_counters_does_not_grow_with_restarts) {
 BOOST_AUTO_TEST_CASE(rights_and_shares_of_fields_survive_restarts_and_moves_of_their_shards) {
     state_lab<depot> lab(3);
     for (node_id id = 1; id <= 3; ++id) {
-        lab.at(id).options.gc.search_interval = 1s;
+        lab.at(id).options.tuning.gc.search_interval = 1s;
     }
     lab.bootstrap();
     const auto restock = [](auto items) {

@@ -254,8 +254,8 @@ BOOST_AUTO_TEST_CASE(a_listing_has_each_present_key_once) {
 
 BOOST_AUTO_TEST_CASE(an_object_may_be_larger_than_a_frame) {
     node_options options;
-    options.delta.frames.frame_bytes_max = 16 * 1024;
-    options.store.key_bytes_max = options.delta.frames.key_bytes_max = 1024;
+    options.tuning.delta.frames.frame_bytes_max = 16 * 1024;
+    options.tuning.store.key_bytes_max = options.tuning.delta.frames.key_bytes_max = 1024;
     const auto test = [](behaviour_lab& lab) {
         std::string large;
         while (large.size() < 50'000) {
@@ -276,7 +276,7 @@ BOOST_AUTO_TEST_CASE(an_object_may_be_larger_than_a_frame) {
 BOOST_AUTO_TEST_CASE(writes_removals_deadlines_and_tokens_survive_a_loss_of_power_on_all_nodes) {
     node_options options;
     options.directory = "/";
-    options.durability.journal.segment_bytes = 16'384;
+    options.tuning.durability.journal.segment_bytes = 16'384;
     const auto test = [](behaviour_lab& lab) {
         lab.put("{t}removed", "gin");
         lab.remove(lab.user, "{t}removed");
@@ -425,7 +425,7 @@ BOOST_AUTO_TEST_CASE(a_client_outlasts_the_loss_of_each_replica_and_of_its_membe
 
 BOOST_AUTO_TEST_CASE(a_member_bounds_the_placed_objects_and_writes_of_its_clients) {
     node_options limits;
-    limits.session.client_bytes_max = 128UL * 1024;
+    limits.clients.client_bytes_max = 128UL * 1024;
     behaviour_lab lab(placed_kind(false), limits);
     client_options options = admit_guests(lab);
     sim_client modest(lab.world, guest_types(), options);

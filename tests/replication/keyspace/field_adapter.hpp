@@ -136,7 +136,7 @@ private:
     return {is_user_a_replica ? "a field, on a replica" : "a field, on another node",
             [](node& self) { return std::make_unique<field_adapter>(self); }, is_user_a_replica,
             [](net::loop& loop, node_options options) {
-                options.placement.field_shards = 4;
+                options.field_shards = 4;
                 return std::make_unique<node>(loop, options, agents::schema().add<note>("note"));
             }};
 }

@@ -289,7 +289,7 @@ BOOST_AUTO_TEST_CASE(a_newcomer_disturbs_no_replica_of_another_zone) {
     const auto configure = [](node_options& options, const char* zone) {
         options.zone = zone;
         options.raft.directory = "/";
-        options.raft.log.journal.segment_bytes = 16UL * 1024;
+        options.tuning.raft.log.journal.segment_bytes = 16UL * 1024;
         options.raft_members = {.address = "10.0.0." + std::to_string(options.id) + ":7000"};
         options.bootstrap_expect = 2;
     };
@@ -450,8 +450,8 @@ BOOST_AUTO_TEST_CASE(requests_avoid_a_suspected_holder) {
 BOOST_AUTO_TEST_CASE(the_limit_on_unread_frames_allows_for_the_windows_of_the_protocols) {
     placement_lab here(2, 1, 1);
     for (const node_id id : {1, 2}) {
-        here.peer(id).options.session.bulk_bytes_max = 1;
-        here.peer(id).options.delta.buffer_bytes_max = here.peer(id).options.delta.window_bytes =
+        here.peer(id).options.tuning.session.bulk_bytes_max = 1;
+        here.peer(id).options.tuning.delta.buffer_bytes_max = here.peer(id).options.tuning.delta.window_bytes =
             1024UL * 1024;
     }
     here.settle();
@@ -652,7 +652,7 @@ BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
     here.world().kill(here.machine(1));
     here.world().isolate(here.machine(1));
     here.renew(1);
-    here.peer(1).options.life.loading.is_lenient = true;
+    here.peer(1).options.life.starts_leniently = true;
     here.world().start(here.machine(1));
     here.world().run_for(20s);
     BOOST_TEST(!here.peer(1)->is_loading());
@@ -667,7 +667,7 @@ BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
 BOOST_AUTO_TEST_CASE(a_node_that_opened_alone_loads_again_and_hands_over_its_writes) {
     placement_lab here(4, 3);
     for (const node_id id : {1, 2, 3, 4}) {
-        here.peer(id).options.life.loading.is_lenient = true;
+        here.peer(id).options.life.starts_leniently = true;
     }
     here.world().isolate(here.machine(1));
     here.world().run_for(15s);
@@ -688,7 +688,7 @@ BOOST_AUTO_TEST_CASE(trap_stop_loses_writes) {
     placement_lab here(2, 2, 1);
     // The node must not wait for the sake of its own objects, and its window holds only one of the writes.
     here.peer(1).options.life.handover_max = 0s;
-    here.peer(1).options.delta.window_bytes = codec::limits().frame_bytes_max;
+    here.peer(1).options.tuning.delta.window_bytes = codec::limits().frame_bytes_max;
     here.settle();
     here.world().clog(here.machine(2), here.machine(1));
     const std::string large(900'000, 'x');
@@ -730,7 +730,7 @@ BOOST_AUTO_TEST_CASE(a_damaged_copy_is_repaired) {
 
 BOOST_AUTO_TEST_CASE(idle_shards_send_nothing_and_still_collect_and_repair) {
     placement_lab here(3, 3, 2);
-    here.peer(3).options.repair.scrub_interval = 20s;
+    here.peer(3).options.tuning.repair.scrub_interval = 20s;
     here.settle();
     here.fill();
     BOOST_TEST(
@@ -938,7 +938,7 @@ BOOST_AUTO_TEST_CASE(placed_objects_count_against_the_memory_limit_until_they_sh
 
 BOOST_AUTO_TEST_CASE(a_lagging_replica_slows_the_writers_down) {
     placement_lab here(2, 2, 1);
-    here.peer(1).options.delta.lag_max = 100ms;
+    here.peer(1).options.slow_peers.lag_max = 100ms;
     here.settle();
     here.world().pause(here.machine(2), 600ms);
     const net::nanoseconds began = here.world().elapsed();

@@ -67,7 +67,7 @@ BOOST_AUTO_TEST_CASE(a_subscriber_does_not_go_back_in_time_at_a_lagging_replica)
 
 BOOST_AUTO_TEST_CASE(a_subscriber_leaves_a_dead_replica_and_learns_that_a_write_died_with_it) {
     node_options options;
-    options.placement.watch_lease = 1s;
+    options.tuning.placement.watch_lease = 1s;
     behaviour_lab lab(placed_kind(false, 2), options);
     const node_id first = preferred_replica(lab);
     const node_id second(lab.replicas[0] + lab.replicas[1] - first);
@@ -163,8 +163,8 @@ BOOST_AUTO_TEST_CASE(a_write_can_set_a_lifetime_and_tokens_of_several_shards_mer
 
 BOOST_AUTO_TEST_CASE(large_bodies_and_subscriptions_are_bounded) {
     node_options options;
-    options.placement.large_bytes_max = 700'000;
-    options.placement.watches_max = 1;
+    options.tuning.placement.large_bytes_max = 700'000;
+    options.tuning.placement.watches_max = 1;
     behaviour_lab lab(placed_kind(false, 1), options);
     const result<> refused = lab.add(lab.user, lab.key, std::string(800'000, 'x'));
     BOOST_TEST((refused.outcome == outcome::rejected && refused.error == errc::limit_exceeded));

@@ -58,8 +58,8 @@ public:
             options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
         }
         options.directory = "/";
-        options.durability.journal.segment_bytes = 16'384;
-        options.durability.snapshot_after_bytes = 131'072;
+        options.tuning.durability.journal.segment_bytes = 16'384;
+        options.tuning.durability.snapshot_after_bytes = 131'072;
         renew(id);
     }
 
@@ -313,7 +313,7 @@ BOOST_AUTO_TEST_CASE(idle_shards_neither_pin_the_journal_nor_write_further_snaps
 
 BOOST_AUTO_TEST_CASE(the_journal_is_released_even_if_some_snapshot_is_always_due) {
     disk_lab lab(1, 1);
-    lab.peer(1).options.durability.snapshot_after_bytes = 16'384;
+    lab.peer(1).options.tuning.durability.snapshot_after_bytes = 16'384;
     lab.settle();
     for (int round = 0; round < 150; ++round) {
         BOOST_TEST_REQUIRE(lab.write(12, 1000));
@@ -403,7 +403,7 @@ BOOST_AUTO_TEST_CASE(an_unopened_keyspace_keeps_its_objects_without_pinning_the_
 
 BOOST_AUTO_TEST_CASE(a_copy_that_cannot_write_a_snapshot_does_not_pin_the_journal) {
     disk_lab lab(2, 2, 1);
-    lab.peer(2).options.delta.stall_max = lab.peer(2).options.session.silence_max = 10min;
+    lab.peer(2).options.tuning.delta.stall_max = lab.peer(2).options.links.silence_max = 10min;
     lab.settle();
     BOOST_TEST(lab.write(12));
     lab.world().clog(lab.peer(1).machine(), lab.peer(2).machine());

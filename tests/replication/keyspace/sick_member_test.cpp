@@ -22,7 +22,7 @@ constexpr std::size_t pinned_max = 20'000;
     node_options options;
     options.gc.pinned_bytes_max = pinned_max;
     options.directory = has_disk ? "/" : "";
-    options.durability.journal.segment_bytes = 65'536;
+    options.tuning.durability.journal.segment_bytes = 65'536;
     return options;
 }
 

@@ -59,14 +59,14 @@ struct admission_lab : sim_lab {
         for (const int each : machines) {
             made.peers.push_back("10.0.0." + std::to_string(each) + ":7000");
         }
-        made.durability.journal.segment_bytes = 16'384;
-        made.durability.snapshot_after_bytes = 65'536;
+        made.tuning.durability.journal.segment_bytes = 16'384;
+        made.tuning.durability.snapshot_after_bytes = 65'536;
         return add(made);
     }
 
     sim_peer& add_small_node(node_id id, const std::vector<int>& machines) {
         sim_peer& added = add_node(id, machines);
-        added.options.delta.frames.object_bytes_max = 4096;
+        added.options.tuning.delta.frames.object_bytes_max = 4096;
         return added;
     }
 
@@ -132,9 +132,9 @@ BOOST_FIXTURE_TEST_CASE(a_refused_node_does_not_get_in_through_a_member_that_res
     sim_peer& one = add_node(1, {2, 3});
     const sim_peer& two = add_node(2, {1, 3});
     // The cluster opens before node 3 comes.
-    one.options.life.loading.is_lenient = true;
+    one.options.life.starts_leniently = true;
     settle();
-    one.options.life.loading.is_lenient = false;
+    one.options.life.starts_leniently = false;
     const sim_peer& small = add_small_node(3, {1, 2});
     settle();
     BOOST_TEST(small.has_said("expected object_bytes_max of at least 1073741824, found 4096"));
@@ -170,7 +170,7 @@ BOOST_FIXTURE_TEST_CASE(members_can_be_upgraded_and_rolled_back_even_if_they_sta
     restart(two);
     BOOST_CHECK_NO_THROW(add_to_tally(one));
     two.add_types = nullptr;
-    two.options.delta.frames.object_bytes_max = 4096;
+    two.options.tuning.delta.frames.object_bytes_max = 4096;
     restart(two);
     BOOST_TEST(two->open<text_set>("texts")->contains("alone"));
 }
@@ -188,7 +188,7 @@ BOOST_FIXTURE_TEST_CASE(wire_small_limit_loses_write, admission_lab) {
     // Nothing is pending any more, and the journal is idle.
     BOOST_TEST(!is_durable(two));
     BOOST_TEST(!is_replicated(two));
-    small.options.delta.frames = {};
+    small.options.tuning.delta.frames = {};
     restart(small);
     BOOST_TEST(is_durable(two));
     BOOST_TEST(is_replicated(two));
@@ -196,7 +196,7 @@ BOOST_FIXTURE_TEST_CASE(wire_small_limit_loses_write, admission_lab) {
 
 BOOST_FIXTURE_TEST_CASE(a_node_is_no_holder_of_an_object_that_has_outgrown_its_limit, admission_lab) {
     sim_peer& one = add_small_node(1, {});
-    one.options.delta.buffer_bytes_kept = 0;
+    one.options.tuning.delta.buffer_bytes_kept = 0;
     const sim_peer& two = add_small_node(2, {1});
     settle();
     for (const char letter : {'a', 'b'}) {

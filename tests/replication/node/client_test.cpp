@@ -313,7 +313,7 @@ BOOST_AUTO_TEST_CASE(a_client_frees_a_large_set_that_was_removed) {
 }
 
 BOOST_AUTO_TEST_CASE(small_changes_of_a_large_object_travel_as_deltas) {
-    client_lab lab([](node_options& options) { options.session.compression = link_compression::none; });
+    client_lab lab([](node_options& options) { options.links.compression = link_compression::none; });
     lab.fill("large", 2000);
     sim_client guest(lab.all, client_types());
     guest.catch_up();
@@ -329,7 +329,7 @@ BOOST_AUTO_TEST_CASE(small_changes_of_a_large_object_travel_as_deltas) {
 }
 
 BOOST_AUTO_TEST_CASE(the_result_of_a_write_waits_while_the_member_is_throttled) {
-    client_lab lab([](node_options& options) { options.delta.lag_max = 100ms; });
+    client_lab lab([](node_options& options) { options.slow_peers.lag_max = 100ms; });
     sim_client guest(lab.all, client_types());
     guest.catch_up();
     const auto shelf = guest->open<words>("shelf");
@@ -395,8 +395,8 @@ BOOST_AUTO_TEST_CASE(a_rejected_write_changes_nothing_and_names_the_reason) {
 BOOST_AUTO_TEST_CASE(a_result_waits_for_the_level_and_for_the_disk_of_a_strict_type) {
     client_lab lab([](node_options& options) {
         options.directory = "/";
-        options.durability.journal.segment_bytes = 16'384;
-        options.durability.journal.sync_interval = 1h;
+        options.tuning.durability.journal.segment_bytes = 16'384;
+        options.tuning.durability.journal.sync_interval = 1h;
     });
     sim_client guest(lab.all, client_types());
     const auto hits = guest->open<visits>("hits");
@@ -443,7 +443,7 @@ BOOST_AUTO_TEST_CASE(after_a_broken_link_the_copy_is_replaced_and_writes_are_unk
 BOOST_AUTO_TEST_CASE(a_loading_member_serves_no_copy) {
     sim_lab lab;
     sim_peer& member = lab.add(sim_lab::options(1, {"10.0.0.9:7000"}));
-    member.options.life.loading.is_lenient = true;
+    member.options.life.starts_leniently = true;
     sim_client guest(lab.all, client_types());
     BOOST_TEST(is_rejected(guest.finish(guest->open<words>("shelf").remove({.timeout = 1s})),
                            errc::unavailable, "not complete"));
@@ -547,7 +547,7 @@ BOOST_AUTO_TEST_CASE(a_client_may_have_an_earlier_or_later_version_of_a_type) {
 }
 
 BOOST_AUTO_TEST_CASE(a_member_bounds_its_clients_and_lets_no_visitor_write) {
-    client_lab lab([](node_options& options) { options.session.clients_max = 1; });
+    client_lab lab([](node_options& options) { options.clients.clients_max = 1; });
     lab.put(1, "kept");
     sim_client first(lab.all, client_types());
     first.catch_up();

@@ -50,8 +50,8 @@ struct fleet : sim_lab {
         for (node_id id = 1; id <= 3; ++id) {
             node_options chosen = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
             chosen.directory = "/";
-            chosen.durability.journal.segment_bytes = 256UL * 1024;
-            chosen.durability.snapshot_after_bytes = 256UL * 1024;
+            chosen.tuning.durability.journal.segment_bytes = 256UL * 1024;
+            chosen.tuning.durability.snapshot_after_bytes = 256UL * 1024;
             peers.push_back(&add(chosen));
             peers.back()->add_types = add_timed_types;
         }
@@ -236,7 +236,7 @@ BOOST_AUTO_TEST_CASE(deadlines_that_were_set_with_a_wrong_time_are_corrected) {
         for (const std::chrono::hours wrong : {-1h, 1h}) {
             fleet here;
             here[3].options.directory = has_disk ? "/" : "";
-            here[3].options.life.loading.is_lenient = !has_disk;
+            here[3].options.life.starts_leniently = !has_disk;
             fill(here.restart_alone(wrong, 70s), "new", 1min);
             const net::nanoseconds end = here.all.elapsed() + 1min;
             here.heal();
@@ -264,7 +264,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_met_nobody_deletes_only_if_it_names_no_peer
     sim_lab here;
     sim_peer& single = here.add(sim_lab::options(1));
     sim_peer& waiting = here.add(sim_lab::options(2, {"10.0.0.99:7000"}));
-    waiting.options.life.loading.is_lenient = true;
+    waiting.options.life.starts_leniently = true;
     single.add_types = waiting.add_types = add_timed_types;
     here.all.run_for(11s);
     fill(single, "brief", 1s);

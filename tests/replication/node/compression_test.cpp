@@ -55,7 +55,7 @@ net::task<> run_compressing_node(net::sim::node& self, course& its) {
     options.cluster = "compressed";
     options.secret = "a secret of some length";
     options.listen = {net::endpoint::any_v4(7000)};
-    options.session.compression = its.compression.at(options.id - 1);
+    options.links.compression = its.compression.at(options.id - 1);
     if (options.id == 2) {
         options.peers = {"10.0.0.1:7000"};
     }
@@ -101,8 +101,8 @@ BOOST_AUTO_TEST_CASE(a_node_without_compression_gets_no_compressed_frames) {
     testing::sim_lab lab;
     testing::sim_peer& one = lab.add(testing::sim_lab::options(1));
     testing::sim_peer& two = lab.add(testing::sim_lab::options(2, {"10.0.0.1:7000"}));
-    one.options.session.compression = link_compression::zlib;
-    two.options.session.compression = link_compression::none;
+    one.options.links.compression = link_compression::zlib;
+    two.options.links.compression = link_compression::none;
     lab.all.run_for(1s);
     BOOST_TEST(one->status().links.at(0).packing.raw_bytes == 0U);
     BOOST_TEST(!two.has_said("compression"));
@@ -124,7 +124,7 @@ BOOST_AUTO_TEST_CASE(without_compression_the_size_of_a_batch_does_not_reveal_sim
     const auto bytes_for = [](link_compression compression, const std::string& guess) {
         testing::sim_lab lab;
         node_options options = testing::sim_lab::options(1);
-        options.session.compression = compression;
+        options.links.compression = compression;
         testing::sim_peer& one = lab.add(options);
         lab.add(testing::sim_lab::options(2, {"10.0.0.1:7000"}));
         lab.all.run_for(2500ms);

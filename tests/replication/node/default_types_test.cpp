@@ -72,7 +72,7 @@ struct two_nodes : sim_lab {
     two_nodes() {
         for (sim_peer* const each : {&one, &two}) {
             each->options.directory = "/";
-            each->options.durability.journal.segment_bytes = 16'384;
+            each->options.tuning.durability.journal.segment_bytes = 16'384;
             each->has_usual_types = false;
             each->add_types = [](type_registry& types) {
                 types = types.with_opened_types();

@@ -32,7 +32,7 @@ public:
         for (std::size_t id = 1; id <= count; ++id) {
             node_options made = options(node_id(id));
             set_options(made, delta);
-            made.store.key_bytes_max = delta.frames.key_bytes_max;
+            made.tuning.store.key_bytes_max = delta.frames.key_bytes_max;
             for (std::size_t other = 1; other <= count; ++other) {
                 made.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
             }

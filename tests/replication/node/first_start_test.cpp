@@ -213,7 +213,7 @@ BOOST_FIXTURE_TEST_CASE(names_that_all_lead_back_to_the_node_are_no_evidence, st
 
 BOOST_FIXTURE_TEST_CASE(one_lenient_node_opens_all_and_says_so, starting_nodes) {
     sim_peer& one = add_naming({2, 3});
-    one.options.life.loading.is_lenient = true;
+    one.options.life.starts_leniently = true;
     const sim_peer& two = add_naming({1, 3});
     all.run_for(9s);
     BOOST_TEST(count_open() == 0);

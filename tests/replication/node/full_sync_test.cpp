@@ -37,8 +37,8 @@ struct sync_lab : sim_lab {
     explicit sync_lab(void (*adjust)(node_options&) = [](node_options&) {}) {
         for (const node_id id : {1, 2, 3}) {
             node_options chosen = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
-            chosen.repair.interval = chosen.repair.scrub_interval = 0s;
-            chosen.delta.transfer_window_bytes = 1;
+            chosen.repair.interval = chosen.tuning.repair.scrub_interval = 0s;
+            chosen.tuning.delta.transfer_window_bytes = 1;
             adjust(chosen);
             peers.push_back(&add(chosen));
         }
@@ -150,7 +150,7 @@ BOOST_AUTO_TEST_CASE(the_transfer_outlives_a_cancelled_wait) {
 BOOST_AUTO_TEST_CASE(concurrent_writes_and_removals_hold_and_survive_a_power_loss) {
     sync_lab nodes([](node_options& options) {
         options.directory = "/";
-        options.durability.journal.segment_bytes = 65'536;
+        options.tuning.durability.journal.segment_bytes = 65'536;
     });
     const pending_sync pending = nodes.start_and_reach_middle();
     nodes.all.clog(nodes.at(2).machine(), nodes.at(1).machine());
@@ -173,7 +173,7 @@ BOOST_AUTO_TEST_CASE(concurrent_writes_and_removals_hold_and_survive_a_power_los
 }
 
 BOOST_AUTO_TEST_CASE(removals_that_only_the_peer_remembers_are_not_published_again) {
-    sync_lab nodes([](node_options& options) { options.gc.is_enabled = options.id != 2; });
+    sync_lab nodes([](node_options& options) { options.tuning.gc.is_enabled = options.id != 2; });
     BOOST_TEST(nodes.at(2)->open<basket>("0").remove());
     nodes.all.run_for(5s);
     BOOST_TEST(nodes.at(1)->status().objects == 9U);
@@ -205,8 +205,8 @@ BOOST_AUTO_TEST_CASE(a_peer_that_has_missed_a_forgotten_removal_is_not_asked) {
 
 BOOST_AUTO_TEST_CASE(an_object_that_is_too_large_fails_the_sync_but_leaves_the_node_complete) {
     sync_lab nodes([](node_options& options) {
-        options.delta.frames.frame_bytes_max = 131'072;
-        options.delta.frames.object_bytes_max = 131'072;
+        options.tuning.delta.frames.frame_bytes_max = 131'072;
+        options.tuning.delta.frames.object_bytes_max = 131'072;
     });
     for (const char letter : {'a', 'b', 'c'}) {
         nodes.put(2, "0", std::string(50'000, letter));

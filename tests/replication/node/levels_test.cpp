@@ -51,9 +51,9 @@ public:
                 }
             }
             made.directory = settings.has_disks ? "/" : "";
-            made.durability.journal.segment_bytes = 16'384;
-            made.durability.journal.sync_interval = 1h;
-            made.durability.snapshot_after_bytes = 65'536;
+            made.tuning.durability.journal.segment_bytes = 16'384;
+            made.tuning.durability.journal.sync_interval = 1h;
+            made.tuning.durability.snapshot_after_bytes = 65'536;
             nodes_.push_back(&add(made));
         }
         all.run_for(12s);
@@ -187,7 +187,7 @@ BOOST_AUTO_TEST_CASE(a_waiting_write_notices_that_a_member_was_forgotten) {
 BOOST_AUTO_TEST_CASE(a_node_that_has_met_none_of_its_peers_is_no_majority) {
     levels_lab lab({});
     lab.all.isolate(lab.machine(1));
-    lab[1].options.life.loading.is_lenient = true;
+    lab[1].options.life.starts_leniently = true;
     lab.restart(1);
     lab.until_open(1);
     const std::string alone =

@@ -19,9 +19,9 @@ net::task<> join_with_lower_limits(node_lab& here, node_log& /*log*/) {
     static_cast<void>(first->mark());
     node_options options = options_of_node(2);
     options.peers = {first.address()};
-    options.delta.frames.frame_bytes_max = 4096;
-    options.delta.frames.key_bytes_max = 1024;
-    options.store.key_bytes_max = 1024;
+    options.tuning.delta.frames.frame_bytes_max = 4096;
+    options.tuning.delta.frames.key_bytes_max = 1024;
+    options.tuning.store.key_bytes_max = 1024;
     test_node& small = here.start(options);
     here.expect("node 2 receives earlier batches, although their frames exceed its limit",
                 [&] { return small.counted() == 5 && small->open<names>("guests")->size() == 1; });

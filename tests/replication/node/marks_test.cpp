@@ -53,7 +53,7 @@ net::task<> write_too_much(node_lab& here, node_log& log) {
     test_node& one = here.start(options_of_tolerant_node(1));
     node_options options = options_of_node(2);
     options.peers = {one.address()};
-    options.delta.frames.object_bytes_max = 4096;
+    options.tuning.delta.frames.object_bytes_max = 4096;
     test_node& small = here.start(options);
     one.count();
     here.expect("linked", [&] { return small.counted() == 1; });
@@ -87,7 +87,7 @@ net::task<> wait_until_loaded(node* self, std::error_code* seen) {
 net::task<> stop_while_loading(node_lab& here, node_log& /*log*/) {
     node_options options = options_of_node(1);
     options.peers = {"127.0.0.1:1"};
-    options.life.loading.links_max = 1h;
+    options.tuning.loading.links_max = 1h;
     test_node& alone = here.start(options);
     std::error_code seen;
     net::scope waiting(here.loop());
@@ -116,7 +116,7 @@ net::task<> add_sets(node* to, int count, std::vector<std::size_t>* pending) {
 
 net::task<> fill_a_batch(node_lab& here, node_log& /*log*/) {
     node_options options = options_of_node(1);
-    options.delta.batch_objects_max = 3;
+    options.tuning.delta.batch_objects_max = 3;
     test_node& alone = here.start(options);
     co_await net::sleep_for(1ms);
     // All writers are ready at the same time, so no tick comes between them.

@@ -47,12 +47,12 @@ net::task<> run_host(net::loop& here, host* own) {
     options.members = own->configured;
     options.incarnation = own->incarnation;
     options.admits_restrictive_nodes = own->admits_restrictive_nodes;
-    options.life.loading.is_lenient = own->starts_leniently;
+    options.life.starts_leniently = own->starts_leniently;
     options.directory =
         own->has == equipment::disk_with_data ? own->directory + "-data" : own->data_directory;
-    options.durability.journal.segment_bytes = 32UL * 1024;
+    options.tuning.durability.journal.segment_bytes = 32UL * 1024;
     options.raft = {.directory = has_disk ? own->directory : "", .voters_max = 3};
-    options.raft.log.journal.segment_bytes = 16UL * 1024;
+    options.tuning.raft.log.journal.segment_bytes = 16UL * 1024;
     if (own->has != equipment::no_service) {
         options.raft_members = {.address = own->address(),
                                 .directory = options.raft.directory,

@@ -10,6 +10,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include "base/part_options.hpp"
+
 #include <chrono>
 #include <deque>
 #include <optional>

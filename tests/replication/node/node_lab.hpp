@@ -42,13 +42,13 @@ inline node_options options_of_node(node_id id) {
     options.cluster = "lab";
     options.secret = "a secret of some length";
     options.listen = {net::endpoint::loopback_v4(0)};
-    options.session.first_pause = std::chrono::milliseconds(2);
-    options.session.longest_pause = std::chrono::milliseconds(20);
-    options.session.ping_interval = std::chrono::milliseconds(20);
-    options.session.silence_max = std::chrono::minutes(1);
-    options.session.close_timeout = std::chrono::seconds(10);
-    options.life.loading.links_max = std::chrono::minutes(1);
-    options.life.loading.links_max_beside_open = std::chrono::milliseconds(50);
+    options.tuning.session.first_pause = std::chrono::milliseconds(2);
+    options.tuning.session.longest_pause = std::chrono::milliseconds(20);
+    options.tuning.session.ping_interval = std::chrono::milliseconds(20);
+    options.links.silence_max = std::chrono::minutes(1);
+    options.tuning.session.close_timeout = std::chrono::seconds(10);
+    options.tuning.loading.links_max = std::chrono::minutes(1);
+    options.tuning.loading.links_max_beside_open = std::chrono::milliseconds(50);
     options.life.handover_max = std::chrono::milliseconds(20);
     return options;
 }

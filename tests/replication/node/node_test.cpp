@@ -2,6 +2,7 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "base/part_options.hpp"
 #include "node_lab.hpp"
 
 #include <stdexcept>
@@ -303,7 +304,7 @@ net::task<> one_too_many(node_lab& here, node_log& log) {
     test_node& b = here.start(2);
     test_node& c = here.start(3);
     node_options options = options_of_node(1);
-    options.delta.acks.nodes_max = 1;
+    options.tuning.delta.acks.nodes_max = 1;
     options.peers = {b.address(), c.address()};
     test_node& a = here.start(options);
     here.expect("one peer is refused", [&] { return log.has("nodes_max"); });
@@ -407,7 +408,7 @@ BOOST_AUTO_TEST_CASE(invalid_options_are_refused_and_the_error_names_the_option)
     refused([](node_options& options) { options.peers = {"no-port"}; }, "HOST:PORT");
     refused([](node_options& options) { options.peers = {"::1:80"}; }, "brackets");
     refused([](node_options& options) { options.peers = {"host:66000"}; }, "port");
-    refused([](node_options& options) { options.session.silence_max = options.session.ping_interval; },
+    refused([](node_options& options) { options.links.silence_max = options.tuning.session.ping_interval; },
             "node_options: expected links.silence_max");
     refused([](node_options& options) { options.tuning.delta.window_bytes = 0; }, "node_options: expected tuning.delta.window_bytes");
     refused([](node_options& options) { options.slow_peers.lag_max = -1s; }, "expected slow_peers.lag_max");

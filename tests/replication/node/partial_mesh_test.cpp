@@ -2,6 +2,7 @@
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/part_options.hpp"
 #include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -221,8 +222,8 @@ BOOST_AUTO_TEST_CASE(the_lag_counts_the_changes_of_all_nodes_and_the_age_of_the_
 BOOST_AUTO_TEST_CASE(the_lag_includes_evicted_batches_and_members_that_were_never_seen) {
     partial_mesh lab(pair_of_nodes, [](node_options& options) {
         options.members = {1, 2, 3};
-        options.life.loading.is_lenient = true;
-        options.delta.buffer_batches_max = 4;
+        options.life.starts_leniently = true;
+        options.tuning.delta.buffer_batches_max = 4;
     });
     for (int batch = 0; batch < 20; ++batch) {
         lab.count(2, "a");

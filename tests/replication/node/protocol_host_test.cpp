@@ -140,7 +140,7 @@ BOOST_AUTO_TEST_CASE(batches_within_their_window_need_no_margin) {
     sim_lab here;
     sim_peer& one = here.add(sim_lab::options(1));
     const sim_peer& two = here.add(sim_lab::options(2, {"10.0.0.1:7000"}));
-    one.options.session.bulk_bytes_max = 1;
+    one.options.tuning.session.bulk_bytes_max = 1;
     here.all.run_for(1s);
     const std::string large(500'000, 'x');
     one->open<words>("words").update([&](auto set) { set.add(large); });

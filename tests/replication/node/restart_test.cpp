@@ -1,6 +1,7 @@
 // How nodes start and stop on simulated machines. The tests include missing peers, pauses and wrong clocks.
 #include <phoenix/codec/detail/identity.hpp>
 
+#include "base/part_options.hpp"
 #include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -47,7 +48,7 @@ BOOST_AUTO_TEST_CASE(a_starting_node_waits_three_seconds_for_a_missing_peer_if_a
 BOOST_AUTO_TEST_CASE(a_node_keeps_its_link_after_a_pause_longer_than_its_silence_timeout) {
     sim_lab here;
     node_options patient = here.options(1);
-    patient.session.silence_max = 20s;
+    patient.links.silence_max = 20s;
     const sim_peer& one = here.add(patient);
     const sim_peer& two = here.add(here.options(2, {"10.0.0.1:7000"}));
     BOOST_TEST(here.all.run_until([&] { return two.is_linked(1); }, 5s));
@@ -93,7 +94,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_wrong_clock_does_not_change_the_cluster_time_
     sim_peer& two = here.add(here.options(2, {all[0], all[1], all[2]}));
     sim_peer& three = here.add(here.options(3, {all[0], all[1], all[2]}));
     for (sim_peer* const each : {&one, &two, &three}) {
-        each->options.life.loading.is_lenient = true;
+        each->options.life.starts_leniently = true;
     }
     here.all.stop(three.machine());
     // Node 3 starts alone, with a clock that is a year ahead.
@@ -123,7 +124,7 @@ BOOST_AUTO_TEST_CASE(a_node_started_offline_with_a_wrong_clock_is_linked_and_ado
         here.all.stop(two.machine());
         here.all.isolate(two.machine());
         here.all.jump_clock(two.machine(), wrong);
-        two.options.life.loading.is_lenient = true;
+        two.options.life.starts_leniently = true;
         here.all.start(two.machine());
         BOOST_TEST(here.all.run_until([&] { return is_open(two); }, 15s));
         count(two);

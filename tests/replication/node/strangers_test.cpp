@@ -75,8 +75,8 @@ net::task<codec::bye> say_in_time(net::endpoint where, std::vector<std::byte> wo
 /// Returns the options of a node that soon gives up on a silent peer.
 node_options impatient_node(node_id id) {
     node_options options = options_of_node(id);
-    options.session.handshake_deadline = short_deadline;
-    options.session.silence_max = 200ms;
+    options.links.handshake_deadline = short_deadline;
+    options.links.silence_max = 200ms;
     return options;
 }
 
@@ -86,7 +86,7 @@ void check_reason(const codec::bye& heard, close_reason why) {
 
 net::task<> wrong_words(node_lab& here, node_log& log) {
     node_options options = options_of_node(1);
-    options.session.handshake_deadline = short_deadline;
+    options.links.handshake_deadline = short_deadline;
     test_node& a = here.start(options);
     test_node& b = here.start(2, {&a});
     here.expect("linked", [&] { return a.links() == 1 && b.links() == 1; });
@@ -164,8 +164,8 @@ net::task<> wrong_words(node_lab& here, node_log& log) {
 
 net::task<> slow_strangers(node_lab& here, node_log&) {
     node_options options = options_of_node(1);
-    options.session.unauthenticated_max = 8;
-    options.session.handshake_deadline = 1min;
+    options.tuning.session.unauthenticated_max = 8;
+    options.links.handshake_deadline = 1min;
     test_node& a = here.start(options);
     std::vector<net::stream> silent;
     for (int i = 0; i < 100; ++i) {
@@ -242,11 +242,11 @@ net::task<> half_open(node_lab& here, node_log& log) {
 
 net::task<> slow_reader(node_lab& here, node_log&) {
     node_options first = impatient_node(1);
-    first.session.stream.send_buffer_bytes = 4096;
-    first.delta.frames.frame_bytes_max = 128U * 1024;
-    first.delta.window_bytes = 256UL * 1024;
-    first.delta.transfer_window_bytes = 128UL * 1024;
-    first.delta.buffer_bytes_max = 1024UL * 1024;
+    first.tuning.session.stream.send_buffer_bytes = 4096;
+    first.tuning.delta.frames.frame_bytes_max = 128U * 1024;
+    first.tuning.delta.window_bytes = 256UL * 1024;
+    first.tuning.delta.transfer_window_bytes = 128UL * 1024;
+    first.tuning.delta.buffer_bytes_max = 1024UL * 1024;
     test_node& a = here.start(first);
     relay between(here.loop(), *a->local_endpoint());
     node_options options = impatient_node(2);
@@ -269,8 +269,8 @@ net::task<> slow_reader(node_lab& here, node_log&) {
         }
     }
     // The limit is far below the six megabytes that were written.
-    BOOST_TEST(queued_most <= first.delta.window_bytes + first.delta.transfer_window_bytes +
-                                  2 * first.delta.frames.frame_bytes_max);
+    BOOST_TEST(queued_most <= first.tuning.delta.window_bytes + first.tuning.delta.transfer_window_bytes +
+                                  2 * first.tuning.delta.frames.frame_bytes_max);
     here.expect("node 3 has received everything, and the link to node 2 was closed",
                 [&] { return c->open<names>("guests")->size() == 300 && a.links() == 1; });
     co_await here.expected();

@@ -24,8 +24,8 @@ using namespace std::chrono_literals;
 [[nodiscard]] node_options durable(node_id id, std::vector<std::string> peers = {}) {
     node_options options = sim_lab::options(id, std::move(peers));
     options.directory = "/";
-    options.durability.journal.segment_bytes = 16'384;
-    options.durability.snapshot_after_bytes = 65'536;
+    options.tuning.durability.journal.segment_bytes = 16'384;
+    options.tuning.durability.snapshot_after_bytes = 65'536;
     return options;
 }
 
@@ -198,7 +198,7 @@ BOOST_AUTO_TEST_CASE(restarts_on_a_full_disk_do_not_use_up_the_reserved_segment)
 BOOST_AUTO_TEST_CASE(a_slow_disk_is_noticed_before_changes_are_refused) {
     sim_lab here;
     node_options options = durable(1);
-    options.durability.journal.backlog_bytes_max = 65'536;
+    options.tuning.durability.journal.backlog_bytes_max = 65'536;
     const sim_peer& one = here.add(options);
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
     net::sim::disk_plan slow;
@@ -219,7 +219,7 @@ BOOST_AUTO_TEST_CASE(a_slow_disk_is_noticed_before_changes_are_refused) {
 BOOST_AUTO_TEST_CASE(a_burst_from_a_peer_delays_durable_writes_but_does_not_fail_them) {
     sim_lab here;
     node_options options = durable(1);
-    options.durability.journal.backlog_bytes_max = 65'536;
+    options.tuning.durability.journal.backlog_bytes_max = 65'536;
     const sim_peer& one = here.add(options);
     const sim_peer& two = here.add(sim_lab::options(2, {"10.0.0.1:7000"}));
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one) && is_open(two); }, 10s));

@@ -59,8 +59,8 @@ std::uint64_t count_hits(const std::string& directory, std::uint64_t hits, bool 
     options.cluster = "lab";
     options.secret = "a secret of some length";
     options.directory = directory;
-    options.durability.journal.segment_bytes = 65'536;
-    options.durability.snapshot_after_bytes = 65'536;
+    options.tuning.durability.journal.segment_bytes = 65'536;
+    options.tuning.durability.snapshot_after_bytes = 65'536;
     type_registry types;
     types.add<crdt::grow_counter>("counter");
     node self(here, std::move(types), options);

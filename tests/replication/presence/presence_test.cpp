@@ -372,8 +372,8 @@ BOOST_FIXTURE_TEST_CASE(a_node_without_support_for_presence_is_left_alone, line_
     all.start(one.machine());
     all.run_for(5s);
     node_options settings = options(4, {"10.0.0.1:7000"});
-    settings.delta.frames.frame_bytes_max = 4096;
-    settings.store.key_bytes_max = settings.delta.frames.key_bytes_max = 64;
+    settings.tuning.delta.frames.frame_bytes_max = 4096;
+    settings.tuning.store.key_bytes_max = settings.tuning.delta.frames.key_bytes_max = 64;
     const sim_peer& plain = add(settings);
     const user ann = lobby(one).join("Ann");
     all.run_for(20s);

@@ -28,7 +28,7 @@ BOOST_AUTO_TEST_CASE(a_group_is_bootstrapped_once_all_initial_members_have_opene
 BOOST_AUTO_TEST_CASE(a_node_without_groups_has_no_raft_files_and_joins_when_it_opens_one) {
     service_lab here({.nodes = 2, .has_disks = false, .is_bootstrapped = false, .groups = 0});
     here.at(2).node_settings.directory = "/";
-    here.at(2).node_settings.durability.journal.segment_bytes = 65'536;
+    here.at(2).node_settings.tuning.durability.journal.segment_bytes = 65'536;
     here.restart(2);
     const auto has_raft_folder = [&] {
         return std::ranges::count(here.await(2, net::list_directory("/")), "raft") == 1;

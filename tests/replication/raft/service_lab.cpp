@@ -197,16 +197,16 @@ service_lab::service_lab(const lab_options& options) : all(options.seed, plan_of
     for (node_id id = 1; id <= options.nodes; ++id) {
         lab_node& added = nodes_.emplace_back();
         added.node_settings = replication::testing::sim_lab::options(id, addresses);
-        added.node_settings.session.silence_max = 20s;
+        added.node_settings.links.silence_max = 20s;
         added.node_settings.bootstrap_expect = options.bootstrap_expect;
         added.node_settings.bootstrap_delay = 2s;
         added.groups = options.groups;
         added.has_kv = options.has_kv;
         added.node_settings.raft.directory = options.has_disks ? "/" : "";
-        added.node_settings.raft.log.journal.segment_bytes = 65'536;
+        added.node_settings.tuning.raft.log.journal.segment_bytes = 65'536;
         if (options.snapshot_after != 0) {
-            added.node_settings.raft.snapshot_after_entries = options.snapshot_after;
-            added.node_settings.raft.group.trailing_entries = 5;
+            added.node_settings.tuning.raft.snapshot_after_entries = options.snapshot_after;
+            added.node_settings.tuning.raft_group.trailing_entries = 5;
         }
         if (options.adjust) {
             service_options adjusted = service_options_of(added.node_settings);

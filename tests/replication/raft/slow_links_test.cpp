@@ -26,7 +26,7 @@ BOOST_AUTO_TEST_CASE(raft_beside_bulk) {
           std::pair(75ms, link_compression::automatic)}) {
         service_lab here(
             {.nodes = 2, .is_bootstrapped = false, .latency = latency, .bytes_per_second = data.size()});
-        here.at(1).node_settings.session.compression = compression;
+        here.at(1).node_settings.links.compression = compression;
         here.restart(1);
         here.all.run_for(2s);
         here.bootstrap();
@@ -55,7 +55,7 @@ BOOST_AUTO_TEST_CASE(a_large_command_delays_no_heartbeat_and_is_sent_once) {
         lab_options options{.is_bootstrapped = false, .latency = 1ms, .bytes_per_second = 500'000};
         options.seed = seed;
         service_lab here(options);
-        here.at(1).node_settings.session.compression =
+        here.at(1).node_settings.links.compression =
             seed % 4 == 0 ? link_compression::none : link_compression::zlib;
         here.restart(1);
         here.all.run_for(2s);

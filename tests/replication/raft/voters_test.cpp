@@ -32,7 +32,7 @@ struct voter_lab : service_lab {
             node_options& options = at(id).node_settings;
             options.zone = zones[id - 1] != '.' ? zones.substr(id - 1, 1) : "";
             options.peers.resize(3);
-            options.session.silence_max = session_options().silence_max;
+            options.links.silence_max = session_options().silence_max;
             options.raft.voters_max = voters_max;
             options.raft_members = {.address = "10.0.0." + std::to_string(id) + ":7000", .directory = "/"};
         }

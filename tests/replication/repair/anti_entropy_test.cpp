@@ -44,7 +44,7 @@ public:
         for (std::size_t id = 1; id <= nodes; ++id) {
             node_options options = sim_lab::options(node_id(id), addresses);
             set_options(options, settings);
-            options.delta.buffer_batches_max = batches_kept;
+            options.tuning.delta.buffer_batches_max = batches_kept;
             peers_.push_back(&here_.add(options));
         }
         BOOST_TEST_REQUIRE(here_.all.run_until([&] { return std::ranges::all_of(peers_, is_open); }, 20s));

@@ -308,7 +308,7 @@ BOOST_AUTO_TEST_CASE(nodes_keep_objects_packed_through_transfers_repairs_and_res
     const auto start = [&](node_id id) -> sim_peer& {
         node_options settings = sim_lab::options(id, {"10.0.0.1:7000"});
         settings.directory = "/";
-        settings.store.unpacked_objects_min = 4;
+        settings.tuning.store.unpacked_objects_min = 4;
         sim_peer& added = here.add(settings);
         added.has_usual_types = false;
         added.add_types = add_packed_types;
@@ -354,8 +354,8 @@ BOOST_AUTO_TEST_CASE(packed_objects_count_with_their_packed_size_towards_the_mem
     sim_lab here;
     node_options settings = sim_lab::options(1);
     settings.memory_max = 16UL << 20;
-    settings.store.unpacked_objects_min = 0;
-    settings.gc.interval = 10s;
+    settings.tuning.store.unpacked_objects_min = 0;
+    settings.tuning.gc.interval = 10s;
     sim_peer& one = here.add(settings);
     one.add_types = add_packed_types;
     one.has_usual_types = false;

@@ -49,7 +49,7 @@ struct two_nodes {
     }
 
     [[nodiscard]] static node_options uncompressed(node_options options) {
-        options.session.compression = link_compression::none;
+        options.links.compression = link_compression::none;
         return options;
     }
 
@@ -91,7 +91,7 @@ class greeting_protocol final : public protocol {
 } // namespace
 
 BOOST_FIXTURE_TEST_CASE(a_healthy_link_shows_the_reasons_awaiting_ack_and_pacing_and_then_idle, two_nodes) {
-    one.options.delta.batch_interval_min = 4ms;
+    one.options.tuning.delta.batch_interval_min = 4ms;
     link();
     write(1);
     lab.all.run_for(100us);
@@ -139,7 +139,7 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_is_cut_off_is_silent_and_then_times_out, two
 }
 
 BOOST_FIXTURE_TEST_CASE(the_age_of_a_backlog_keeps_growing_after_its_batches_were_evicted, two_nodes) {
-    one.options.delta.buffer_batches_max = 16;
+    one.options.tuning.delta.buffer_batches_max = 16;
     link();
     write(1);
     lab.all.run_for(1s);
@@ -217,8 +217,8 @@ BOOST_FIXTURE_TEST_CASE(an_overloaded_network_fills_the_socket, two_nodes) {
 
 BOOST_FIXTURE_TEST_CASE(an_overloaded_disk_is_reported_by_its_node, two_nodes) {
     one.options.directory = "/";
-    one.options.durability.journal.segment_bytes = 65'536;
-    one.options.durability.journal.backlog_bytes_max = 1024 * 1024;
+    one.options.tuning.durability.journal.segment_bytes = 65'536;
+    one.options.tuning.durability.journal.backlog_bytes_max = 1024 * 1024;
     link();
     BOOST_TEST(scrape(*one).value("phoenix_disk_behind") == 0);
     lab.all.stall_disk(one.machine(), 5s);
@@ -231,8 +231,8 @@ BOOST_FIXTURE_TEST_CASE(an_overloaded_disk_is_reported_by_its_node, two_nodes) {
 }
 
 BOOST_FIXTURE_TEST_CASE(both_sides_of_a_transfer_show_its_progress, two_nodes) {
-    one.options.delta.buffer_batches_max = 1;
-    one.options.delta.transfer_window_bytes = 8192;
+    one.options.tuning.delta.buffer_batches_max = 1;
+    one.options.tuning.delta.transfer_window_bytes = 8192;
     link();
     lab.all.kill(two.machine());
     write(200, 10'000);
@@ -274,14 +274,14 @@ BOOST_FIXTURE_TEST_CASE(a_batch_of_a_third_node_is_expected_from_another_source,
 
 BOOST_FIXTURE_TEST_CASE(a_change_too_large_for_a_member_is_given_as_the_reason, two_nodes) {
     one.options.admits_restrictive_nodes = true;
-    two.options.delta.frames.object_bytes_max = two.options.delta.frames.frame_bytes_max;
+    two.options.tuning.delta.frames.object_bytes_max = two.options.tuning.delta.frames.frame_bytes_max;
     link();
-    write(1, two.options.delta.frames.object_bytes_max + 1);
+    write(1, two.options.tuning.delta.frames.object_bytes_max + 1);
     BOOST_TEST(reaches("change_too_large"));
 }
 
 BOOST_FIXTURE_TEST_CASE(counters_of_a_link_continue_after_a_reconnection_and_a_restart, two_nodes) {
-    one.options.session.compression = link_compression::zlib;
+    one.options.links.compression = link_compression::zlib;
     link();
     write(100);
     lab.all.run_for(1s);

@@ -2,6 +2,7 @@
 #include <phoenix/replication/telemetry.hpp>
 
 #include "../node/sim_lab.hpp"
+#include "base/part_options.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -218,7 +219,7 @@ BOOST_AUTO_TEST_CASE(a_cut_link_ends_the_span_and_the_context_is_sent_once_the_l
 
 BOOST_AUTO_TEST_CASE(a_transfer_ends_the_span_and_is_logged) {
     traced_cluster all(2, traced_cluster::shape::line,
-                       [](node_options& options) { options.delta.buffer_batches_max = 2; });
+                       [](node_options& options) { options.tuning.delta.buffer_batches_max = 2; });
     all.add_traced(1, 1);
     for (const char* const name : {"evicts", "the", "traced", "batch"}) {
         static_cast<void>(all.at(1)->mark());
@@ -236,7 +237,7 @@ BOOST_AUTO_TEST_CASE(a_transfer_ends_the_span_and_is_logged) {
 
 BOOST_AUTO_TEST_CASE(a_write_that_is_too_large_ends_its_own_span_only) {
     traced_cluster all(2, traced_cluster::shape::line,
-                       [](node_options& options) { options.delta.frames.object_bytes_max = 4096; });
+                       [](node_options& options) { options.tuning.delta.frames.object_bytes_max = 4096; });
     all.at(1)->traced(context_of(1), [&] { all.add(1, std::string(5000, 'x'), "large"); });
     all.add_traced(1, 2);
     all.run_for(1s);
@@ -353,7 +354,7 @@ BOOST_AUTO_TEST_CASE(every_span_ends_whatever_happens_to_the_links) {
         BOOST_TEST_INFO_SCOPE("seed " << seed);
         const auto narrow = [](node_options& options) {
             options.tracing = {16, 3s};
-            options.delta.buffer_batches_max = 8;
+            options.tuning.delta.buffer_batches_max = 8;
         };
         traced_cluster all(3, traced_cluster::shape::mesh, narrow, seed);
         std::mt19937_64 random(seed);

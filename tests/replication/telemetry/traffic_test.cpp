@@ -63,7 +63,7 @@ net::task<> load_recording(std::string path, std::vector<std::byte>* bytes) {
 struct recording_lab {
     recording_lab() {
         one.options.recording.path = "/frames";
-        one.options.session.compression = two.options.session.compression = link_compression::none;
+        one.options.links.compression = two.options.links.compression = link_compression::none;
     }
 
     void pass(net::nanoseconds time) { lab.all.run_for(time); }
@@ -131,7 +131,7 @@ BOOST_FIXTURE_TEST_CASE(a_recording_shows_the_handshake_and_the_changes, recordi
 }
 
 BOOST_FIXTURE_TEST_CASE(frames_are_recorded_without_their_compression, recording_lab) {
-    one.options.session.compression = two.options.session.compression = link_compression::zlib;
+    one.options.links.compression = two.options.links.compression = link_compression::zlib;
     pass(1s);
     for (const char* word : {"tea", "milk", "salt", "rice"}) {
         add("basket", word);
@@ -188,7 +188,7 @@ BOOST_FIXTURE_TEST_CASE(files_are_bounded_and_the_previous_run_is_kept, recordin
 }
 
 BOOST_FIXTURE_TEST_CASE(a_stalled_disk_costs_frames_but_does_not_delay_the_node, recording_lab) {
-    one.options.recording.buffer_bytes_max = 8192;
+    one.options.tuning.recording_buffer_bytes_max = 8192;
     pass(1s);
     lab.all.stall_disk(one.machine(), 2s);
     for (char letter = 'a'; letter <= 'z'; ++letter) {

@@ -508,7 +508,7 @@ BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_that_it_is_overtaken_or_no_mem
         sim_peer& one = here.add(here.certified(1));
         // The node keeps loading for a while, since this peer is missing.
         one.options.peers = {"10.0.0.9:7000"};
-        one.options.life.loading.is_lenient = true;
+        one.options.life.starts_leniently = true;
         here.all.run_for(10ms);
         const codec::frame bye = session_closed(reason, "", one->status().self.incarnation + 1).bye();
         const net::tls_credentials guests = here.root.credentials_for(order_for(node_id(codec::admin_node)));
@@ -595,7 +595,7 @@ BOOST_AUTO_TEST_CASE(a_node_whose_peers_lead_back_to_it_is_a_majority_only_if_th
         tls_lab here;
         sim_peer& one = here.add(here.options(1, std::move(peers)));
         one.options.members = std::move(members);
-        one.options.life.loading.is_lenient = true;
+        one.options.life.starts_leniently = true;
         here.all.add_node([](net::sim::node& self) { return relay_all(self.here(), first_node()); });
         here.all.name_host(one.machine(), "a.internal");
         here.all.name_host(one.machine(), "b.internal");
@@ -777,7 +777,7 @@ BOOST_AUTO_TEST_CASE(a_bad_certificate_is_refused_in_both_directions_with_its_ca
 BOOST_AUTO_TEST_CASE(unfinished_tls_handshakes_are_reported_and_keep_no_peer_out) {
     tls_lab here;
     sim_peer& one = here.add(here.certified(1));
-    one.options.session.unauthenticated_max = 4;
+    one.options.tuning.session.unauthenticated_max = 4;
     here.all.run_for(1s);
     BOOST_TEST(here.run_beside([](net::sim::node&) { return begin_tls(1, 1s); }) == "");
     check_refusal(one, "expected the rest of the handshake");

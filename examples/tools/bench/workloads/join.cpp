@@ -63,7 +63,7 @@ net::task<> drive_join(client_run* run) {
 net::task<> answer_join(server_run* run) {
     replication::node_options options = server_node(*run);
     // Forces a state transfer to every new node. A large buffer would let the first node catch up without one.
-    options.delta.buffer_bytes_max = options.delta.frames.frame_bytes_max;
+    options.tuning.delta.buffer_bytes_max = options.tuning.delta.frames.frame_bytes_max;
     replication::node node(run->here, node_types(), options);
     const link_bytes counted(run->seen, node);
     co_await net::with_scope(&offer_objects, run, &node);

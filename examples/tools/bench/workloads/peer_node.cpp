@@ -35,8 +35,8 @@ replication::node_options node_with(phoenix::node_id id, std::string secret, con
         options.security.tls = replication::tls_mode::required;
         options.security.credentials = credentials;
     }
-    options.session.compression =
-        replication::link_compression_of(wanted.links.compression).value_or(options.session.compression);
+    options.links.compression =
+        replication::link_compression_of(wanted.links.compression).value_or(options.links.compression);
     options.software = "phoenix-bench " PHOENIX_VERSION_STRING;
     // The data is not needed after the test, so the node does not wait for a peer to take it over.
     options.life.handover_max = std::chrono::milliseconds(1);

@@ -128,7 +128,7 @@ replication::node_options writing_node(const server_run& run) {
     if (!run.wanted.is_open_loop()) {
         // Each writer waits until its last write is visible. With a minimum interval between batches, the benchmark
         // would measure only that interval.
-        options.delta.batch_interval_min = {};
+        options.tuning.delta.batch_interval_min = {};
     }
     return options;
 }

@@ -355,7 +355,7 @@ struct client_options {
     std::vector<std::string> prefixes = {};
     /// The average time between two comparisons of the copy with the member's objects; 0 for none.
     net::nanoseconds repair_interval = std::chrono::minutes(5);
-    /// The members' repair_options::method.
+    /// The members' anti_entropy_options::method.
     repair_method repair = repair_method::tree_and_sketches;
     /// Asks for whole states instead of deltas, so that the copy has no tombstones but those of the member.
     bool whole_states = false;
@@ -372,7 +372,7 @@ struct client_options {
 struct client_write_options {
     /// The members that must acknowledge the write. consistency_level::local is the member that applies it.
     consistency_level wanted = consistency_level::local;
-    /// The time to wait for a link and for the level. The member's answer may take session_options::silence_max longer.
+    /// The time to wait for a link and for the level. The member's answer may take link_options::silence_max longer.
     net::nanoseconds timeout = std::chrono::seconds(5);
 };
 

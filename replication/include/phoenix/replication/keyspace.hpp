@@ -332,7 +332,7 @@ public:
                                                               net::nanoseconds timeout, causal_token* token);
 
     // --- Events. A subscription makes this node keep a copy of the objects, which follows one replica of each shard.
-    // Subscribing throws errc::limit_exceeded beyond placement_options::watches_max, or if the key is too long.
+    // Subscribing throws errc::limit_exceeded beyond tuning.placement.watches_max, or if the key is too long.
 
     /// Like object::on_change(), but first reports the present value, if there is one, with change_kind::added. Then
     /// calls `on_loaded`, if given.

@@ -166,7 +166,7 @@ public:
 
     /// Waits until this node has everything that its peers had when they were linked. node_options::life limits the
     /// wait for an unreachable peer. But a node without data of its own waits until it has the data of a peer that has
-    /// loaded, or until all peers say that they are empty, too (loading_options::is_lenient turns that off). Throws
+    /// loaded, or until all peers say that they are empty, too (node_options::life.starts_leniently turns that off). Throws
     /// errc::stopping if the node stops first. run() must be active.
     [[nodiscard]] net::task<> caught_up();
 
@@ -250,13 +250,13 @@ public:
     [[nodiscard]] placement::keyspace& open_keyspace(const placement::space_options& layout);
 
     /// Opens the causal broadcast (causal.hpp), which lives as long as the node. Call this once, before
-    /// run(), on all members. Throws errc::invalid_options otherwise, or if node_options::causal is invalid.
+    /// run(), on all members. Throws errc::invalid_options otherwise, or if node_options::tuning.causal is invalid.
     causal::causal_service& open_causal(const std::shared_ptr<causal::handler>& handler);
 
     /// Like the function above, for a causal::pure_store. The optional argument is a causal::pure_callbacks.
     template <class Store, class... Callbacks>
     [[nodiscard]] Store& open_causal(Callbacks... callbacks) {
-        const auto store = std::make_shared<Store>(options().causal, std::move(callbacks)...);
+        const auto store = std::make_shared<Store>(options().tuning.causal, std::move(callbacks)...);
         add(std::shared_ptr<service>(store, &store->service()));
         return *store;
     }
@@ -287,7 +287,7 @@ public:
 
     /// Calls change(), which may change any number of objects. Other nodes see either all of these changes or none:
     /// `node.batch([&] { from.update(...); to.update(...); })`. However, a partial result can be visible if
-    /// the changes together exceed delta_options::atomic_batch_bytes_max or a member's size limit for objects, or if
+    /// the changes together exceed tuning.delta.atomic_batch_bytes_max or a member's size limit for objects, or if
     /// a peer needs a state transfer, because its batches are no longer kept.
     template <class Change>
     void batch(Change&& change) {
@@ -392,18 +392,18 @@ public:
     [[nodiscard]] net::task<result<>> until_durable();
 
     /// True while changes are made faster than the disk can write them. Await until_durable() before making more. Once
-    /// the backlog exceeds journal_options::backlog_bytes_max, all changes are refused until the next snapshot.
+    /// the backlog exceeds tuning.durability.journal.backlog_bytes_max, all changes are refused until the next snapshot.
     [[nodiscard]] bool is_disk_behind() const noexcept;
 
-    /// True while a linked peer is further behind this node's writes than delta_options::lag_max allows.
+    /// True while a linked peer is further behind this node's writes than slow_peer_options::lag_max allows.
     [[nodiscard]] bool is_throttled() const noexcept;
 
     /// Waits until is_throttled() is false. Writers that await this between their writes keep the peers' lag near
-    /// delta_options::lag_max. Returns at once without that option.
+    /// slow_peer_options::lag_max. Returns at once without that option.
     [[nodiscard]] net::task<> throttle();
 
     /// Compares all objects with those of the linked peers, and repairs differences, without waiting for the next
-    /// repair_options::interval. node_status::convergence shows the result within a few seconds.
+    /// anti_entropy_options::interval. node_status::convergence shows the result within a few seconds.
     /// This includes the node's copies of shards. Other shards are compared by their replicas, at the next interval.
     void repair_now();
 
@@ -440,7 +440,7 @@ public:
     /// True if the heartbeats of a node are overdue (cluster/failure_detector.hpp). False if it was never linked.
     [[nodiscard]] bool is_suspected(node_id node) const noexcept;
 
-    /// Uses other TLS credentials for new links. Within security_options::check_interval, links whose peers they revoke
+    /// Uses other TLS credentials for new links. Within a second, links whose peers they revoke
     /// or no longer trust are closed. After a change of the certificate, the links are opened again, one at a time.
     /// Throws like node_options::validate(), and then changes nothing. Watched files undo this call.
     void replace_credentials(const net::tls_credentials& credentials);

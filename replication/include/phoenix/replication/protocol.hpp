@@ -237,11 +237,11 @@ public:
     [[nodiscard]] virtual net::monotonic_time next_tick() const noexcept { return net::no_deadline; }
 
     /// The number of bytes that this protocol's flow control lets wait in the bulk lane of one link. The node closes a
-    /// link whose backlog exceeds the sum over all protocols by more than session_options::bulk_bytes_max. A protocol
+    /// link whose backlog exceeds the sum over all protocols by more than tuning.session.bulk_bytes_max. A protocol
     /// that keeps only a few frames in flight can rely on that margin. Called whenever a link comes up.
     [[nodiscard]] virtual std::uint64_t bulk_window() const noexcept { return 0; }
 
-    /// Like bulk_window(), for the control lane and session_options::control_bytes_max.
+    /// Like bulk_window(), for the control lane and tuning.session.control_bytes_max.
     [[nodiscard]] virtual std::uint64_t control_window() const noexcept { return 0; }
 
     /// True if this protocol also gets links to admin clients. An admin client (inspection.hpp) is a process that
@@ -256,7 +256,7 @@ public:
     /// protocol to finish.
     [[nodiscard]] virtual bool delays_stop() const noexcept { return false; }
 
-    /// True while a peer lags behind this protocol's data by more than delta_options::lag_max (node::is_throttled).
+    /// True while a peer lags behind this protocol's data by more than slow_peer_options::lag_max (node::is_throttled).
     [[nodiscard]] virtual bool is_throttled() const noexcept { return false; }
 
     /// Called at each step of leaving. A protocol that keeps data should stop accepting more, and hand it over.

@@ -31,7 +31,7 @@ namespace phoenix::replication {
 class rpc_service;
 
 /// The limits of a method. Their product bounds the memory for its requests, and for its replies, on each link. Keep
-/// the total below session_options::bulk_bytes_max, or a burst of calls can close the link.
+/// the total below tuning.session.bulk_bytes_max, or a burst of calls can close the link.
 struct rpc_limits {
     /// Unanswered calls from one node to another.
     std::size_t calls_max = 256;

@@ -262,10 +262,10 @@ enum class lag_reason : std::uint8_t {
     idle,         ///< the peer has acknowledged everything
     awaiting_ack, ///< everything was sent, but not yet acknowledged
     other_source, ///< the peer gets the batches from another node, and has not reported them yet
-    pacing,       ///< local changes are being collected into a batch (delta_options::batch_interval_min)
+    pacing,       ///< local changes are being collected into a batch (tuning.delta.batch_interval_min)
     receiving_transfer, ///< nothing holds this node up, but it is receiving a state transfer from the peer
     change_too_large,   ///< a local change is held back, because it is larger than a member accepts
-    window_full,        ///< the peer acknowledges too slowly (delta_options::window_bytes)
+    window_full,        ///< the peer acknowledges too slowly (tuning.delta.window_bytes)
     socket_full,        ///< the network is too slow, or the peer does not read
     needs_transfer, ///< the peer lacks batches that cannot be sent, and has not requested a transfer from this node
     sending_transfer, ///< the peer is receiving a state transfer from this node
@@ -550,7 +550,7 @@ struct node_status {
     codec::node_phase phase = codec::node_phase::loading;
     /// See node::loading_obstacle().
     std::string loading_obstacle;
-    /// The number of times that the node has opened without evidence (loading_options::is_lenient).
+    /// The number of times that the node has opened without evidence (node_options::life.starts_leniently).
     std::uint64_t lenient_starts = 0;
     bool is_fenced = false;
     /// In microseconds since 1970.

@@ -2,9 +2,9 @@
 #pragma once
 
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/raft/state_machine.hpp>
 
+#include "base/part_options.hpp"
 #include "raft/consensus/message.hpp"
 
 #include <algorithm>

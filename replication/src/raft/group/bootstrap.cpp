@@ -5,6 +5,7 @@
 
 #include "base/failure.hpp"
 #include "raft/log/log_directory.hpp"
+#include "raft/raft_component.hpp"
 
 #include <fmt/format.h>
 

@@ -5,6 +5,7 @@
 
 #include "raft/group/entry_checks.hpp"
 #include "raft/group/member_changes.hpp"
+#include "raft/raft_component.hpp"
 
 #include <fmt/format.h>
 

@@ -9,6 +9,7 @@
 #include <phoenix/replication/raft/group.hpp>
 
 #include "raft/group/entry_checks.hpp"
+#include "raft/raft_component.hpp"
 
 #include <fmt/format.h>
 

@@ -8,6 +8,7 @@
 #include "base/failure.hpp"
 #include "raft/group/bootstrap.hpp"
 #include "raft/group/survey.hpp"
+#include "raft/raft_component.hpp"
 
 #include <fmt/format.h>
 

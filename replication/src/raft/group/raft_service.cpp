@@ -19,6 +19,7 @@
 #include "raft/group/member_changes.hpp"
 #include "raft/group/survey.hpp"
 #include "raft/log/disk_id.hpp"
+#include "raft/raft_component.hpp"
 
 #include <fmt/format.h>
 

@@ -5,6 +5,8 @@
 
 #include <fmt/format.h>
 
+#include "raft/raft_component.hpp"
+
 #include <system_error>
 #include <vector>
 

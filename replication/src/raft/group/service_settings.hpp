@@ -3,7 +3,8 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/options.hpp>
+
+#include "base/part_options.hpp"
 
 #include <cstddef>
 #include <string>

@@ -7,6 +7,7 @@
 #include "base/failure.hpp"
 #include "raft/consensus/input_checks.hpp"
 #include "raft/log/log_directory.hpp"
+#include "raft/raft_component.hpp"
 
 #include <fmt/format.h>
 

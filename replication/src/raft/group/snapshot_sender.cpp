@@ -6,6 +6,7 @@
 #include <phoenix/replication/error.hpp>
 
 #include "base/failure.hpp"
+#include "raft/raft_component.hpp"
 
 #include <fmt/format.h>
 

@@ -9,6 +9,7 @@
 #include "base/failure.hpp"
 #include "raft/log/log_record.hpp"
 #include "raft/log/record_file.hpp"
+#include "raft/raft_component.hpp"
 #include "storage/file_io.hpp"
 
 #include <fmt/format.h>

@@ -70,7 +70,7 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, const cod
     }
     if (part.total_bytes > shared_.options.state_bytes_max) {
         fail(now, from,
-             fmt::format("the state has {} bytes, expected at most {}: raise causal_options::state_bytes_max",
+             fmt::format("the state has {} bytes, expected at most {}: raise tuning.causal.state_bytes_max",
                          part.total_bytes, shared_.options.state_bytes_max));
         return;
     }

@@ -145,7 +145,7 @@ std::string operation_sender::save_state() {
         std::vector<std::byte> bytes = shared_.receiver.save_state();
         if (bytes.size() > shared_.options.state_bytes_max) {
             return fmt::format(
-                "the state has {} bytes, expected at most {}: raise causal_options::state_bytes_max",
+                "the state has {} bytes, expected at most {}: raise tuning.causal.state_bytes_max",
                 bytes.size(), shared_.options.state_bytes_max);
         }
         state_ = {order_.delivered(), std::move(bytes)};

@@ -12,7 +12,7 @@ void publish_queue::push(std::vector<std::byte> payload, const crdt::version_vec
     if (bytes > shared_.options.queue_bytes_max - bytes_) {
         throw_error(errc::limit_exceeded,
                     fmt::format("queueing an operation: expected at most {} bytes in the queue, found {}: "
-                                "try again later, or raise causal_options::queue_bytes_max",
+                                "try again later, or raise tuning.causal.queue_bytes_max",
                                 shared_.options.queue_bytes_max, bytes_ + bytes));
     }
     operations_.push_back({std::move(payload), after});

@@ -216,7 +216,7 @@ codec::client_result client_server::admit_write(client_link& link, const codec::
         if (forwarded_bytes_ >= bytes_max_ / 2) {
             return {
                 write.number, unavailable,
-                "too many writes wait for replicas: try again, or raise session_options::client_bytes_max"};
+                "too many writes wait for replicas: try again, or raise node_options::clients.client_bytes_max"};
         }
     }
     return {write.number};
@@ -381,7 +381,7 @@ void client_server::limit_spaces(net::monotonic_time now, protocol_output& out) 
         }
         for (const link_id id : followers) {
             out.fail(id, "the objects that this member's clients follow exceed "
-                         "session_options::client_bytes_max: follow fewer, or raise the limit");
+                         "node_options::clients.client_bytes_max: follow fewer, or raise the limit");
             link_down(now, id);
         }
     }

@@ -36,7 +36,7 @@ void space_copy::add(const copy_topic& topic) {
     if (bytes_ + cost > bytes_max_) {
         throw_error(errc::limit_exceeded,
                     "the keys and prefixes of this member's clients exceed "
-                    "session_options::client_bytes_max: follow fewer, or raise the limit");
+                    "node_options::clients.client_bytes_max: follow fewer, or raise the limit");
     }
     followed_topic& state = topics_[topic];
     bytes_ += cost;

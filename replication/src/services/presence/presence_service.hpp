@@ -11,6 +11,7 @@
 #include <phoenix/codec/detail/presence_messages.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/replication/detail/presence_registry.hpp>
+#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/telemetry.hpp>
 

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <phoenix/codec/detail/pubsub_messages.hpp>
+#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/pubsub.hpp>
 
 #include <map>

@@ -3,10 +3,10 @@
 
 #include <phoenix/crdt/detail/buffer_builder.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
-#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/part_options.hpp"
 #include "shard/delta/joined_batches.hpp"
 #include "shard/progress/ack_exchange.hpp"
 #include "shard/progress/watermarks.hpp"

@@ -1,8 +1,8 @@
 #include <phoenix/codec/detail/object_part.hpp>
-#include <phoenix/replication/options.hpp>
 
 #include "base/number_max.hpp"
 #include "base/options_check.hpp"
+#include "base/part_options.hpp"
 #include "shard/delta/part_assembly.hpp"
 
 #include <algorithm>

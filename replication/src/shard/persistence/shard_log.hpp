@@ -19,10 +19,10 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/part_options.hpp"
 #include "cluster/clock_exchange.hpp"
 #include "cluster/format_catalog.hpp"
 #include "shard/persistence/carried_records.hpp"

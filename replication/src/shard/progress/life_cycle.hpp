@@ -11,8 +11,8 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/options.hpp>
 
+#include "base/part_options.hpp"
 #include "shard/progress/ack_exchange.hpp"
 #include "shard/progress/handover.hpp"
 #include "shard/progress/loading.hpp"

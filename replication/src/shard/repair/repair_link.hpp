@@ -10,10 +10,10 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/merkle_tree.hpp>
-#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/part_options.hpp"
 #include "shard/progress/ack_exchange.hpp"
 #include "shard/repair/difference_search.hpp"
 #include "shard/repair/difference_server.hpp"

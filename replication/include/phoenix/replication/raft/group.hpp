@@ -378,7 +378,7 @@ public:
     /// state_machine::validate() is rejected with errc::invalid_request, and one that is too large with
     /// `limit_exceeded`. An `ok` command is durable on a quorum. Without an answer, the error is errc::unavailable or
     /// net::errc::timed_out, and the outcome is `rejected` or `unknown`; resolve() settles the latter. If the state
-    /// machine cannot keep up, the command is rejected with errc::overloaded (service_options::apply_backlog_max).
+    /// machine cannot keep up, the command is rejected with errc::overloaded (tuning.raft.apply_backlog_max).
     [[nodiscard]] net::task<result<receipt>> propose(std::vector<std::byte> command,
                                                      net::nanoseconds timeout = default_timeout);
 
@@ -430,7 +430,7 @@ public:
     [[nodiscard]] net::task<> force_bootstrap();
 
     /// Makes the leader add all members of the cluster, let up to `voters_max` of them vote, and remove former members
-    /// (member_plan.hpp). It undoes manual changes that contradict this. The default is service_options::voters_max;
+    /// (member_plan.hpp). It undoes manual changes that contradict this. The default is hosting_options::voters_max;
     /// 0 leaves the members to add_member() and remove_member(). Call this on all nodes, right after
     /// node::open_group().
     void follow_members(std::size_t voters_max) noexcept;

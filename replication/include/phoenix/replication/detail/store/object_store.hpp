@@ -23,6 +23,7 @@
 #include <phoenix/replication/detail/store/tentative_change.hpp>
 #include <phoenix/replication/detail/store/typed_object.hpp>
 #include <phoenix/replication/detail/store/wire_versions.hpp>
+#include <phoenix/replication/detail/tuning.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/type_registry.hpp>
 
