@@ -104,7 +104,8 @@ private:
         options.tuning.delta.filled_frame_bytes = 2048;
         options.tuning.store.key_bytes_max = options.tuning.delta.frames.key_bytes_max = 512;
         options.tuning.delta.buffer_batches_max = batches_kept_;
-        options.tuning.durability.journal.segment_bytes = options.tuning.durability.snapshot_after_bytes = 64UL * 1024;
+        options.tuning.durability.journal.segment_bytes = options.tuning.durability.snapshot_after_bytes =
+            64UL * 1024;
         options.cache.lease = 500ms;
         options.field_shards = 2;
         options.tuning.raft.log.journal.segment_bytes = 64UL * 1024;

@@ -3,8 +3,8 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 
-#include "packing.hpp"
 #include "../replication/node/set_options.hpp"
+#include "packing.hpp"
 
 #include <algorithm>
 #include <system_error>

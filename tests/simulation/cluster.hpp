@@ -16,9 +16,8 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
 
-#include <peer/keyspace/redis_value.hpp>
-
 #include "base/part_options.hpp"
+#include <peer/keyspace/redis_value.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -223,8 +223,7 @@ private:
         options.raft_members = {
             .address = own.address(), .directory = own.has_disk() ? "/" : "", .may_vote = own.can_vote};
         options.bootstrap_delay = 0s; // the first node never loses its disk
-        options.raft = {.directory = own.can_vote ? "/raft" : "",
-                        .voters_max = voters_max_};
+        options.raft = {.directory = own.can_vote ? "/raft" : "", .voters_max = voters_max_};
         options.tuning.raft.snapshot_after_entries = 20;
         options.tuning.raft.log.journal.segment_bytes = 16UL * 1024;
         options.tuning.raft_group.trailing_entries = 5;

@@ -8,7 +8,8 @@ namespace phoenix::simulation {
 /// Makes a node keep 0 or 3 objects unpacked, or leaves its options alone, depending on its id.
 inline void vary_packing(replication::node_options& options) {
     if (options.id % 3 != 0) {
-        options.tuning.store.unpacked_objects_min = options.tuning.store.unpacked_objects_max = options.id % 3 == 1 ? 0 : 3;
+        options.tuning.store.unpacked_objects_min = options.tuning.store.unpacked_objects_max =
+            options.id % 3 == 1 ? 0 : 3;
     }
 }
 

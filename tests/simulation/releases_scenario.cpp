@@ -42,9 +42,11 @@ constexpr net::nanoseconds releases_phase = 5s;
     node.bootstrap_delay = {};
     node.tuning.session.ping_interval = node.tuning.session.longest_pause = 400ms;
     node.links.silence_max = node.links.connect_deadline = node.links.handshake_deadline = 1500ms;
-    node.tuning.loading.links_max = node.tuning.loading.links_max_beside_open = node.life.handover_max = 500ms;
+    node.tuning.loading.links_max = node.tuning.loading.links_max_beside_open = node.life.handover_max =
+        500ms;
     node.repair.interval = 700ms;
-    node.tuning.durability.journal.segment_bytes = node.tuning.raft.log.journal.segment_bytes = 4096 * random.between(2, 8);
+    node.tuning.durability.journal.segment_bytes = node.tuning.raft.log.journal.segment_bytes =
+        4096 * random.between(2, 8);
     node.tuning.durability.snapshot_after_bytes = 4096 * random.between(1, 16);
     if (random.below(2) == 0) {
         // A node that returns needs a state transfer.

@@ -173,8 +173,8 @@ private:
 
     void configure(replication::node_options& options) {
         options.directory = "/";
-        options.tuning.durability.journal.first_segment_bytes = options.tuning.durability.journal.segment_bytes =
-            16UL * 1024;
+        options.tuning.durability.journal.first_segment_bytes =
+            options.tuning.durability.journal.segment_bytes = 16UL * 1024;
         options.tuning.durability.snapshot_after_bytes = 4096 * random_.between(1, 16);
         options.tuning.session.ping_interval = 400ms;
         options.links.silence_max = 1200ms;

@@ -79,7 +79,8 @@ private:
         }
         options.directory = "/";
         options.field_shards = 1;
-        options.tuning.durability.journal.segment_bytes = options.tuning.raft.log.journal.segment_bytes = 64UL * 1024;
+        options.tuning.durability.journal.segment_bytes = options.tuning.raft.log.journal.segment_bytes =
+            64UL * 1024;
         options.tuning.gc.interval = 100ms;
         return options;
     }

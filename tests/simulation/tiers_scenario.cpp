@@ -94,8 +94,8 @@ struct tiers_shape {
         // At most one disk corrupts data: see damage_disk().
         plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
         if (plan.disk.capacity_bytes > 0) {
-            plan.disk.capacity_bytes +=
-                4 * (node.tuning.durability.journal.segment_bytes + node.tuning.raft.log.journal.segment_bytes);
+            plan.disk.capacity_bytes += 4 * (node.tuning.durability.journal.segment_bytes +
+                                             node.tuning.raft.log.journal.segment_bytes);
         }
         if (are_clocks_close) {
             plan.faults.clock_jumps = {};

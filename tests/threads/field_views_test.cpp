@@ -100,7 +100,8 @@ BOOST_AUTO_TEST_CASE(a_view_starts_with_the_last_commit_after_a_restart) {
     const net::testing::temporary_folder folder;
     node_options options = field_lab::lone_options();
     options.directory = folder.path();
-    options.tuning.durability.journal.segment_bytes = options.tuning.raft.log.journal.segment_bytes = 64UL * 1024;
+    options.tuning.durability.journal.segment_bytes = options.tuning.raft.log.journal.segment_bytes =
+        64UL * 1024;
     const auto schema = agents::schema().add<viewed_state>("viewed");
     {
         node_thread first(options, schema, quiet());

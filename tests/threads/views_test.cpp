@@ -258,7 +258,8 @@ BOOST_AUTO_TEST_CASE(a_view_opens_only_once_the_directory_has_been_read) {
     const net::testing::temporary_folder folder;
     node_options options = options_of(1);
     options.directory = folder.path();
-    options.tuning.durability.journal.segment_bytes = options.tuning.raft.log.journal.segment_bytes = 64UL * 1024;
+    options.tuning.durability.journal.segment_bytes = options.tuning.raft.log.journal.segment_bytes =
+        64UL * 1024;
     for (int start = 0; start < 3; ++start) {
         node_thread one(options, quiet());
         BOOST_TEST((one.increment("hits") && put(one, "tea", "green") && one.flush()));

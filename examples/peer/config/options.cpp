@@ -251,7 +251,8 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     // With their dots and timestamps, the changes of tiny commands are several times as large as the commands.
     options.tuning.delta.atomic_batch_bytes_max =
         std::max(options.tuning.delta.atomic_batch_bytes_max, 8 * multi_bytes_max);
-    options.tuning.delta.buffer_bytes_max = std::max(options.tuning.delta.buffer_bytes_max, 4 * multi_bytes_max);
+    options.tuning.delta.buffer_bytes_max =
+        std::max(options.tuning.delta.buffer_bytes_max, 4 * multi_bytes_max);
     if (delta_buffer_bytes > 0) {
         options.tuning.delta.buffer_bytes_max = delta_buffer_bytes;
     }

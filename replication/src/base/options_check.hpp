@@ -13,7 +13,8 @@ namespace phoenix::replication {
 class options_check {
 public:
     /// `owner` is the struct that the user fills in, and `path` leads from there to the checked fields.
-    explicit constexpr options_check(const char* owner, const char* path = "") noexcept : owner_(owner), path_(path) {}
+    explicit constexpr options_check(const char* owner, const char* path = "") noexcept
+        : owner_(owner), path_(path) {}
 
     /// Throws errc::invalid_options with the name of the field if `holds` is false.
     void operator()(bool holds, const char* field, const char* expected) const {

@@ -36,8 +36,7 @@ public:
 
     /// `interval` is the longest time between two heartbeats that this node sends. The detector assumes the same
     /// interval for a peer until it has measured that peer's intervals.
-    explicit failure_detector(net::nanoseconds interval) noexcept
-        : interval_(interval) {}
+    explicit failure_detector(net::nanoseconds interval) noexcept : interval_(interval) {}
 
     /// Counts a new link as a sign of life. A later incarnation starts with an empty history. All functions ignore
     /// earlier incarnations.

@@ -49,8 +49,7 @@ void request_server::accept(net::monotonic_time now, const rpc_call& call, codec
     }
     // The rest of the caller's time is for the round trip.
     const net::monotonic_time deadline = net::later(now, call.timeout - call.timeout / 8);
-    const net::monotonic_time begins_by =
-        std::min(deadline, net::later(now, read_retry_interval));
+    const net::monotonic_time begins_by = std::min(deadline, net::later(now, read_retry_interval));
     causal_token awaited = request.token.empty() ? causal_token() : causal_token::parse(request.token);
     const auto added = requests_.insert(
         requests_.end(), {call.id, std::move(request), deadline, std::move(awaited), begins_by});

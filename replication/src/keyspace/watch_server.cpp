@@ -42,8 +42,7 @@ void watch_server::accept(net::monotonic_time now, const rpc_call& call,
         return send_reply(
             shared_, call.id,
             {.status = codec::reply_status::refused,
-             .error =
-                 "expected no more keys and prefixes than the replica's tuning.placement.watches_max"});
+             .error = "expected no more keys and prefixes than the replica's tuning.placement.watches_max"});
     }
     if (!request.key.empty()) {
         caller.barrier = causal_token::parse(request.key);

@@ -81,8 +81,8 @@ session_options client_session_options(const client_options& options) {
 
 client_impl::client_impl(net::loop& owner, type_registry types, client_options options)
     : loop_(owner), types_(std::move(types)), options_(std::move(options)),
-      session_options_(client_session_options(options_)),
-      identity_(handshake_of(options_, types_)), credentials_(credentials_of(identity_)),
+      session_options_(client_session_options(options_)), identity_(handshake_of(options_, types_)),
+      credentials_(credentials_of(identity_)),
       handshaker_(owner, identity_, session_options_, *this, counters_, credentials_.get()),
       copy_(types_, options_.tuning.frames,
             [this](object_store& complete) {

@@ -62,7 +62,11 @@ namespace {
             memory_shares_of(options).objects_share,
             options.clients.client_bytes_max,
             options.updates_kept,
-            options.tuning.store, delta_options_of(options), repair_options_of(options), gc_options_of(options), life_cycle_options_of(options),
+            options.tuning.store,
+            delta_options_of(options),
+            repair_options_of(options),
+            gc_options_of(options),
+            life_cycle_options_of(options),
             std::move(tracing)};
 }
 
@@ -81,7 +85,8 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       zone_(options.zone.empty() ? 0 : crdt::bytes_hash(options.zone) | 1U),
       initial_members_(options.raft_members ? options.bootstrap_expect : 0), types_(std::move(types)),
       list_(options.id, options.members),
-      members_(list_, options.tuning.delta.frames, options.tuning.delta.acks.nodes_max, [this] { members_changed(); }),
+      members_(list_, options.tuning.delta.frames, options.tuning.delta.acks.nodes_max,
+               [this] { members_changed(); }),
       clocks_(options.tuning.delta.frames, owner.now(),
               {std::bind_front(wall_us, std::ref(owner)), std::bind_front(&node_impl::named_nodes, this),
                [this] {
@@ -94,8 +99,9 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                                              options.directory, durability_options_of(options))),
       shard_({owner, types_, members_, clocks_, work_, *this, log_.get()}, first_identity(owner, options),
              shard_options_of(options, std::make_shared<trace_hub>(trace_hub{options.tracing}))),
-      placed_({owner, types_, list_, clocks_, shard_, work_, log_.get(), options.tuning.placement.log_bytes_max},
-              shard_options_of(options, shard_.tracing().hub())),
+      placed_(
+          {owner, types_, list_, clocks_, shard_, work_, log_.get(), options.tuning.placement.log_bytes_max},
+          shard_options_of(options, shard_.tracing().hub())),
       domains_(domain_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), session_options_of(options), *this),
       detector_(options.tuning.session.ping_interval),
@@ -134,8 +140,9 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     add(*rpc_.service());
     shard_.publish_capabilities();
     if (!options.recording.path.empty()) {
-        mesh_.set_recorder(
-            recorder_.emplace(owner, options.recording, options.tuning.recording_buffer_bytes_max, recording_start_of(options.id, types_)));
+        mesh_.set_recorder(recorder_.emplace(owner, options.recording,
+                                             options.tuning.recording_buffer_bytes_max,
+                                             recording_start_of(options.id, types_)));
     }
     for (const std::string& each : options.peers) {
         naming_option("node_options::peers", [&] { mesh_.dial(each); });

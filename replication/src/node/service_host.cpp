@@ -22,7 +22,8 @@ namespace phoenix::replication::detail {
 namespace {
 
 [[nodiscard]] raft::service_settings raft_settings_of(const node_options& options) {
-    raft::service_settings settings{service_options_of(options), options.bootstrap_expect, options.bootstrap_delay};
+    raft::service_settings settings{service_options_of(options), options.bootstrap_expect,
+                                    options.bootstrap_delay};
     if (settings.directory.empty() && !options.directory.empty()) {
         settings.parent = options.directory;
         settings.directory = options.directory + "/raft";

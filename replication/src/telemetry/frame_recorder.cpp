@@ -54,8 +54,8 @@ void frame_recorder::link::received(const codec::received_frame& frame) {
     }
 }
 
-frame_recorder::frame_recorder(net::loop& owner, const recording_options& options, std::size_t buffer_bytes_max,
-                               const codec::recording_start& start)
+frame_recorder::frame_recorder(net::loop& owner, const recording_options& options,
+                               std::size_t buffer_bytes_max, const codec::recording_start& start)
     : loop_(owner), node_(node_id(start.node)), includes_hashes_(options.includes_hashes),
       file_(options.path, options.file_bytes_max, codec::encode(start)),
       capacity_(std::min<std::uint64_t>(buffer_bytes_max, options.file_bytes_max) / 2) {

@@ -40,7 +40,8 @@ public:
     };
 
     /// Throws errc::invalid_options.
-    frame_recorder(net::loop& owner, const recording_options& options, std::size_t buffer_bytes_max, const codec::recording_start& start);
+    frame_recorder(net::loop& owner, const recording_options& options, std::size_t buffer_bytes_max,
+                   const codec::recording_start& start);
 
     /// Runs `work` and meanwhile writes the file. Then writes the remaining frames, even if `work` has thrown. Errors
     /// of the file are only logged. Call once.

@@ -147,7 +147,8 @@ net::task<> dialer::while_linked(net::nanoseconds recheck) {
     const bool is_doubtful = recheck < first_recheck || sessions_.has_several_addresses(peer_.node);
     if (!is_missing && !is_doubtful && are_many_links(sessions_.peers())) {
         // Half of the addresses in a full mesh are checked, at a handshake each. These must not all come at once.
-        const net::nanoseconds delay = recheck_interval / 1000 * static_cast<std::int64_t>(1000 + loop_.random() % 4000);
+        const net::nanoseconds delay =
+            recheck_interval / 1000 * static_cast<std::int64_t>(1000 + loop_.random() % 4000);
         [[maybe_unused]] const bool has_ended = co_await until_missing(delay);
     }
 }

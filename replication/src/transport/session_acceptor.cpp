@@ -3,9 +3,9 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 
-#include <fmt/format.h>
-
 #include "transport/session_constants.hpp"
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <system_error>

@@ -6,9 +6,9 @@
 #include <phoenix/net/tls/context.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
-#include <fmt/format.h>
-
 #include "transport/session_constants.hpp"
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <exception>

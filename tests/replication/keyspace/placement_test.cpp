@@ -451,8 +451,8 @@ BOOST_AUTO_TEST_CASE(the_limit_on_unread_frames_allows_for_the_windows_of_the_pr
     placement_lab here(2, 1, 1);
     for (const node_id id : {1, 2}) {
         here.peer(id).options.tuning.session.bulk_bytes_max = 1;
-        here.peer(id).options.tuning.delta.buffer_bytes_max = here.peer(id).options.tuning.delta.window_bytes =
-            1024UL * 1024;
+        here.peer(id).options.tuning.delta.buffer_bytes_max =
+            here.peer(id).options.tuning.delta.window_bytes = 1024UL * 1024;
     }
     here.settle();
     const node_id asking = node_id(3 - here.replicas("w", {1, 2}).front());

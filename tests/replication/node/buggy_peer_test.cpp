@@ -67,7 +67,8 @@ struct buggy_trio {
     [[nodiscard]] static node_options options(node_id id) {
         node_options made = sim_lab::options(id, {"10.0.0.1:7000", "10.0.0.2:7000"});
         made.directory = id < 3 ? "/" : "";
-        made.tuning.durability.journal.segment_bytes = made.tuning.durability.snapshot_after_bytes = 64UL * 1024;
+        made.tuning.durability.journal.segment_bytes = made.tuning.durability.snapshot_after_bytes =
+            64UL * 1024;
         return made;
     }
 

@@ -1,8 +1,8 @@
 // Batches on long and slow links, and in large clusters: their copies, their staleness and their acks.
 #include <phoenix/crdt/register.hpp>
 
-#include "sim_lab.hpp"
 #include "set_options.hpp"
+#include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -8,9 +8,9 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
 
-#include <boost/test/unit_test.hpp>
-
 #include "base/part_options.hpp"
+
+#include <boost/test/unit_test.hpp>
 
 #include <chrono>
 #include <deque>

@@ -410,13 +410,16 @@ BOOST_AUTO_TEST_CASE(invalid_options_are_refused_and_the_error_names_the_option)
     refused([](node_options& options) { options.peers = {"host:66000"}; }, "port");
     refused([](node_options& options) { options.links.silence_max = options.tuning.session.ping_interval; },
             "node_options: expected links.silence_max");
-    refused([](node_options& options) { options.tuning.delta.window_bytes = 0; }, "node_options: expected tuning.delta.window_bytes");
+    refused([](node_options& options) { options.tuning.delta.window_bytes = 0; },
+            "node_options: expected tuning.delta.window_bytes");
     refused([](node_options& options) { options.slow_peers.lag_max = -1s; }, "expected slow_peers.lag_max");
-    refused([](node_options& options) { options.elections.election_timeout = 3ms; }, "expected elections.election_timeout");
+    refused([](node_options& options) { options.elections.election_timeout = 3ms; },
+            "expected elections.election_timeout");
     refused([](node_options& options) { options.raft.voters_max = 2; }, "expected raft.voters_max");
     refused([](node_options& options) { options.presence.timeout = 1ms; }, "expected presence.timeout");
     refused([](node_options& options) { options.field_shards = 0; }, "expected field_shards");
-    refused([](node_options& options) { options.tuning.raft.log.journal.segment_bytes = 1; }, "expected tuning.raft.log.journal.segment_bytes");
+    refused([](node_options& options) { options.tuning.raft.log.journal.segment_bytes = 1; },
+            "expected tuning.raft.log.journal.segment_bytes");
 }
 
 BOOST_AUTO_TEST_CASE(a_short_election_timeout_needs_no_tuning) {

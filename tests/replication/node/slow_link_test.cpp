@@ -4,9 +4,9 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/node.hpp>
 
-#include <boost/test/unit_test.hpp>
-
 #include "set_options.hpp"
+
+#include <boost/test/unit_test.hpp>
 
 #include <chrono>
 #include <cstddef>

@@ -5,8 +5,8 @@
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
-#include "../node/sim_lab.hpp"
 #include "../node/set_options.hpp"
+#include "../node/sim_lab.hpp"
 
 #include <algorithm>
 #include <stdexcept>
@@ -210,8 +210,8 @@ service_lab::service_lab(const lab_options& options) : all(options.seed, plan_of
         }
         if (options.adjust) {
             service_options adjusted = service_options_of(added.node_settings);
-options.adjust(adjusted);
-replication::testing::set_options(added.node_settings, adjusted);
+            options.adjust(adjusted);
+            replication::testing::set_options(added.node_settings, adjusted);
         }
         net::loop_options logged;
         logged.log.sink = [&added](const net::log_record& each) {

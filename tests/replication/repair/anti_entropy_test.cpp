@@ -6,9 +6,9 @@
 #include <phoenix/replication/detail/identity.hpp>
 
 #include "../delta/lab.hpp"
+#include "../node/set_options.hpp"
 #include "../node/sim_lab.hpp"
 #include "shard/repair/anti_entropy.hpp"
-#include "../node/set_options.hpp"
 
 #include <boost/test/unit_test.hpp>
 

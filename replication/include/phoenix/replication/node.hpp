@@ -166,7 +166,7 @@ public:
 
     /// Waits until this node has everything that its peers had when they were linked. node_options::life limits the
     /// wait for an unreachable peer. But a node without data of its own waits until it has the data of a peer that has
-    /// loaded, or until all peers say that they are empty, too (node_options::life.starts_leniently turns that off). Throws
+    /// loaded, or until all peers say that they are empty, too (life.starts_leniently turns that off). Throws
     /// errc::stopping if the node stops first. run() must be active.
     [[nodiscard]] net::task<> caught_up();
 

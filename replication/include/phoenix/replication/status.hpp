@@ -259,10 +259,10 @@ namespace phoenix::replication {
 
 /// The reason why a node is sending no batches to a peer at this moment. If several apply, the last in this list wins.
 enum class lag_reason : std::uint8_t {
-    idle,         ///< the peer has acknowledged everything
-    awaiting_ack, ///< everything was sent, but not yet acknowledged
-    other_source, ///< the peer gets the batches from another node, and has not reported them yet
-    pacing,       ///< local changes are being collected into a batch (tuning.delta.batch_interval_min)
+    idle,               ///< the peer has acknowledged everything
+    awaiting_ack,       ///< everything was sent, but not yet acknowledged
+    other_source,       ///< the peer gets the batches from another node, and has not reported them yet
+    pacing,             ///< local changes are being collected into a batch (tuning.delta.batch_interval_min)
     receiving_transfer, ///< nothing holds this node up, but it is receiving a state transfer from the peer
     change_too_large,   ///< a local change is held back, because it is larger than a member accepts
     window_full,        ///< the peer acknowledges too slowly (tuning.delta.window_bytes)

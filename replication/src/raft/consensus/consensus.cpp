@@ -358,8 +358,8 @@ void consensus::compact(net::monotonic_time now, snapshot_point point, bool keep
     const log_index needed = leading_ ? leading_->needed_from(now) : log_.last();
     log_index keep_after = log_.last();
     for (std::size_t bytes = 0; keeps_tail && keep_after > log_.base(); keep_after = keep_after.previous()) {
-        const bool is_trailing = log_.last().value - keep_after.value < options_.trailing_entries &&
-                                 bytes < trailing_bytes_max;
+        const bool is_trailing =
+            log_.last().value - keep_after.value < options_.trailing_entries && bytes < trailing_bytes_max;
         if (!is_trailing && (keep_after <= needed || bytes >= retained_bytes_max)) {
             break;
         }
@@ -712,17 +712,18 @@ void consensus::set_leader(const member_id& leader) {
 void raft_options::validate() const {
     constexpr options_check expect("node_options");
     constexpr net::nanoseconds zero(0);
-    expect(election_timeout >= std::chrono::milliseconds(4), "elections.election_timeout",
-           "at least 4 ms");
+    expect(election_timeout >= std::chrono::milliseconds(4), "elections.election_timeout", "at least 4 ms");
     expect(election_timeout_max >= zero && election_timeout_max <= std::chrono::hours(1),
            "elections.election_timeout_max", "from 0 to 1 h");
     expect(clock_drift_percent < 100, "tuning.raft_group.clock_drift_percent", "less than 100");
     expect(append_bytes_max > 0, "tuning.raft_group.append_bytes_max", "at least 1");
     expect(in_flight_messages_max > 0, "tuning.raft_group.in_flight_messages_max", "at least 1");
-    expect(in_flight_bytes_max >= append_bytes_max, "tuning.raft_group.in_flight_bytes_max", "at least append_bytes_max");
+    expect(in_flight_bytes_max >= append_bytes_max, "tuning.raft_group.in_flight_bytes_max",
+           "at least append_bytes_max");
     expect(forwarded_bytes_max > 0, "tuning.raft_group.forwarded_bytes_max", "at least 1");
     expect(uncommitted_bytes_max > 0, "tuning.raft_group.uncommitted_bytes_max", "at least 1");
-    expect(quiet_after >= heartbeat_interval(), "tuning.raft_group.quiet_after", "at least the interval of heartbeats");
+    expect(quiet_after >= heartbeat_interval(), "tuning.raft_group.quiet_after",
+           "at least the interval of heartbeats");
 }
 
 } // namespace phoenix::replication::raft

@@ -268,7 +268,8 @@ net::monotonic_time hosted_group::next_tick() const {
     // Wake up when give_up_without_quorum() may have to end the oldest request.
     const net::monotonic_time last_chance =
         net::later(std::min(proposals_.oldest(), reads_.oldest()), 2 * options_.election_timeout);
-    return std::min(next, last_chance > now ? last_chance : net::later(now, options_.heartbeat_interval() / 4));
+    return std::min(next,
+                    last_chance > now ? last_chance : net::later(now, options_.heartbeat_interval() / 4));
 }
 
 // --- The state.

@@ -3,9 +3,9 @@
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/options.hpp>
 
-#include <fmt/format.h>
-
 #include "raft/raft_component.hpp"
+
+#include <fmt/format.h>
 
 #include <system_error>
 #include <vector>

@@ -11,8 +11,8 @@
 
 #include "base/number_max.hpp"
 
-#include <chrono>
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>

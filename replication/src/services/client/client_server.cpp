@@ -214,9 +214,9 @@ codec::client_result client_server::admit_write(client_link& link, const codec::
             return {write.number, unavailable, "this member is loading the client's objects, or is stopping"};
         }
         if (forwarded_bytes_ >= bytes_max_ / 2) {
-            return {
-                write.number, unavailable,
-                "too many writes wait for replicas: try again, or raise node_options::clients.client_bytes_max"};
+            return {write.number, unavailable,
+                    "too many writes wait for replicas: try again, or raise "
+                    "node_options::clients.client_bytes_max"};
         }
     }
     return {write.number};

@@ -26,14 +26,17 @@ void delta_options::validate() const {
     naming_option("node_options::tuning.delta.frames", [this] { frames.validate(); });
     acks.validate();
     expect(
-        codec::part_bytes_max(frames.key_bytes_max, filled(frames)) >= part_bytes_min, "tuning.delta.frames.key_bytes_max",
+        codec::part_bytes_max(frames.key_bytes_max, filled(frames)) >= part_bytes_min,
+        "tuning.delta.frames.key_bytes_max",
         "small enough that a key and a part of its object fit into the lower of frames.frame_bytes_max and "
         "filled_frame_bytes");
     expect(frames.types_max >= codec::limits().types_max, "tuning.delta.frames.types_max",
            "at least its default, since peers may send a list of that many types");
-    expect(buffer_bytes_max >= frames.frame_bytes_max, "tuning.delta.buffer_bytes_max", "at least frames.frame_bytes_max");
+    expect(buffer_bytes_max >= frames.frame_bytes_max, "tuning.delta.buffer_bytes_max",
+           "at least frames.frame_bytes_max");
     expect(buffer_batches_max > 0, "tuning.delta.buffer_batches_max", "at least 1");
-    expect(window_bytes >= frames.frame_bytes_max, "tuning.delta.window_bytes", "at least frames.frame_bytes_max");
+    expect(window_bytes >= frames.frame_bytes_max, "tuning.delta.window_bytes",
+           "at least frames.frame_bytes_max");
     expect(transfer_window_bytes > 0, "tuning.delta.transfer_window_bytes", "at least 1");
     expect(step_bytes > 0, "tuning.delta.step_bytes", "at least 1");
     expect(batch_interval_min >= net::nanoseconds(0), "tuning.delta.batch_interval_min", "no less than zero");

@@ -46,8 +46,8 @@ replicator::replicator(object_store& objects, member_list& members, const delta_
     });
     if (objects_.options().key_bytes_max > options_.frames.key_bytes_max) {
         throw_error(errc::invalid_options,
-                    fmt::format("node_options: expected tuning.delta.frames.key_bytes_max to be at least the store's "
-                                "limit of {}, found {}",
+                    fmt::format("node_options: expected tuning.delta.frames.key_bytes_max to be at least "
+                                "tuning.store.key_bytes_max, which is {}, found {}",
                                 objects_.options().key_bytes_max, options_.frames.key_bytes_max));
     }
 }

@@ -35,8 +35,7 @@ class difference_search {
 public:
     /// Searches only the objects in `part`. `index` must outlive the search, and be up to date at each call.
     /// If more than the fraction `threshold` of a subtree's objects differs, their hashes are listed instead of sketched.
-    explicit difference_search(const state_index& index, const key_range& part = {},
-                               double threshold = 0.4);
+    explicit difference_search(const state_index& index, const key_range& part = {}, double threshold = 0.4);
 
     [[nodiscard]] const key_range& part() const noexcept { return part_; }
 

@@ -194,8 +194,8 @@ struct gc_tuning {
     net::nanoseconds absence_min = std::chrono::seconds(5);
 
     /// The number of this node's former incarnations that keep their own entries in the version vector; at least 1.
-    /// Above twice as many, the older ones are retired. Copied directories and causal tokens from their time are then refused by
-    /// the running cluster (docs/reference/guarantees.md).
+    /// Above twice as many, the older ones are retired. Copied directories and causal tokens from their time are
+    /// then refused by the running cluster (docs/reference/guarantees.md).
     std::size_t incarnations_kept = 64;
 };
 
