@@ -42,7 +42,7 @@ net::task<> run_host(net::loop& here, host* own) {
                          .secret = "a secret of some length",
                          .listen = net::endpoint::any_v4(own->port),
                          .peers = own->peers};
-    set_options(options, own->delta);
+    testing::set_options(options, own->delta);
     options.memory_max = own->memory_max;
     options.members = own->configured;
     options.incarnation = own->incarnation;

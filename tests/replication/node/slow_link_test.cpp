@@ -43,7 +43,7 @@ net::task<> run_node(net::sim::node& self, course& its) {
     options.cluster = "slow";
     options.secret = "a secret of some length";
     options.listen = {net::endpoint::any_v4(7000)};
-    set_options(options, its.delta);
+    testing::set_options(options, its.delta);
     if (options.id == 2) {
         options.peers = {"10.0.0.1:7000"};
     }
