@@ -61,7 +61,7 @@ public:
     }
 
 private:
-    static inline const std::uint32_t shards = node_options().field_shards;
+    static inline const std::uint32_t shards = phoenix::replication::node_options().field_shards;
 
     std::vector<node_id> members_;
     std::vector<node_id> chosen_;

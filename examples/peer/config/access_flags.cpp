@@ -66,12 +66,11 @@ constexpr std::size_t credentials_bytes_max = 16UL * 1024 * 1024;
 } // namespace
 
 void access_flags::add_to(CLI::App& app) {
-    constexpr const char* group = "Access of clients";
     const auto add = [&](const char* name, auto& value, const char* help) {
-        return app.add_option(name, value, help)->group(group);
+        return app.add_option(name, value, help);
     };
     const auto add_number = [&](const char* name, auto& value, const char* help, auto format) {
-        bind_number(app, name, value, help, format)->group(group)->capture_default_str();
+        bind_number(app, name, value, help, format)->capture_default_str();
     };
     add("--requirepass-file", password_file_, "A file whose only line is the password of the default user");
     // Configuration files are often shared, and their permissions are not checked.
