@@ -16,6 +16,7 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/part_options.hpp"
 #include <peer/keyspace/redis_value.hpp>
 
 #include <cstddef>
@@ -46,7 +47,7 @@ struct cluster_shape {
     bool compares_only_content = false;
     replication::delta_options delta;
     /// Anti-entropy is off except in the scenario `repair`, since its repairs would hide bugs elsewhere.
-    replication::repair_options repair = {.interval = {}, .scrub_interval = {}};
+    replication::repair_options repair = {{.interval = {}}, {.scrub_interval = {}}};
     replication::session_options session;
     /// If set, nodes keep their objects on disk, and some clients wait until their writes are durable.
     std::optional<replication::durability_options> durability;

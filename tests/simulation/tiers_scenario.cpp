@@ -55,7 +55,7 @@ struct tiers_shape {
 
         replication::node_options& node = drawn.node;
         node.cluster = "tiers";
-        node.placement.field_shards = 2;
+        node.field_shards = 2;
         node.secret = "a secret of some length";
         node.security.frames = replication::frame_authentication::off;
         node.listen = net::endpoint::any_v4(7000);
@@ -64,23 +64,23 @@ struct tiers_shape {
             node.peers.push_back("10.0.0." + std::to_string(id) + ":7000");
         }
         // With the default timeouts, a broken link would stay down for most of a run.
-        node.session.ping_interval = node.session.longest_pause = 400ms;
-        node.session.silence_max = node.session.connect_deadline = node.session.handshake_deadline = 1500ms;
+        node.tuning.session.ping_interval = node.tuning.session.longest_pause = 400ms;
+        node.links.silence_max = node.links.connect_deadline = node.links.handshake_deadline = 1500ms;
         // Repairs would hide lost changes.
-        node.repair = {.interval = {}, .scrub_interval = {}};
-        node.durability.journal.segment_bytes = 4096 * random.between(2, 16);
-        node.durability.snapshot_after_bytes = 4096 * random.between(1, 16);
+        node.repair.interval = node.tuning.repair.scrub_interval = {};
+        node.tuning.durability.journal.segment_bytes = 4096 * random.between(2, 16);
+        node.tuning.durability.snapshot_after_bytes = 4096 * random.between(1, 16);
         if (random.below(2) == 0) {
             // A node that returns needs a state transfer.
-            node.delta.buffer_batches_max = random.between(4, 50);
+            node.tuning.delta.buffer_batches_max = random.between(4, 50);
         }
 
-        replication::raft::service_options& raft = node.raft;
+        replication::raft::service_tuning& raft = node.tuning.raft;
         raft.log.journal.segment_bytes = 4096 * random.between(2, 16);
         raft.log.checkpoint_after_bytes = random.between(10'000, 100'000);
         raft.snapshot_after_entries = random.between(10, 100);
-        raft.group.trailing_entries = random.between(0, 20);
-        raft.group.uses_leases = random.below(2) == 0;
+        node.tuning.raft_group.trailing_entries = random.between(0, 20);
+        node.elections.uses_leases = random.below(2) == 0;
         node.cache.lease = std::chrono::milliseconds(random.between(300, 1'000));
         // The guarantees do not survive the loss of yet another disk.
         drawn.has_damaging_disk = !drawn.loses_one_disk && drawn.disks_destroyed == 0 && random.below(3) == 0;
@@ -94,8 +94,8 @@ struct tiers_shape {
         // At most one disk corrupts data: see damage_disk().
         plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
         if (plan.disk.capacity_bytes > 0) {
-            plan.disk.capacity_bytes +=
-                4 * (node.durability.journal.segment_bytes + node.raft.log.journal.segment_bytes);
+            plan.disk.capacity_bytes += 4 * (node.tuning.durability.journal.segment_bytes +
+                                             node.tuning.raft.log.journal.segment_bytes);
         }
         if (are_clocks_close) {
             plan.faults.clock_jumps = {};

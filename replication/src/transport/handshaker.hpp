@@ -17,6 +17,7 @@
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/part_options.hpp"
 #include "transport/connection_storm.hpp"
 #include "transport/frame_stream.hpp"
 #include "transport/handshake.hpp"

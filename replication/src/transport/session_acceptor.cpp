@@ -3,6 +3,8 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 
+#include "transport/session_constants.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>

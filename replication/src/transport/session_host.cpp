@@ -6,6 +6,8 @@
 #include <phoenix/net/tls/context.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
+#include "transport/session_constants.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>

@@ -59,8 +59,8 @@ public:
             options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
         }
         options.directory = "/";
-        options.durability.journal.segment_bytes = 16'384;
-        options.durability.snapshot_after_bytes = 131'072;
+        options.tuning.durability.journal.segment_bytes = 16'384;
+        options.tuning.durability.snapshot_after_bytes = 131'072;
         renew(id);
     }
 
@@ -279,7 +279,7 @@ BOOST_AUTO_TEST_CASE(durable_writes_survive_a_loss_of_power_at_all_nodes) {
 
 BOOST_AUTO_TEST_CASE(empty_copies_need_no_files_and_all_shards_share_one_sync) {
     disk_lab lab(1, 1, 200);
-    lab.peer(1).options.durability = {};
+    lab.peer(1).options.tuning.durability = {};
     lab.settle();
     BOOST_TEST(lab.snapshots(1).empty());
     BOOST_TEST(lab.await(1, size_of_files("/")) < 6'000'000U);
@@ -316,7 +316,7 @@ BOOST_AUTO_TEST_CASE(idle_shards_neither_pin_the_journal_nor_write_further_snaps
 
 BOOST_AUTO_TEST_CASE(the_journal_is_released_even_if_some_snapshot_is_always_due) {
     disk_lab lab(1, 1);
-    lab.peer(1).options.durability.snapshot_after_bytes = 16'384;
+    lab.peer(1).options.tuning.durability.snapshot_after_bytes = 16'384;
     lab.settle();
     for (int round = 0; round < 150; ++round) {
         BOOST_TEST_REQUIRE(lab.write(12, 1000));
@@ -406,7 +406,7 @@ BOOST_AUTO_TEST_CASE(an_unopened_keyspace_keeps_its_objects_without_pinning_the_
 
 BOOST_AUTO_TEST_CASE(a_copy_that_cannot_write_a_snapshot_does_not_pin_the_journal) {
     disk_lab lab(2, 2, 1);
-    lab.peer(2).options.delta.stall_max = lab.peer(2).options.session.silence_max = 10min;
+    lab.peer(2).options.tuning.delta.stall_max = lab.peer(2).options.links.silence_max = 10min;
     lab.settle();
     BOOST_TEST(lab.write(12));
     lab.world().clog(lab.peer(1).machine(), lab.peer(2).machine());

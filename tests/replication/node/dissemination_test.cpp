@@ -2,6 +2,7 @@
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/replication/testing.hpp>
 
+#include "set_options.hpp"
 #include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -31,8 +32,8 @@ public:
         : sim_lab(1, plan_of(round_trip, bytes_per_second)) {
         for (std::size_t id = 1; id <= count; ++id) {
             node_options made = options(node_id(id));
-            made.delta = delta;
-            made.store.key_bytes_max = delta.frames.key_bytes_max;
+            set_options(made, delta);
+            made.tuning.store.key_bytes_max = delta.frames.key_bytes_max;
             for (std::size_t other = 1; other <= count; ++other) {
                 made.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
             }

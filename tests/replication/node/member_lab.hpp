@@ -8,6 +8,8 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/part_options.hpp"
+
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>

@@ -13,6 +13,7 @@
 #include <phoenix/net/tls/context.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/events.hpp>
+#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/raft/group.hpp>
 #include <phoenix/replication/result.hpp>
@@ -68,22 +69,6 @@ enum class removal_mode : std::uint8_t {
 namespace raft {
 class raft_service;
 }
-
-struct member_options {
-    /// The address at which the other members dial this node, as "HOST:PORT". Empty if they cannot dial it.
-    std::string address = {};
-    /// An existing directory for the file `members`, which holds the latest list. By default, it is that of the node,
-    /// or else that of its Raft groups. Without any directory, the node gets the list from its peers after each start.
-    std::string directory = {};
-    /// If set, leave() first awaits this function with its timeout, so that other services can hand over their duties,
-    /// such as votes in Raft groups that do not follow the members. A result that is not empty rejects the call.
-    std::function<net::task<std::string>(net::nanoseconds)> before_leaving = {};
-    /// If false, this node never votes on the list. Otherwise, it can vote if it keeps its Raft groups on disk.
-    bool may_vote = true;
-
-    /// Throws errc::invalid_options with the name of the invalid field.
-    void validate() const;
-};
 
 /// The member list, as one node sees it. node_status::gc names the member that blocks garbage collection.
 struct members_status {
@@ -225,7 +210,7 @@ public:
     /// Calls `callback` whenever a link to a peer comes up or goes down.
     [[nodiscard]] subscription on_peer(std::function<void(const peer_event&)> callback);
 
-    /// Uses other TLS credentials for new links. Within security_options::check_interval, links whose peers they revoke
+    /// Uses other TLS credentials for new links. Within a second, links whose peers they revoke
     /// or no longer trust are closed. After a change of the certificate, the links are opened again, one at a time.
     /// Throws like node_options::validate(), and then changes nothing. Watched files undo this call.
     void replace_credentials(const net::tls_credentials& credentials);
@@ -255,7 +240,7 @@ public:
     // --- Repair.
 
     /// Compares all objects with those of the linked peers, and repairs differences, without waiting for the next
-    /// repair_options::interval. node_status::convergence shows the result within a few seconds.
+    /// anti_entropy_options::interval. node_status::convergence shows the result within a few seconds.
     /// This includes the node's copies of shards. Other shards are compared by their replicas, at the next interval.
     void repair_now();
 
@@ -311,10 +296,10 @@ public:
                                                         const consistency_level& wanted) const;
 
     /// True while changes are made faster than the disk can write them. Await node::until_durable() before making more. Once
-    /// the backlog exceeds journal_options::backlog_bytes_max, all changes are refused until the next snapshot.
+    /// the backlog exceeds tuning.durability.journal.backlog_bytes_max, all changes are refused until the next snapshot.
     [[nodiscard]] bool is_disk_behind() const noexcept;
 
-    /// True while a linked peer is further behind this node's writes than delta_options::lag_max allows.
+    /// True while a linked peer is further behind this node's writes than slow_peer_options::lag_max allows.
     [[nodiscard]] bool is_throttled() const noexcept;
 
     /// Returns how far each member is behind this node, in changes and in seconds. This covers the ordinary objects

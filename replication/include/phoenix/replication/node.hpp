@@ -89,116 +89,6 @@ class service_host;
 class view_host;
 } // namespace detail
 
-/// One address or several: `options.listen = "127.0.0.1:7001"`. Invalid text throws net::errc::invalid_endpoint.
-class listen_addresses : public std::vector<net::endpoint> {
-public:
-    using std::vector<net::endpoint>::vector;
-
-    listen_addresses(const net::endpoint& only) : vector{only} {}
-
-    template <std::convertible_to<std::string_view>... Text>
-    listen_addresses(const Text&... addresses) : vector{parse(addresses)...} {}
-
-    listen_addresses(std::vector<net::endpoint> all) noexcept : vector(std::move(all)) {}
-
-private:
-    [[nodiscard]] static net::endpoint parse(std::string_view address);
-};
-
-/// The meaning of a data directory that is a copy of another one (docs/operating/disks.md).
-enum class copied_data : std::uint8_t {
-    /// node::run() throws errc::invalid_options, and changes no file.
-    refuse,
-    /// The copy replaces the original, which has not run since and never runs again. The node keeps its votes.
-    moved,
-    /// The copy starts a cluster of its own, which needs another name. The node keeps the data, forgets the other
-    /// members, and becomes the only voter of its Raft groups.
-    separate,
-};
-
-struct node_options {
-    /// Id of this node, unique in the cluster; 1 to 2^64 - 3.
-    node_id id = {};
-    /// Must increase with each start of the node. The value 0 selects the wall-clock time, in microseconds since 1970.
-    std::uint64_t incarnation = 0;
-    /// Name of the cluster, not empty. Nodes of other clusters are refused.
-    std::string cluster = {};
-    /// Secret that all nodes of the cluster share: at least 16 bytes, preferably 32 random ones. May be empty if
-    /// `security` requires TLS.
-    std::string secret = {};
-    /// Additional secrets, at most 15. Peers may authenticate with them, and this node tries them if a peer rejects
-    /// `secret`. To change the secret without an outage, add the new secret here on all nodes, then swap it with
-    /// `secret` on all nodes, then remove the old secret.
-    std::vector<std::string> secret_fallbacks = {};
-    /// Addresses at which other nodes can dial this one; may be empty. Port 0 lets the kernel choose.
-    listen_addresses listen = {};
-    /// Peers that this node dials, each as "HOST:PORT" or as a name with SRV records, "_phoenix._tcp.example.org". All
-    /// addresses of a name are dialled, so one name can stand for all nodes. List all other nodes, since a starting
-    /// node waits only for the peers in its list. All nodes may have the same list: a node ignores its own addresses.
-    std::vector<std::string> peers = {};
-    /// Ids of all nodes of the cluster, this one included. If the list is empty, every node that becomes known is a
-    /// member until remove_member() removes it. New object types and higher limits are used once all members support
-    /// them.
-    std::vector<node_id> members = {};
-    /// The name of this node's rack or data centre, at most 200 bytes. The replicas of a keyspace's shard are spread over
-    /// as many zones as possible. Without a name, the node counts as a zone of its own.
-    std::string zone = {};
-    /// An existing directory for this node's data, not shared with other nodes. If no directory is given, the node
-    /// keeps everything in memory, and gets its data from its peers after a restart.
-    std::string directory = {};
-    /// Applies to the first start on a copy of `directory`, and has no effect otherwise.
-    copied_data on_copy = copied_data::refuse;
-    /// Memory limit of this node, in bytes: 0 for none, or at least 16 MiB. Each buffer gets a share of the limit, and
-    /// the objects get the remainder (node_status::memory). While they exceed it, local writes that may add data
-    /// throw errc::memory_full.
-    std::size_t memory_max = 0;
-    /// Number of local writes that recent_updates() remembers, at 128 bytes each: 0 for none, at most 100,000.
-    std::size_t updates_kept = 1000;
-    /// Name and version of the program, shown in the status of peers.
-    std::string software = "phoenix";
-    /// The settings of your program that must be equal on all nodes, as a readable text of at most 4,096 bytes. Nodes
-    /// with different texts refuse each other, and log both. An empty text is not compared. The text is not stored.
-    std::string shared_settings = {};
-    /// Admits newcomers that lack a type that all members have, or that have lower limits. Such a node restricts the
-    /// writes of all members until it is upgraded or forgotten (docs/reference/guarantees.md, "Newcomers").
-    bool admits_restrictive_nodes = false;
-    /// Calls node_admin::finalize_upgrade() as soon as all members run the new release, which leaves no time for a rollback.
-    bool finalizes_upgrades = false;
-    /// Set this for a member list on which the nodes agree: see node_admin::members().
-    std::optional<member_options> raft_members = {};
-    /// If not 0, the nodes with the ids 1 to this number (at most 32) create that list and every Raft group, as soon as
-    /// they are linked to each other and have all opened the group. They never create a group again while one of them
-    /// keeps its directory. Use the same value on all nodes. With 0, call node_admin::bootstrap().
-    std::size_t bootstrap_expect = 0;
-    /// The wait before an automatic bootstrap, and before any bootstrap of the member list. If the nodes have merely
-    /// lost their disks, the other members dial them meanwhile. So the delay must exceed the time between two such
-    /// attempts (session_options::longest_pause plus connect_deadline).
-    net::nanoseconds bootstrap_delay = std::chrono::seconds(5);
-
-    session_options session = {};
-    store_options store = {};
-    delta_options delta = {};
-    repair_options repair = {};
-    durability_options durability = {};
-    gc_options gc = {};
-    life_cycle_options life = {};
-    trace_options tracing = {};
-    failure_detector_options detector = {};
-    presence_options presence = {};
-    pubsub_options pubsub = {};
-    security_options security = {};
-    recording_options recording = {};
-    raft::service_options raft = {};
-    /// The next three are validated only by a node that uses them.
-    agents::cache_options cache = {};
-    placement::placement_options placement = {};
-    causal::causal_options causal = {};
-
-    /// Throws errc::invalid_options with the name of the invalid field. Does not check addresses and types. Throws
-    /// net::tls_errc::invalid_credentials if the TLS credentials are malformed, or are not those of this node.
-    void validate() const;
-};
-
 enum class change_source : std::uint8_t {
     any,
     /// Only changes by other nodes. Local writes and deadlines then cost the subscriber nothing.
@@ -248,7 +138,7 @@ public:
 
     /// Waits until this node has everything that its peers had when they were linked. node_options::life limits the
     /// wait for an unreachable peer. But a node without data of its own waits until it has the data of a peer that has
-    /// loaded, or until all peers say that they are empty, too (loading_options::is_lenient turns that off). Throws
+    /// loaded, or until all peers say that they are empty, too (life.starts_leniently turns that off). Throws
     /// errc::stopping if the node stops first. run() must be active.
     [[nodiscard]] net::task<> caught_up();
 
@@ -305,13 +195,13 @@ public:
     [[nodiscard]] placement::keyspace& open_keyspace(const placement::space_options& layout);
 
     /// Opens the causal broadcast (causal.hpp), which lives as long as the node. Call this once, before
-    /// run(), on all members. Throws errc::invalid_options otherwise, or if node_options::causal is invalid.
+    /// run(), on all members. Throws errc::invalid_options otherwise, or if node_options::tuning.causal is invalid.
     causal::causal_service& open_causal(const std::shared_ptr<causal::handler>& handler);
 
     /// Like the function above, for a causal::pure_store. The optional argument is a causal::pure_callbacks.
     template <class Store, class... Callbacks>
     [[nodiscard]] Store& open_causal(Callbacks... callbacks) {
-        const auto store = std::make_shared<Store>(admin_.options().causal, std::move(callbacks)...);
+        const auto store = std::make_shared<Store>(admin_.options().tuning.causal, std::move(callbacks)...);
         admin_.add_service(std::shared_ptr<service>(store, &store->service()));
         return *store;
     }
@@ -326,7 +216,7 @@ public:
 
     /// Calls change(), which may change any number of objects. Other nodes see either all of these changes or none:
     /// `node.batch([&] { from.update(...); to.update(...); })`. However, a partial result can be visible if
-    /// the changes together exceed delta_options::atomic_batch_bytes_max or a member's size limit for objects, or if
+    /// the changes together exceed tuning.delta.atomic_batch_bytes_max or a member's size limit for objects, or if
     /// a peer needs a state transfer, because its batches are no longer kept.
     template <class Change>
     void batch(Change&& change) {
@@ -420,7 +310,7 @@ public:
     [[nodiscard]] net::task<result<>> until_durable();
 
     /// Waits until node_admin::is_throttled() is false. Writers that await this between their writes keep the peers' lag near
-    /// delta_options::lag_max. Returns at once without that option.
+    /// slow_peer_options::lag_max. Returns at once without that option.
     [[nodiscard]] net::task<> throttle();
 
     /// Returns the state of this node, of its links and of its peers.

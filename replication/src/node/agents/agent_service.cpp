@@ -49,7 +49,7 @@ public:
         : field_service(owner, detail::node_access::objects(host), changes, groups, declared,
                         host.admin().options().cache, !host.admin().options().directory.empty()),
           node_(host), tracing_(traces) {
-        place_fields(host.admin().options().placement.field_shards,
+        place_fields(host.admin().options().field_shards,
                      std::bind_front(&node::open_keyspace, &host));
     }
 

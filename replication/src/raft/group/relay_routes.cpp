@@ -3,6 +3,8 @@
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/options.hpp>
 
+#include "raft/raft_component.hpp"
+
 #include <fmt/format.h>
 
 #include <system_error>

@@ -6,6 +6,7 @@
 #include <phoenix/replication/error.hpp>
 
 #include "raft/log/log_directory.hpp"
+#include "raft/raft_component.hpp"
 
 #include <fmt/format.h>
 
@@ -61,7 +62,7 @@ namespace {
                               std::string("a snapshot cannot be restored at the moment: ") + e.what(),
                               {{"reason", e.what()}});
         }
-        co_await net::sleep_for(context->options.group.heartbeat_interval);
+        co_await net::sleep_for(context->options.group.heartbeat_interval());
     }
 }
 

@@ -145,7 +145,7 @@ std::string operation_sender::save_state() {
         std::vector<std::byte> bytes = shared_.receiver.save_state();
         if (bytes.size() > shared_.options.state_bytes_max) {
             return fmt::format(
-                "the state has {} bytes, expected at most {}: raise causal_options::state_bytes_max",
+                "the state has {} bytes, expected at most {}: raise tuning.causal.state_bytes_max",
                 bytes.size(), shared_.options.state_bytes_max);
         }
         state_ = {order_.delivered(), std::move(bytes)};
@@ -171,7 +171,7 @@ void operation_sender::send_state_part(net::monotonic_time now, link_id id, rece
     out.send(id, codec::encode(part));
     to.request.reset();
     to.state_offset = data.size() < rest.size() ? to.state_offset + data.size() : 0;
-    to.state_deadline = net::later(now, shared_.options.state_timeout);
+    to.state_deadline = net::later(now, state_timeout);
 }
 
 void operation_sender::release_unused_state() noexcept {

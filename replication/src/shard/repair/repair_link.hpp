@@ -10,10 +10,10 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/merkle_tree.hpp>
-#include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/part_options.hpp"
 #include "shard/progress/ack_exchange.hpp"
 #include "shard/repair/difference_search.hpp"
 #include "shard/repair/difference_server.hpp"
@@ -150,7 +150,7 @@ private:
     object_server server_;
     /// The request that `server_` has yet to answer.
     std::optional<codec::object_request> requested_;
-    /// No request is sent before this time, to stay within repair_options::bytes_per_second_max.
+    /// No request is sent before this time, to stay within the maximum rate of repairs.
     net::monotonic_time next_request_{};
     /// The objects of which the peer has a damaged copy: their key hashes and their correct value hashes.
     std::map<std::uint64_t, std::uint64_t> replacements_;

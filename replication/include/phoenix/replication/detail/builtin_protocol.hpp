@@ -59,7 +59,7 @@ public:
     /// contain.
     [[nodiscard]] virtual bool serves_non_members() const noexcept { return false; }
 
-    /// True while a peer lags behind this protocol's data by more than delta_options::lag_max (node_admin::is_throttled).
+    /// True while a peer lags behind this protocol's data by more than slow_peer_options::lag_max (node_admin::is_throttled).
     [[nodiscard]] virtual bool is_throttled() const noexcept { return false; }
 
     /// Called at each step of leaving. A protocol that keeps data should stop accepting more, and hand it over.
