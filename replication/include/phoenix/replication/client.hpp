@@ -391,7 +391,7 @@ struct client_status {
     std::string last_failure = {};
 };
 
-template <crdt::delta_crdt T>
+template <detail::checked_crdt T>
 class client_object;
 
 class client {
@@ -450,7 +450,7 @@ public:
     [[nodiscard]] client_status status() const;
 
 private:
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     friend class client_object;
 
     [[nodiscard]] net::task<result<>> write(codec::client_write message, const client_write_options& options);
@@ -466,7 +466,7 @@ private:
 /// A write is sent when its task is awaited. If the task is cancelled, the write may still be applied. A rejected
 /// write has the error errc::unavailable if it may succeed later, and errc::invalid_request otherwise. An unconfirmed
 /// one has errc::level_not_met, and an unknown one net::errc::timed_out, errc::closed or errc::interrupted.
-template <crdt::delta_crdt T>
+template <detail::checked_crdt T>
 class client_object {
 public:
     using value_type = detail::visible_type<T>;

@@ -111,7 +111,7 @@ public:
     ///
     /// Each call is answered. With errc::overloaded or errc::stopping, the function was not called, unless it has thrown
     /// these itself. errc::interrupted means that a stop has cancelled its task.
-    template <std::invocable<node&> Function>
+    template <class Function>
     [[nodiscard]] std::future<detail::call_value<Function>> call(Function function) {
         std::promise<detail::call_value<Function>> promise;
         auto future = promise.get_future();
@@ -122,12 +122,16 @@ public:
     /// Like the function above, but calls callback(std::exception_ptr, value) once; without the value if it is void.
     /// After a failure, the value is default-constructed. The callback runs on the node's thread, or within this function
     /// if the call is refused at once. For Asio's completion tokens, use net::async_call().
-    template <std::invocable<node&> Function, class Callback>
+    template <class Function, class Callback>
     void call(Function function, Callback callback) {
-        static_assert(!std::is_same_v<detail::call_value<Function>, subscription>,
-                      "a node's subscription must stay on its thread: use node_thread::subscribe()");
-        submit(std::unique_ptr<detail::call_job>(
-            new detail::typed_call<Function, Callback>(std::move(function), std::move(callback))));
+        using checked = detail::check_call<Function>;
+        constexpr bool takes_answer = detail::call_receiver<Callback, typename checked::value_type>;
+        static_assert(takes_answer, "the callback of call() takes the error first: write "
+                                    "[](std::exception_ptr error, auto value), without a value for void");
+        if constexpr (checked::takes_node && checked::is_runnable && takes_answer) {
+            submit(std::unique_ptr<detail::call_job>(
+                new detail::typed_call<Function, Callback>(std::move(function), std::move(callback))));
+        }
     }
 
     /// Calls start(node) on the node's thread, and keeps the subscription there until the returned one ends or the node

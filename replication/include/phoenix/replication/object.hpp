@@ -31,6 +31,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <type_traits>
@@ -61,10 +62,26 @@ namespace detail {
 [[nodiscard]] net::task<result<>> acquire_rights(node* owner, const object_type& type, std::string key,
                                                  std::int64_t amount, net::nanoseconds timeout);
 
+/// False if `Change` cannot take the editor that update() passes for a `Value`. True for an edit() of the user's own,
+/// whose editor is not known.
+template <class Change, class Value, bool HasClock>
+[[nodiscard]] constexpr bool takes_editor() noexcept {
+    if constexpr (HasClock && requires { typename Value::timed_editor; }) {
+        return std::is_invocable_v<Change&, typename Value::timed_editor>;
+    } else if constexpr (requires { typename Value::store_type::editor; }) {
+        return std::is_invocable_v<Change&, typename Value::store_type::editor>;
+    } else if constexpr (
+        requires { typename Value::editor; } &&
+        !requires(Value& state) { state.edit(crdt::replica_id(), state, std::identity()); }) {
+        return std::is_invocable_v<Change&, typename Value::editor>;
+    }
+    return true;
+}
+
 } // namespace detail
 
 /// A handle on an object that was opened as a `Value`. Leave T at its default.
-template <crdt::delta_crdt Value, class T = stored_type<Value>>
+template <detail::checked_crdt Value, class T = stored_type<Value>>
 class object {
 public:
     /// Throws errc::unknown_type if T is not registered. `store`, `changes` and `owner` must outlive the handle.
@@ -97,9 +114,13 @@ public:
     void shrink(Change&& change) {
         using value_type = std::remove_cvref_t<decltype(read())>;
         constexpr bool returns_delta = std::is_invocable_v<Change, value_type&, const crdt::replica_id&>;
+        constexpr bool takes_editor = detail::takes_editor<Change, value_type, expirable<T>>();
         if constexpr (!returns_delta && !has_editor<value_type>) {
             static_assert(returns_delta, "update() of a CRDT without an editor expects a function that takes "
                                          "the state and the writer, and returns the delta");
+        } else if constexpr (!returns_delta && !takes_editor) {
+            static_assert(takes_editor, "update() expects a function that takes an editor by value, "
+                                        "as in [](auto hits) { hits.increment(); }");
         } else if constexpr (expirable<T>) {
             update_expiring([&](auto& value, auto& delta) {
                 if constexpr (returns_delta) {
@@ -155,9 +176,9 @@ public:
     /// The object's memory is freed once all members know of the removal. Returns false if there was nothing to remove.
     /// Throws like update().
     bool remove() {
-        static_assert(crdt::removable<T>,
-                      "remove() expects a removable type (crdt/gc.hpp): a counter instead of a "
-                      "pn_counter, or a set instead of a grow_set, for example");
+        constexpr bool is_removable = crdt::removable<T>;
+        static_assert(is_removable, "remove() expects a removable type (crdt/gc.hpp): a counter instead of a "
+                                    "pn_counter, or a set instead of a grow_set, for example");
         const stored_object* const found = store().find_object(*type_, key_);
         if (found == nullptr || found->is_removed()) {
             return false;
@@ -174,12 +195,15 @@ public:
     /// nodes read it as bottom; its memory is freed later. T must be a crdt::expiring; see crdt/expiring.hpp for
     /// details. Returns false, without any change, if the object is empty or has expired. Throws like update().
     bool expire_at(std::uint64_t cluster_time) {
-        static_assert(expirable<T>, "a deadline needs a counter, set, map, value or crdt::expiring<T>");
-        if (!state().exists(store_->wall_time())) {
-            return false;
+        constexpr bool can_expire = expirable<T>;
+        static_assert(can_expire, "a deadline needs a counter, set, map, value or crdt::expiring<T>");
+        if constexpr (can_expire) {
+            if (!state().exists(store_->wall_time())) {
+                return false;
+            }
+            store().template change<T>(
+                key_, [&](T& all, const auto& here) { return all.expire_at(here, cluster_time); });
         }
-        store().template change<T>(
-            key_, [&](T& all, const auto& here) { return all.expire_at(here, cluster_time); });
         return true;
     }
 
@@ -210,9 +234,15 @@ public:
                 [callback = std::move(callback), store = store_](const replication::change& seen) mutable {
                     callback(visible(typed_object<T>::from(seen.object).state(), *store));
                 });
-        } else {
+        } else if constexpr (constexpr bool takes_event =
+                                 std::is_convertible_v<Callback, typename detail::event_source<T>::callback>;
+                             takes_event) {
             return detail::watch_object<T>(*changes_, *type_, key_, state(), store_->wall_time(),
                                            std::move(callback));
+        } else {
+            static_assert(takes_event, "on_change() expects a copyable function that takes the "
+                                       "value, as in [](const auto& value) { ... }");
+            return {};
         }
     }
 

@@ -21,6 +21,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/replication/detail/advice.hpp>
 #include <phoenix/replication/detail/reflection.hpp>
 #include <phoenix/replication/detail/shape.hpp>
 #include <phoenix/replication/detail/store/type_conversion.hpp>
@@ -184,7 +185,11 @@ public:
     /// longer than 200 bytes.
     template <class T, class Previous = void>
     void add(std::string name, std::uint32_t version = 1, durability kept = durability::interval) {
-        crdt::require_delta_crdt<T>();
+        if constexpr (detail::mergeable<T>) {
+            crdt::require_delta_crdt<T>();
+        } else {
+            static_cast<void>(detail::check_crdt<T>());
+        }
         if constexpr (crdt::delta_crdt<T> && std::is_void_v<Previous>) {
             insert<T>(std::move(name), version, kept, nullptr);
         } else if constexpr (crdt::delta_crdt<T>) {

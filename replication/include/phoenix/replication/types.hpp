@@ -13,8 +13,8 @@
 // members know of them. A removal affects only the writes that its node has seen, so concurrent writes survive it.
 //
 // Elements, keys and values must be serializable (crdt/bytes.hpp, crdt/memberwise.hpp) and equal to themselves, which
-// excludes NaN. Elements and keys also need an order. Pointers and iterators are valid until the state changes or
-// the caller is suspended.
+// excludes NaN. Elements and keys also need an order and a std::hash. Pointers and iterators are valid until the state
+// changes or the caller is suspended.
 #pragma once
 
 #include <phoenix/crdt/expiring.hpp>
@@ -24,6 +24,7 @@
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/register.hpp>
+#include <phoenix/replication/detail/advice.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 #include <phoenix/replication/type_registry.hpp>
 
@@ -36,20 +37,8 @@ namespace phoenix::replication {
 
 namespace detail {
 
-/// Precedes the compiler's error about an unsatisfied constraint by one with advice.
-template <class Element>
-struct check_element {
-    static_assert(crdt::byte_value<Element>,
-                  "the elements of a CRDT must be serializable: add `static constexpr bool is_memberwise = "
-                  "true;` to a struct (crdt/memberwise.hpp)");
-    using type = Element;
-};
-
-template <class Element>
-using checked = typename check_element<Element>::type;
-
 template <class Value>
-using register_store = crdt::causal_register_store<checked<Value>>;
+using register_store = crdt::causal_register_store<valid_value<Value>>;
 
 } // namespace detail
 
@@ -90,16 +79,16 @@ public:
 
 /// A set like crdt::or_set, with contains(), size(), empty() and iteration in unspecified order. Its editor has
 /// add(element), remove(element) and clear().
-template <class Element>
-class set
-    : public crdt::detail::causal_set<set<Element>, crdt::or_set_store<detail::checked<Element>>, Element> {
+template <detail::checked_key Element>
+class set : public crdt::detail::causal_set<set<Element>, crdt::or_set_store<detail::valid_key<Element>>,
+                                            detail::valid_key<Element>> {
 public:
     static constexpr bool is_expiring = true;
 };
 
 /// A single value, or none. A write replaces all values that its node has seen, whatever the clocks say. Of concurrent
 /// writes, the one with the latest node::stamp() wins on all nodes; at equal times, the one with the highest node id.
-template <class Value>
+template <detail::checked_value Value>
 class value : public crdt::causal<value<Value>, detail::register_store<Value>> {
     using content = detail::register_store<Value>;
 
@@ -142,11 +131,11 @@ public:
     [[nodiscard]] bool empty() const noexcept { return this->is_removed(); }
 };
 
-/// A map in which each key behaves like a `value`.
-template <class Key, class Value>
+/// A map in which each key behaves like a `value`. For values that merge, such as counters, use crdt::or_map.
+template <detail::checked_key Key, detail::checked_value Value>
 class map : public crdt::causal<map<Key, Value>,
-                                crdt::or_map_store<detail::checked<Key>, detail::register_store<Value>>> {
-    using content = crdt::or_map_store<Key, detail::register_store<Value>>;
+                                crdt::or_map_store<detail::valid_key<Key>, detail::register_store<Value>>> {
+    using content = crdt::or_map_store<detail::valid_key<Key>, detail::register_store<Value>>;
     using key_view = crdt::detail::sought<Key>;
 
     struct projection {

@@ -272,7 +272,7 @@ using replication::value;
 /// Can be enabled and disabled any number of times. Enabling wins over a concurrent disabling.
 using flag = crdt::enable_wins_flag;
 
-template <class Entry, class = replication::detail::checked<Entry>>
+template <class Entry, class = typename replication::detail::check_encoding<Entry>::type>
 using log = crdt::append_log<Entry>;
 
 /// A conflict, with the values of its writes.

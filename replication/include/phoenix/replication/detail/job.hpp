@@ -1,6 +1,7 @@
 // The work that other threads hand to the thread of a node (node_thread.hpp).
 #pragma once
 
+#include <phoenix/net/detail/as_task.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/node.hpp>
 
@@ -36,9 +37,43 @@ struct awaited : std::remove_cvref<Returned> {};
 template <class T>
 struct awaited<net::task<T>> : std::type_identity<T> {};
 
+template <net::detail::fresh_awaitable Awaitable>
+struct awaited<Awaitable> : std::remove_cvref<net::detail::awaited_t<Awaitable>> {};
+
+template <class T>
+inline constexpr bool is_object = false;
+
+template <class Value, class T>
+inline constexpr bool is_object<object<Value, T>> = true;
+
+/// Gives advice if node_thread::call() cannot run `Function` (advice.hpp).
+template <class Function>
+struct check_call {
+    static constexpr bool takes_node = std::is_invocable_v<Function&, node&>;
+    using returned = typename std::conditional_t<takes_node, std::invoke_result<Function&, node&>,
+                                                 std::type_identity<void>>::type;
+    using value_type = typename awaited<returned>::type;
+    static constexpr bool is_runnable = !net::detail::fresh_awaitable<returned>;
+
+    static_assert(takes_node,
+                  "call() expects a function that takes the node: write [](replication::node& n)");
+    static_assert(is_runnable, "call() cannot run this awaitable: return a net::task, from a coroutine that "
+                               "awaits when_any(), sleep_for() or the like");
+    static constexpr bool may_leave_thread = !is_object<value_type>;
+    static_assert(may_leave_thread, "an object must stay on the node's thread: return a copy of its "
+                                    "value, or use node_thread::view_of()");
+    static_assert(!std::is_same_v<value_type, subscription>,
+                  "a node's subscription must stay on its thread: use node_thread::subscribe()");
+};
+
 /// The value with which a call of `Function` is answered.
 template <class Function>
-using call_value = typename awaited<std::invoke_result_t<Function&, node&>>::type;
+using call_value = typename check_call<Function>::value_type;
+
+template <class Receiver, class Value>
+concept call_receiver = std::is_same_v<Receiver, std::promise<Value>> ||
+                        (std::is_void_v<Value> && std::is_invocable_v<Receiver&, std::exception_ptr>) ||
+                        (!std::is_void_v<Value> && std::is_invocable_v<Receiver&, std::exception_ptr, Value>);
 
 /// `Receiver` is a std::promise, or a callback as in node_thread::call().
 template <class Function, class Receiver>

@@ -3,6 +3,7 @@
 
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/replication/agents/policy.hpp>
+#include <phoenix/replication/detail/advice.hpp>
 
 #include <chrono>
 #include <concepts>
@@ -23,9 +24,7 @@ struct field_traits {
     bool has_strategy = false;
 };
 
-/// True if T merges by itself. A type with only some members of a CRDT counts too, and gets a compile error later.
-template <class T>
-concept mergeable = requires(T& mine, const T& theirs) { mine.join(theirs); };
+using replication::detail::mergeable;
 
 /// A CRDT that is stored with a deadline. A record is not, since a later release may append a field that is not removable.
 template <class T>

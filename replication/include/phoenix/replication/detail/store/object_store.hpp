@@ -418,7 +418,7 @@ public:
     }
 
 private:
-    template <crdt::delta_crdt Value, class T>
+    template <detail::checked_crdt Value, class T>
     friend class object;
 
     /// A guard whose destructor completes a local change and notifies the observers, even if the change throws.
