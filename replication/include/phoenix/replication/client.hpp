@@ -415,7 +415,7 @@ public:
     [[nodiscard]] net::task<> caught_up();
 
     /// Returns a handle that is valid as long as the client. Throws errc::unknown_type if T is not registered.
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     [[nodiscard]] client_object<T> open(std::string key) {
         type_registry::declare_opened<T>();
         return client_object<T>(*this, std::move(key));
@@ -425,7 +425,7 @@ public:
     [[nodiscard]] const object_store& objects() const noexcept;
 
     /// Like node::on_change() for a prefix. `on_loaded` refers to the present copy, which is empty before caught_up().
-    template <crdt::delta_crdt T, class Callback>
+    template <detail::checked_crdt T, class Callback>
     [[nodiscard]] subscription on_change(std::string prefix, Callback callback,
                                          std::function<void()> on_loaded = {}) {
         type_registry::declare_opened<T>();

@@ -175,7 +175,7 @@ public:
     /// refuses an edit that cannot keep such members (crdt::kept::update()). If nothing has changed by then, the other
     /// replicas are asked. If they all refuse, the write is rejected with crdt::errc::unknown_members. The same holds for
     /// crdt::errc::insufficient_rights, so a step of a bounded_counter goes to a replica that has the rights for it.
-    template <crdt::delta_crdt T, crdt::byte_value Argument, class Edit>
+    template <replication::detail::checked_crdt T, crdt::byte_value Argument, class Edit>
     [[nodiscard]] operation<T, Argument> define(const std::string& name, Edit edit) {
         return add_operation<T, Argument>(name, [edit](object_store& objects, value_of<T>& state,
                                                        value_of<T>& delta, const Argument& argument) {
@@ -186,7 +186,7 @@ public:
 
     /// Like define(), for types without an editor: `change(state, self, argument)` changes the state, and returns the
     /// delta. It must not throw after it has changed the state.
-    template <crdt::delta_crdt T, crdt::byte_value Argument, class Change>
+    template <replication::detail::checked_crdt T, crdt::byte_value Argument, class Change>
     [[nodiscard]] operation<T, Argument> define_change(const std::string& name, Change change) {
         return add_operation<T, Argument>(name, [change](object_store& objects, value_of<T>& state,
                                                          value_of<T>& delta, const Argument& argument) {
@@ -225,7 +225,7 @@ public:
     }
 
     /// Like update(), but calls object::expire_at(). The value is false if the object is empty or has expired.
-    template <crdt::delta_crdt T>
+    template <replication::detail::checked_crdt T>
         requires expirable<stored_type<T>>
     [[nodiscard]] net::task<result<bool>> expire_at(std::string key, std::uint64_t cluster_time,
                                                     consistency_level wanted, net::nanoseconds timeout,
@@ -235,7 +235,7 @@ public:
     }
 
     /// Like expire_at(), but relative to the time at which the replica carries it out.
-    template <crdt::delta_crdt T>
+    template <replication::detail::checked_crdt T>
         requires expirable<stored_type<T>>
     [[nodiscard]] net::task<result<bool>> expire_after(std::string key, std::chrono::microseconds time,
                                                        consistency_level wanted, net::nanoseconds timeout,
@@ -245,7 +245,7 @@ public:
     }
 
     /// Like expire_at(), but removes the deadline.
-    template <crdt::delta_crdt T>
+    template <replication::detail::checked_crdt T>
     [[nodiscard]] net::task<result<bool>> persist(std::string key, consistency_level wanted,
                                                   net::nanoseconds timeout, request_options extras = {}) {
         return expire_at<T>(std::move(key), replication::detail::no_expiry, wanted, timeout, extras);
@@ -256,7 +256,7 @@ public:
     /// Returns a copy of an object, from a replica that has caught up with as many replicas as the level requires. The
     /// read is rejected if this takes longer than `timeout`. The value is bottom then, and if the object does not exist
     /// or has expired. The errors are those of update(). The task throws errc::invalid_options for a durable level.
-    template <crdt::delta_crdt T>
+    template <replication::detail::checked_crdt T>
     [[nodiscard]] net::task<result<value_of<T>>> read(std::string key, consistency_level wanted,
                                                       net::nanoseconds timeout, request_options extras = {}) {
         auto found = co_await read_raw(type_of<T>(), std::move(key), wanted, timeout, extras);
@@ -265,7 +265,7 @@ public:
     }
 
     /// Like read(), but returns object::deadline(). Subtract node::cluster_time() to get the time to live.
-    template <crdt::delta_crdt T>
+    template <replication::detail::checked_crdt T>
     [[nodiscard]] net::task<result<std::optional<std::uint64_t>>>
     deadline(std::string key, consistency_level wanted, net::nanoseconds timeout,
              request_options extras = {}) {
@@ -276,7 +276,7 @@ public:
     /// shard. A failure names the shard; try the same cursor again. A page examines all objects of the shards that it
     /// reaches, so prefer large pages. A listing waits for a token, but does not extend it. The cursors of a listing
     /// ascend, and one that was rounded down skips no key.
-    template <crdt::delta_crdt T>
+    template <replication::detail::checked_crdt T>
     [[nodiscard]] net::task<result<key_page>> list(std::string prefix, std::uint64_t cursor,
                                                    std::size_t limit, consistency_level wanted,
                                                    net::nanoseconds timeout, request_options extras = {}) {
@@ -285,7 +285,7 @@ public:
 
     /// Returns the object in this node's copy of its shard, which may be incomplete (see status()). Returns null if
     /// there is no such copy or object, or if it has expired. The result is valid until the caller is suspended.
-    template <crdt::delta_crdt T>
+    template <replication::detail::checked_crdt T>
     [[nodiscard]] const value_of<T>* find_here(std::string_view key) const {
         const object_store* const objects = find_store(shard_of(key));
         const auto* const found = objects != nullptr ? objects->find<stored_type<T>>(key) : nullptr;
@@ -314,14 +314,14 @@ public:
 
     /// Like object::on_change(), but first reports the present value, if there is one, with change_kind::added. Then
     /// calls `on_loaded`, if given.
-    template <crdt::delta_crdt T, class Callback>
+    template <replication::detail::checked_crdt T, class Callback>
     [[nodiscard]] subscription on_change(std::string key, Callback callback,
                                          std::function<void()> on_loaded = {}) {
         return report<T>({.key = std::move(key), .on_loaded = std::move(on_loaded)}, std::move(callback));
     }
 
     /// Like node::on_change() for a prefix. Events of different keys may come in any order.
-    template <crdt::delta_crdt T, class Callback>
+    template <replication::detail::checked_crdt T, class Callback>
     [[nodiscard]] subscription on_change_prefix(std::string prefix, Callback callback,
                                                 std::function<void()> on_loaded = {}) {
         return report<T>({.key = std::move(prefix), .is_prefix = true, .on_loaded = std::move(on_loaded)},

@@ -307,7 +307,7 @@ public:
     void set_memory_gauge(std::function<std::size_t()> gauge);
 
     /// Opens an object; types.hpp has the usual types. Throws errc::unknown_type if the node's registry lacks T.
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     [[nodiscard]] object<T> open(std::string key) {
         type_registry::declare_opened<T>();
         return object<T>(objects_, changes_, std::move(key), this);
@@ -317,7 +317,7 @@ public:
     /// `cursor` is 0, or key_page::next of the previous page. The order is arbitrary. An object that exists during the
     /// whole listing appears exactly once. A listing examines all objects of the node, some thousands in each turn.
     /// Throws like open(), and errc::invalid_options if `limit` is 0.
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     [[nodiscard]] net::task<key_page> list(std::string_view prefix, std::uint64_t cursor = 0,
                                            std::size_t limit = 1000) {
         return list_keys(&type_of<T>(), std::string(prefix), cursor, limit);
@@ -435,7 +435,7 @@ public:
     /// Calls callback(value, change_event) for the objects of type T whose keys begin with `prefix`: first with
     /// change_kind::added for each present object, and then like object::on_change(). Calls `on_loaded`, if given, once
     /// the present objects have all been reported. The subscription keeps a copy of the objects. Throws like open().
-    template <crdt::delta_crdt T, class Callback>
+    template <detail::checked_crdt T, class Callback>
     [[nodiscard]] subscription on_change(std::string prefix, Callback callback,
                                          std::function<void()> on_loaded = {}) {
         return detail::watch_prefix<stored_type<T>>(changes_, type_of<T>(), std::move(prefix),

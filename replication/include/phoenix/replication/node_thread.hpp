@@ -145,7 +145,7 @@ public:
     // and like node::open().
 
     /// The node's thread copies the object once, in one turn.
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     [[nodiscard]] view<T> view_of(std::string key) {
         using stored = stored_type<T>;
         type_registry::declare_opened<T>();
@@ -185,7 +185,7 @@ public:
     }
 
     /// Views all objects of type T whose keys begin with `prefix`. It shows the changes of a node::batch() together.
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     [[nodiscard]] prefix_view<T> view_of_prefix(std::string prefix) {
         using stored = stored_type<T>;
         type_registry::declare_opened<T>();
@@ -202,7 +202,7 @@ public:
     /// Like the functions above, for objects of a keyspace of this node, whether it is their replica or not. Such a view
     /// follows the replicas like keyspace::on_change(), and flush() does not wait for that. Throws errc::unavailable if
     /// a shard has no replica within `timeout`.
-    template <crdt::delta_crdt T, std::same_as<placement::keyspace> Space>
+    template <detail::checked_crdt T, std::same_as<placement::keyspace> Space>
     [[nodiscard]] view<T> view_of(Space& space, std::string key,
                                   net::nanoseconds timeout = std::chrono::seconds(30)) {
         return view<T>(open_placed<T>(space, {.key = std::move(key)}, timeout, [] {
@@ -210,7 +210,7 @@ public:
         }));
     }
 
-    template <crdt::delta_crdt T, std::same_as<placement::keyspace> Space>
+    template <detail::checked_crdt T, std::same_as<placement::keyspace> Space>
     [[nodiscard]] prefix_view<T> view_of_prefix(Space& space, std::string prefix,
                                                 net::nanoseconds timeout = std::chrono::seconds(30)) {
         return prefix_view<T>(
@@ -222,14 +222,14 @@ public:
     // errc::overloaded or errc::stopping. flush() and thread_options::on_write_failure report later failures.
 
     /// Queues object::update(). `change` runs later on the node's thread, so it must capture by value.
-    template <crdt::delta_crdt T, class Change>
+    template <detail::checked_crdt T, class Change>
     result<> update(std::string key, Change change) {
         return write<T>(std::move(key),
                         [change = std::move(change)](object<T> target) mutable { target.update(change); });
     }
 
     /// Like the function above, and then calls object::expire_after() in the same turn.
-    template <crdt::delta_crdt T, class Change>
+    template <detail::checked_crdt T, class Change>
     result<> update(std::string key, Change change, std::chrono::microseconds lifetime) {
         return write<T>(std::move(key), [change = std::move(change), lifetime](object<T> target) mutable {
             target.update(change);
@@ -238,31 +238,31 @@ public:
     }
 
     /// Queues object::shrink(), which works even while the memory is full.
-    template <crdt::delta_crdt T, class Change>
+    template <detail::checked_crdt T, class Change>
     result<> shrink(std::string key, Change change) {
         return write<T>(std::move(key),
                         [change = std::move(change)](object<T> target) mutable { target.shrink(change); });
     }
 
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     result<> remove(std::string key) {
         return write<T>(std::move(key), [](object<T> target) { target.remove(); });
     }
 
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     result<> expire_after(std::string key, std::chrono::microseconds lifetime) {
         return write<T>(std::move(key), [lifetime](object<T> target) { target.expire_after(lifetime); });
     }
 
     /// Adds `amount`, which may be negative, to a counter. A thread's increments of a key are summed up until the node
     /// collects them, which makes this much cheaper than update(). The counter accepts or refuses the sum as a whole.
-    template <crdt::delta_crdt Counter = counter>
+    template <detail::checked_crdt Counter = counter>
     result<> increment(std::string_view key, std::int64_t amount = 1) {
         return submit(key, {&detail::apply_increment<Counter>, amount, detail::no_lifetime});
     }
 
     /// Like the function above, and lets the counter expire after `lifetime` unless it has a deadline already.
-    template <crdt::delta_crdt Counter = counter>
+    template <detail::checked_crdt Counter = counter>
         requires expirable<stored_type<Counter>>
     result<> increment(std::string_view key, std::int64_t amount, std::chrono::microseconds lifetime) {
         return submit(key, {&detail::apply_increment<Counter>, amount, lifetime});
