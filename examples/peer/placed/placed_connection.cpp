@@ -56,7 +56,7 @@ constexpr net::nanoseconds placed_timeout = std::chrono::seconds(5);
     if (status.error == errc::memory_full) {
         return "OOM " + status.reason;
     }
-    const bool is_invalid = status.error == errc::invalid_request || status.error == errc::limit_exceeded;
+    const bool is_invalid = status.error == replication::error_kind::bad_request;
     return is_invalid ? "ERR " + status.reason
                       : cluster_down("the command was not applied: " + status.reason);
 }

@@ -1,4 +1,12 @@
-// Errors of replication: one std::error_category, `phoenix.replication`.
+// Errors of replication: the std::error_category `phoenix.replication`, and the kinds by which to handle errors.
+//
+//   try {
+//       hits.update([](auto counter) { counter.increment(); });
+//   } catch (const std::system_error& e) {
+//       if (e.code() != error_kind::try_later)
+//           throw;
+//       reply_busy();
+//   }
 //
 // Invalid bytes are reported with the error codes of `codec` and `crdt`. Broken connections use the codes of `net`.
 #pragma once
@@ -51,7 +59,29 @@ enum class errc : int {
     banned,      ///< this node was removed for good, and stays out until it starts with an empty directory
 };
 
+/// The remedy for an error: `code == error_kind::try_later`. Each code of replication, net, codec and crdt, and each
+/// errno, has exactly one kind. The exception is a cancellation, which has none, so that no handler swallows it.
+///
+/// A kind describes the cause. Only result::outcome says whether a write was applied: a Raft group that becomes
+/// unavailable, for example, may still commit a command that it has accepted.
+enum class error_kind : int {
+    try_later = 1, ///< the cause can pass, by itself or with an operator's help: retry after a pause
+    stopped,       ///< this node accepts no more work until it is restarted: use another node
+    conflict,      ///< the data is not as the request expected: read it, and decide again
+    outcome_unknown, ///< the request has begun, and its end was not confirmed: repeat it only if that does no harm
+    bad_request,   ///< the same request fails again: correct it
+    misconfigured, ///< options, types or releases are invalid, or differ between nodes: correct them
+    broken,        ///< data is damaged, or a peer or a device is faulty: tell an operator
+};
+
 [[nodiscard]] const std::error_category& category() noexcept;
+
+/// The category of error_kind, `phoenix.kind`.
+[[nodiscard]] const std::error_category& kind_category() noexcept;
+
+[[nodiscard]] inline std::error_condition make_error_condition(error_kind kind) noexcept {
+    return {static_cast<int>(kind), kind_category()};
+}
 
 [[nodiscard]] inline std::error_code make_error_code(errc e) noexcept {
     return {static_cast<int>(e), category()};
@@ -67,3 +97,6 @@ void rethrow_if_canceled(const std::system_error& caught);
 
 template <>
 struct std::is_error_code_enum<phoenix::replication::errc> : std::true_type {};
+
+template <>
+struct std::is_error_condition_enum<phoenix::replication::error_kind> : std::true_type {};

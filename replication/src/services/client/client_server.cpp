@@ -57,10 +57,7 @@ constexpr std::uint32_t forwarded_timeout_ms_max = 60'000;
 
 /// True if the same write may succeed later, or at another member.
 [[nodiscard]] bool is_temporary_refusal(const std::error_code& code) noexcept {
-    return code == errc::unavailable || code == errc::stopping || code == errc::fenced ||
-           code == errc::reloading || code == errc::storage_full || code == errc::unsupported_type ||
-           code == errc::provisional_time || code == errc::members_absent || code == errc::memory_full ||
-           code == errc::not_ready || code == errc::busy || code == errc::interrupted ||
+    return code == error_kind::try_later || code == error_kind::stopped || code == errc::interrupted ||
            code == net::errc::timed_out;
 }
 
