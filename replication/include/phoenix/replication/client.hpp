@@ -403,7 +403,7 @@ struct client_status {
     std::string last_failure = {};
 };
 
-template <crdt::delta_crdt T>
+template <detail::checked_crdt T>
 class client_object;
 
 class client {
@@ -427,14 +427,14 @@ public:
     [[nodiscard]] net::task<> caught_up();
 
     /// Returns a handle that is valid as long as the client. Throws errc::unknown_type if T is not registered.
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     [[nodiscard]] client_object<T> open(std::string key) {
         type_registry::declare_opened<T>();
         return client_object<T>(*this, std::move(key));
     }
 
     /// Like node::on_change() for a prefix. `on_loaded` refers to the present copy, which is empty before caught_up().
-    template <crdt::delta_crdt T, class Callback>
+    template <detail::checked_crdt T, class Callback>
     [[nodiscard]] subscription on_change(std::string prefix, Callback callback,
                                          std::function<void()> on_loaded = {}) {
         type_registry::declare_opened<T>();
@@ -459,7 +459,7 @@ public:
     [[nodiscard]] client_status status() const;
 
 private:
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     friend class client_object;
     friend struct unstable;
 
@@ -478,7 +478,7 @@ private:
 /// A write is sent when its task is awaited. If the task is cancelled, the write may still be applied. A rejected
 /// write has the error errc::unavailable if it may succeed later, and errc::invalid_request otherwise. An unconfirmed
 /// one has errc::level_not_met, and an unknown one net::errc::timed_out, errc::closed or errc::interrupted.
-template <crdt::delta_crdt T>
+template <detail::checked_crdt T>
 class client_object {
 public:
     using value_type = detail::visible_type<T>;

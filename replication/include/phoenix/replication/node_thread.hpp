@@ -111,7 +111,7 @@ public:
     ///
     /// Each call is answered. With errc::overloaded or errc::stopping, the function was not called, unless it has thrown
     /// these itself. errc::interrupted means that a stop has cancelled its task.
-    template <std::invocable<node&> Function>
+    template <class Function>
     [[nodiscard]] std::future<detail::call_value<Function>> call(Function function) {
         std::promise<detail::call_value<Function>> promise;
         auto future = promise.get_future();
@@ -122,12 +122,16 @@ public:
     /// Like the function above, but calls callback(std::exception_ptr, value) once; without the value if it is void.
     /// After a failure, the value is default-constructed. The callback runs on the node's thread, or within this function
     /// if the call is refused at once. For Asio's completion tokens, use net::async_call().
-    template <std::invocable<node&> Function, class Callback>
+    template <class Function, class Callback>
     void call(Function function, Callback callback) {
-        static_assert(!std::is_same_v<detail::call_value<Function>, subscription>,
-                      "a node's subscription must stay on its thread: use node_thread::subscribe()");
-        submit(std::unique_ptr<detail::call_job>(
-            new detail::typed_call<Function, Callback>(std::move(function), std::move(callback))));
+        using checked = detail::check_call<Function>;
+        constexpr bool takes_answer = detail::call_receiver<Callback, typename checked::value_type>;
+        static_assert(takes_answer, "the callback of call() takes the error first: write "
+                                    "[](std::exception_ptr error, auto value), without a value for void");
+        if constexpr (checked::takes_node && checked::is_runnable && takes_answer) {
+            submit(std::unique_ptr<detail::call_job>(
+                new detail::typed_call<Function, Callback>(std::move(function), std::move(callback))));
+        }
     }
 
     /// Calls start(node) on the node's thread, and keeps the subscription there until the returned one ends or the node
@@ -141,7 +145,7 @@ public:
     // and like node::open().
 
     /// The node's thread copies the object once, in one turn.
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     [[nodiscard]] view<T> view_of(std::string key) {
         using stored = stored_type<T>;
         type_registry::declare_opened<T>();
@@ -182,7 +186,7 @@ public:
     }
 
     /// Views all objects of type T whose keys begin with `prefix`. It shows the changes of a node::batch() together.
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     [[nodiscard]] prefix_view<T> view_of_prefix(std::string prefix) {
         using stored = stored_type<T>;
         type_registry::declare_opened<T>();
@@ -199,7 +203,7 @@ public:
     /// Like the functions above, for objects of a keyspace of this node, whether it is their replica or not. Such a view
     /// follows the replicas like keyspace::on_change(), and flush() does not wait for that. Throws errc::unavailable if
     /// a shard has no replica within `timeout`.
-    template <crdt::delta_crdt T, std::same_as<placement::keyspace> Space>
+    template <detail::checked_crdt T, std::same_as<placement::keyspace> Space>
     [[nodiscard]] view<T> view_of(Space& space, std::string key,
                                   net::nanoseconds timeout = std::chrono::seconds(30)) {
         return view<T>(open_placed<T>(space, {.key = std::move(key)}, timeout, [] {
@@ -207,7 +211,7 @@ public:
         }));
     }
 
-    template <crdt::delta_crdt T, std::same_as<placement::keyspace> Space>
+    template <detail::checked_crdt T, std::same_as<placement::keyspace> Space>
     [[nodiscard]] prefix_view<T> view_of_prefix(Space& space, std::string prefix,
                                                 net::nanoseconds timeout = std::chrono::seconds(30)) {
         return prefix_view<T>(
@@ -219,14 +223,14 @@ public:
     // errc::overloaded or errc::stopping. flush() and thread_options::on_write_failure report later failures.
 
     /// Queues object::update(). `change` runs later on the node's thread, so it must capture by value.
-    template <crdt::delta_crdt T, class Change>
+    template <detail::checked_crdt T, class Change>
     result<> update(std::string key, Change change) {
         return write<T>(std::move(key),
                         [change = std::move(change)](object<T> target) mutable { target.update(change); });
     }
 
     /// Like the function above, and then calls object::expire_after() in the same turn.
-    template <crdt::delta_crdt T, class Change>
+    template <detail::checked_crdt T, class Change>
     result<> update(std::string key, Change change, std::chrono::microseconds lifetime) {
         return write<T>(std::move(key), [change = std::move(change), lifetime](object<T> target) mutable {
             target.update(change);
@@ -235,31 +239,31 @@ public:
     }
 
     /// Queues object::shrink(), which works even while the memory is full.
-    template <crdt::delta_crdt T, class Change>
+    template <detail::checked_crdt T, class Change>
     result<> shrink(std::string key, Change change) {
         return write<T>(std::move(key),
                         [change = std::move(change)](object<T> target) mutable { target.shrink(change); });
     }
 
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     result<> remove(std::string key) {
         return write<T>(std::move(key), [](object<T> target) { target.remove(); });
     }
 
-    template <crdt::delta_crdt T>
+    template <detail::checked_crdt T>
     result<> expire_after(std::string key, std::chrono::microseconds lifetime) {
         return write<T>(std::move(key), [lifetime](object<T> target) { target.expire_after(lifetime); });
     }
 
     /// Adds `amount`, which may be negative, to a counter. A thread's increments of a key are summed up until the node
     /// collects them, which makes this much cheaper than update(). The counter accepts or refuses the sum as a whole.
-    template <crdt::delta_crdt Counter = counter>
+    template <detail::checked_crdt Counter = counter>
     result<> increment(std::string_view key, std::int64_t amount = 1) {
         return submit(key, {&detail::apply_increment<Counter>, amount, detail::no_lifetime});
     }
 
     /// Like the function above, and lets the counter expire after `lifetime` unless it has a deadline already.
-    template <crdt::delta_crdt Counter = counter>
+    template <detail::checked_crdt Counter = counter>
         requires expirable<stored_type<Counter>>
     result<> increment(std::string_view key, std::int64_t amount, std::chrono::microseconds lifetime) {
         return submit(key, {&detail::apply_increment<Counter>, amount, lifetime});
