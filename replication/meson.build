@@ -10,17 +10,19 @@ phoenix_node_dep = declare_dependency(link_with: phoenix_node,
   dependencies: [own_public, phoenix_net_dep, phoenix_tls_dep, phoenix_codec_dep, phoenix_crdt_dep])
 
 replication_parts = []
-foreach part : ['admin', 'causal', 'keyspace', 'agents', 'threads']
+# A part is listed after those that it needs, and goes before them on the linker's command line.
+foreach part : ['admin', 'causal', 'keyspace', 'agents', 'pubsub', 'threads']
   part_sources = []
   foreach place : ['src' / part, 'src/services' / part, 'src/node' / part]
     foreach source : fs.exists(place) ? fs.read(place / 'sources.txt').split() : []
       part_sources += place / source
     endforeach
   endforeach
-  replication_parts += library('phoenix_' + part, part_sources, dependencies: [own_private, phoenix_node_dep],
+  part_library = library('phoenix_' + part, part_sources, dependencies: [own_private, phoenix_node_dep],
     cpp_args: part == 'agents' ? ['-Dpfr=phoenix_pfr'] : [], # see CMakeLists.txt
     link_with: part == 'agents' ? replication_parts : [],
     version: meson.project_version(), soversion: soversion,
     install: true)
+  replication_parts = [part_library] + replication_parts
 endforeach
 phoenix_replication_dep = declare_dependency(link_with: replication_parts, dependencies: phoenix_node_dep)

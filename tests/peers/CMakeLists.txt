@@ -26,6 +26,9 @@ if(TARGET example_phoenix_peer)
     "${CMAKE_CURRENT_SOURCE_DIR}/session_store_example.py" "$<TARGET_FILE:example_session-store>")
   phoenix_command_test(peers/quoted_examples "${Python3_EXECUTABLE}" -B
     "${CMAKE_CURRENT_SOURCE_DIR}/quoted_examples.py" "$<TARGET_FILE:example_hits>")
+  phoenix_command_test(peers/optional_parts "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/optional_parts.py"
+    "$<TARGET_FILE:example_phoenix_peer>" "$<TARGET_FILE:example_hits>")
+  set_tests_properties(peers/optional_parts PROPERTIES SKIP_RETURN_CODE 77)
   phoenix_command_test(peers/tls_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/tls_example.py"
     "$<TARGET_FILE:example_tls-echo>")
   set_tests_properties(peers/tls_example PROPERTIES SKIP_RETURN_CODE 77)

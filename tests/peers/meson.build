@@ -22,6 +22,8 @@ if is_variable('phoenix_peer')
   test('peers/quoted_examples', python, args: ['-B', files('quoted_examples.py'), example_programs['hits']],
     timeout: 300, suite: 'peers', depends: [example_programs['rpc'], example_programs['embed-node'],
       example_programs['custom-state'], example_programs['echo']])
+  test('peers/optional_parts', python, args: ['-B', files('optional_parts.py'), phoenix_peer, example_programs['hits']],
+    suite: 'peers')
   test('peers/session_store_example', python,
     args: ['-B', files('session_store_example.py'), example_programs['session-store']], timeout: 300, suite: 'peers')
   agent_node = executable('agent_node', 'agent_node.cpp', dependencies: phoenix_replication_dep)

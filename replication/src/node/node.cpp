@@ -351,18 +351,6 @@ std::shared_ptr<presence_registry> node::rooms() noexcept {
     return impl_->rooms();
 }
 
-pubsub& node::channels() noexcept {
-    return impl_->channels();
-}
-
-std::size_t node::publish(std::string_view channel, std::string_view payload) {
-    return channels().publish(channel, payload);
-}
-
-subscription node::subscribe(std::string_view channel, pubsub::callback handler) {
-    return channels().subscribe(topic_kind::channel, channel, std::move(handler));
-}
-
 bool node::is_suspected(node_id node) const noexcept {
     return impl_->is_suspected(node);
 }

@@ -106,11 +106,6 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       presence_(std::make_shared<presence_service>(
           options.presence, options.delta.frames,
           [this, timeout = options.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
-      pubsub_(options.pubsub, options.delta.frames, presence_,
-              {std::bind_front(&shard::close_batch, &shard_),
-               [this](const crdt::replica_id& origin) {
-                   return shard_.delta().joined().at(origin);
-               }}),
       clients_(shard_.objects(), *this, options.delta.frames, options.session.client_bytes_max),
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.delta.frames)),
       protocols_(owner, options.id), memory_(memory_shares_of(options)),
@@ -133,7 +128,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
         add(*each);
     }
     add(*presence_);
-    add(pubsub_);
+    add_optional_parts(options);
     add(clients_);
     add(*rpc_.service());
     shard_.publish_capabilities();
@@ -155,6 +150,16 @@ node_impl::~node_impl() {
         "a node was destroyed before its run() ended: await run(), for example in net::when_any(), "
         "or stop the loop and wait until loop::run() returns");
     shard_.tracing().stop();
+}
+
+void node_impl::add_optional_parts(const node_options& options) {
+    if (make_pubsub != nullptr) {
+        parts_.channels = make_pubsub(*this, options);
+    } else {
+        parts_.channels = make_pubsub_stand_in(loop_, options.id);
+        mesh_.announce_feature(codec::feature::no_pubsub);
+    }
+    add(*parts_.channels);
 }
 
 void node_impl::add(service& added) {

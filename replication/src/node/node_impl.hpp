@@ -17,12 +17,12 @@
 #include "keyspace/domain_settings.hpp"
 #include "node/departure_check.hpp"
 #include "node/directory_stamp.hpp"
+#include "node/optional_parts.hpp"
 #include "node/rights_exchange.hpp"
 #include "node/status_rows.hpp"
 #include "node/upgrade_coordinator.hpp"
 #include "services/client/client_server.hpp"
 #include "services/presence/presence_service.hpp"
-#include "services/pubsub/pubsub_service.hpp"
 #include "shard/shard.hpp"
 #include "telemetry/frame_recorder.hpp"
 #include "transport/mesh.hpp"
@@ -95,9 +95,9 @@ public:
 
     [[nodiscard]] rights_exchange& rights() noexcept { return rights_; }
 
-    [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept { return presence_; }
+    [[nodiscard]] std::shared_ptr<presence_service> rooms() noexcept { return presence_; }
 
-    [[nodiscard]] pubsub& channels() noexcept { return pubsub_; }
+    [[nodiscard]] const optional_parts& parts() const noexcept { return parts_; }
 
     [[nodiscard]] bool is_suspected(node_id node) const noexcept {
         return detector_.is_suspected(loop_.now(), node);
@@ -123,6 +123,8 @@ public:
 
 private:
     [[nodiscard]] const crdt::replica_id& self() const noexcept { return shard_.self(); }
+
+    void add_optional_parts(const node_options& options);
 
     /// Restores the node's data from disk.
     [[nodiscard]] net::task<> recover();
@@ -305,7 +307,7 @@ private:
     failure_detector detector_;
     /// Shared with the handles of presence.hpp.
     const std::shared_ptr<presence_service> presence_;
-    pubsub_service pubsub_;
+    optional_parts parts_;
     client_server clients_;
     rpc rpc_;
     rights_exchange rights_{loop_, shard_, *rpc_.service()};

@@ -8,7 +8,6 @@
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
-#include "base/options_check.hpp"
 #include "cluster/member_list.hpp"
 
 #include <fmt/format.h>
@@ -43,13 +42,6 @@ void expect_message_part(std::string_view what, std::size_t bytes_max, std::size
 }
 
 } // namespace
-
-void pubsub_options::validate() const {
-    constexpr options_check expect("pubsub_options");
-    expect(backlog_bytes_max >= 64UL * 1024, "backlog_bytes_max", "at least 64 KiB");
-    expect(wait_max >= net::nanoseconds(0) && wait_max <= std::chrono::seconds(10), "wait_max",
-           "from 0 to 10 s");
-}
 
 pubsub_service::pubsub_service(const pubsub_options& options, const codec::limits& frames,
                                std::shared_ptr<presence_service> presence, batch_source batches)
@@ -153,7 +145,8 @@ std::uint64_t pubsub_service::bulk_window() const noexcept {
 
 void pubsub_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     if (lowered(frames_, peer.capabilities).frame_bytes_max >= codec::presence_frame_bytes_min) {
-        links_.emplace(link, link_state{peer});
+        const bool never_confirms = (peer.features & codec::feature::no_pubsub) != 0;
+        links_.emplace(link, link_state{.peer = peer, .is_late = never_confirms});
     }
     if (const auto found = targets_.find(peer.replica); found != targets_.end()) {
         found->second.known_version = 0;

@@ -1,4 +1,4 @@
-// The protocol of publish and subscribe. Every node adds it after presence.
+// The protocol of publish and subscribe. A node adds it after presence.
 //
 // A publisher looks up the subscribing processes in presence (topic_table.hpp), and sends each its messages of one turn
 // in a packet. Packets follow the path of the subscriber's heartbeats backwards. They are neither acknowledged nor
@@ -45,7 +45,7 @@ private:
         link_peer peer;
         /// The version of this node's subscriptions that the peer has confirmed.
         std::uint64_t known_version = 0;
-        /// True from a missed confirmation until the next one.
+        /// True from a missed confirmation until the next one, and for a peer without this protocol.
         bool is_late = false;
         /// The number of frames that were sent.
         std::size_t turns = 0;

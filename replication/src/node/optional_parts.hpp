@@ -1,0 +1,39 @@
+// The parts of a node that exist only if its program uses them (docs/reference/building.md, "Optional parts").
+//
+// Each part is a library. One source file defines both its make_...() function and the public functions that use it.
+// The node refers to make_...() weakly, so the linker takes that file only for a program that calls a public function.
+// Otherwise, the address of make_...() is null.
+//
+// A node constructs its linked parts at its start, and not at their first use. A part that began later would not know
+// the state of its peers: the first publish() would find no subscribers.
+#pragma once
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/protocol.hpp>
+
+#include <memory>
+
+namespace phoenix::replication::detail {
+
+class node_impl;
+
+struct optional_parts {
+    /// The pubsub_service, or its stand-in.
+    std::unique_ptr<protocol> channels = {};
+};
+
+/// Returns a member of optional_parts as its own type. The library of that part calls this.
+template <class Part>
+[[nodiscard]] Part& linked_part(protocol* part) noexcept {
+    auto* const found = dynamic_cast<Part*>(part);
+    PHOENIX_ASSERT(found != nullptr, "the library of a part is not loaded later than that of the node");
+    return *found;
+}
+
+[[nodiscard, gnu::weak]] std::unique_ptr<protocol> make_pubsub(node_impl& core, const node_options& options);
+
+/// Returns a protocol that logs each publication that this node was to relay.
+[[nodiscard]] std::unique_ptr<protocol> make_pubsub_stand_in(net::loop& owner, node_id self);
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,35 @@
+// Defined here, so that only programs with publish and subscribe link this folder: see node/optional_parts.hpp.
+#include <phoenix/replication/node.hpp>
+
+#include "node/node_impl.hpp"
+#include "services/pubsub/pubsub_service.hpp"
+
+#include <functional>
+#include <memory>
+#include <utility>
+
+namespace phoenix::replication {
+
+std::unique_ptr<protocol> detail::make_pubsub(node_impl& core, const node_options& options) {
+    shard& data = core.data();
+    const auto joined = [&data](const crdt::replica_id& origin) {
+        return data.delta().joined().at(origin);
+    };
+    return std::make_unique<pubsub_service>(
+        options.pubsub, options.delta.frames, core.rooms(),
+        pubsub_service::batch_source{std::bind_front(&shard::close_batch, &data), joined});
+}
+
+pubsub& node::channels() noexcept {
+    return detail::linked_part<pubsub_service>(impl_->parts().channels.get());
+}
+
+std::size_t node::publish(std::string_view channel, std::string_view payload) {
+    return channels().publish(channel, payload);
+}
+
+subscription node::subscribe(std::string_view channel, pubsub::callback handler) {
+    return channels().subscribe(topic_kind::channel, channel, std::move(handler));
+}
+
+} // namespace phoenix::replication
