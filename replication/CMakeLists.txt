@@ -1,4 +1,4 @@
-# phoenix::node has the node with its objects, presence and Raft groups. phoenix::replication adds all optional parts.
+# phoenix::node has the node with its objects and Raft groups. phoenix::replication adds all optional parts.
 phoenix_library(node src)
 phoenix_precompile_standard_headers(phoenix_node coroutine deque fmt/format.h map ranges set tuple variant)
 target_link_libraries(phoenix_node PUBLIC phoenix_net phoenix_tls phoenix_codec phoenix_crdt PRIVATE OpenSSL::Crypto)
@@ -10,12 +10,14 @@ phoenix_library(admin src/admin)
 phoenix_library(agents src/agents src/node/agents)
 phoenix_library(causal src/services/causal src/node/causal)
 phoenix_library(keyspace src/keyspace src/node/keyspace)
+phoenix_library(presence src/services/presence src/node/presence)
 phoenix_library(pubsub src/services/pubsub src/node/pubsub)
 phoenix_library(threads src/threads)
-foreach(part IN ITEMS admin agents causal keyspace pubsub threads)
+foreach(part IN ITEMS admin agents causal keyspace presence pubsub threads)
   target_link_libraries(phoenix_${part} PUBLIC phoenix_node)
   target_link_libraries(phoenix_replication INTERFACE phoenix_${part})
 endforeach()
+target_link_libraries(phoenix_pubsub PUBLIC phoenix_presence)
 target_link_libraries(phoenix_agents PRIVATE phoenix_keyspace)
 # An unoptimized build has functions of Boost.PFR, which the linker would merge with those of the user's version.
 target_compile_definitions(phoenix_agents PRIVATE pfr=phoenix_pfr)

@@ -12,6 +12,7 @@ from judge import expect
 # One class of each library.
 UNUSED = ["placement_service", "field_service", "causal_service"]
 USED_BY_PEER = [
+    "presence_service",
     "pubsub_service",
 ]
 

@@ -347,10 +347,6 @@ bool node::is_banned() const noexcept {
     return impl_->is_banned();
 }
 
-std::shared_ptr<presence_registry> node::rooms() noexcept {
-    return impl_->rooms();
-}
-
 bool node::is_suspected(node_id node) const noexcept {
     return impl_->is_suspected(node);
 }

@@ -103,9 +103,6 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       domains_(domain_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), options.session, *this),
       detector_(options.detector, options.session.ping_interval),
-      presence_(std::make_shared<presence_service>(
-          options.presence, options.delta.frames,
-          [this, timeout = options.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
       clients_(shard_.objects(), *this, options.delta.frames, options.session.client_bytes_max),
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.delta.frames)),
       protocols_(owner, options.id), memory_(memory_shares_of(options)),
@@ -127,7 +124,6 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     for (protocol* const each : shard_.protocols()) {
         add(*each);
     }
-    add(*presence_);
     add_optional_parts(options);
     add(clients_);
     add(*rpc_.service());
@@ -153,6 +149,12 @@ node_impl::~node_impl() {
 }
 
 void node_impl::add_optional_parts(const node_options& options) {
+    if (make_presence != nullptr) {
+        parts_.rooms = make_presence(*this, options);
+        add(*parts_.rooms);
+    } else {
+        mesh_.announce_feature(codec::feature::no_presence);
+    }
     if (make_pubsub != nullptr) {
         parts_.channels = make_pubsub(*this, options);
     } else {
@@ -223,7 +225,9 @@ net::task<> node_impl::run() {
 }
 
 void node_impl::close() noexcept {
-    presence_->close();
+    if (parts_.rooms != nullptr) {
+        parts_.rooms->close();
+    }
     shard_.close();
     is_running_ = false;
 }
@@ -291,7 +295,9 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     self->shard_.begin_stop();
     const net::monotonic_time handover_due =
         net::later(self->loop_.now(), self->domains_.shard.life.handover_max);
-    self->presence_->stop();
+    if (self->parts_.rooms != nullptr) {
+        self->parts_.rooms->stop();
+    }
     const bool has_left = self->is_non_member_ && self->source_->has_handed_over();
     if (!has_left && !self->is_banned_) {
         co_await self->shard_.until_handed_over();
@@ -622,8 +628,7 @@ void node_impl::renew_if_due() {
               "is faulty, or this machine was reverted to a snapshot";
     begin_incarnation(incarnation_above(identity_.rival()));
     if (is_fenced()) {
-        shard_.set_fenced(false);
-        presence_->set_fenced(false);
+        set_fenced(false);
     }
     work_.set();
     loop_.log(net::log_level::warning, node_component, "new_incarnation",
@@ -657,12 +662,18 @@ void node_impl::renew_incarnation() {
     begin_incarnation(std::max(self().incarnation + 1, incarnation_at(wall_us(loop_))));
 }
 
+void node_impl::set_fenced(bool is_fenced) {
+    shard_.set_fenced(is_fenced);
+    if (parts_.rooms != nullptr) {
+        parts_.rooms->set_fenced(is_fenced);
+    }
+}
+
 void node_impl::stop_writing(std::uint64_t later) {
     if (is_fenced()) {
         return;
     }
-    shard_.set_fenced(true);
-    presence_->set_fenced(true);
+    set_fenced(true);
     loop_.log(
         net::log_level::error, node_component, "fenced",
         fmt::format(
@@ -849,9 +860,8 @@ void node_impl::enforce_bans() {
         } else {
             is_banned_ = true;
             shard_.suspend();
-            shard_.set_fenced(true);
+            set_fenced(true);
             shard_.objects().freeze(errc::banned);
-            presence_->set_fenced(true);
             loop_.log(net::log_level::error, node_component, "banned", describe_ban(self().node),
                       {{"node", self().node}});
         }

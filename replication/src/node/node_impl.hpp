@@ -22,7 +22,6 @@
 #include "node/status_rows.hpp"
 #include "node/upgrade_coordinator.hpp"
 #include "services/client/client_server.hpp"
-#include "services/presence/presence_service.hpp"
 #include "shard/shard.hpp"
 #include "telemetry/frame_recorder.hpp"
 #include "transport/mesh.hpp"
@@ -95,8 +94,6 @@ public:
 
     [[nodiscard]] rights_exchange& rights() noexcept { return rights_; }
 
-    [[nodiscard]] std::shared_ptr<presence_service> rooms() noexcept { return presence_; }
-
     [[nodiscard]] const optional_parts& parts() const noexcept { return parts_; }
 
     [[nodiscard]] bool is_suspected(node_id node) const noexcept {
@@ -139,6 +136,7 @@ private:
     [[nodiscard]] static net::task<> serve(net::scope& children, node_impl* self);
     [[nodiscard]] net::task<> synchronize();
     void tick();
+    void set_fenced(bool is_fenced);
     void stop_writing(std::uint64_t later);
     /// Takes a new incarnation if `identity_` asks for it, and undoes stop_writing().
     void renew_if_due();
@@ -305,8 +303,6 @@ private:
     mutable std::optional<std::vector<target_status>> targets_;
     mesh mesh_;
     failure_detector detector_;
-    /// Shared with the handles of presence.hpp.
-    const std::shared_ptr<presence_service> presence_;
     optional_parts parts_;
     client_server clients_;
     rpc rpc_;

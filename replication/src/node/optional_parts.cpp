@@ -22,6 +22,14 @@ void pubsub_options::validate() const {
            "from 0 to 10 s");
 }
 
+void presence_options::validate() const {
+    constexpr options_check expect("presence_options");
+    expect(timeout >= std::chrono::milliseconds(100) && timeout <= std::chrono::hours(1), "timeout",
+           "from 100 ms to 1 h");
+    expect(own_bytes_max > 0, "own_bytes_max", "at least 1");
+    expect(others_bytes_max > 0, "others_bytes_max", "at least 1");
+}
+
 namespace detail {
 
 namespace {

@@ -12,13 +12,21 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/protocol.hpp>
 
+#include "services/presence/presence_protocol.hpp"
+
 #include <memory>
+
+namespace phoenix::replication {
+class presence_service;
+}
 
 namespace phoenix::replication::detail {
 
 class node_impl;
 
 struct optional_parts {
+    /// The presence_service, or null. Shared with the handles of presence.hpp.
+    std::shared_ptr<presence_protocol> rooms = {};
     /// The pubsub_service, or its stand-in.
     std::unique_ptr<protocol> channels = {};
 };
@@ -30,6 +38,12 @@ template <class Part>
     PHOENIX_ASSERT(found != nullptr, "the library of a part is not loaded later than that of the node");
     return *found;
 }
+
+[[nodiscard, gnu::weak]] std::shared_ptr<presence_protocol> make_presence(node_impl& core,
+                                                                          const node_options& options);
+
+/// A call of this function links presence.
+[[nodiscard]] std::shared_ptr<presence_service> presence_of(const node_impl& core) noexcept;
 
 [[nodiscard, gnu::weak]] std::unique_ptr<protocol> make_pubsub(node_impl& core, const node_options& options);
 

@@ -16,7 +16,7 @@ std::unique_ptr<protocol> detail::make_pubsub(node_impl& core, const node_option
         return data.delta().joined().at(origin);
     };
     return std::make_unique<pubsub_service>(
-        options.pubsub, options.delta.frames, core.rooms(),
+        options.pubsub, options.delta.frames, presence_of(core),
         pubsub_service::batch_source{std::bind_front(&shard::close_batch, &data), joined});
 }
 

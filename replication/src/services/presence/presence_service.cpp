@@ -5,7 +5,6 @@
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
 
-#include "base/options_check.hpp"
 #include "base/pacing.hpp"
 #include "cluster/failure_detector.hpp"
 #include "cluster/membership.hpp"
@@ -21,14 +20,6 @@
 #include <utility>
 
 namespace phoenix::replication {
-
-void presence_options::validate() const {
-    constexpr options_check expect("presence_options");
-    expect(timeout >= std::chrono::milliseconds(100) && timeout <= std::chrono::hours(1), "timeout",
-           "from 100 ms to 1 h");
-    expect(own_bytes_max > 0, "own_bytes_max", "at least 1");
-    expect(others_bytes_max > 0, "others_bytes_max", "at least 1");
-}
 
 presence_service::presence_service(const presence_options& options, const codec::limits& frames,
                                    std::function<void()> on_first_use)
@@ -185,6 +176,14 @@ void presence_service::tick(net::monotonic_time now, protocol_output& out) {
     if (next_heartbeat_ == net::no_deadline) {
         on_first_use_();
         next_heartbeat_ = now;
+    }
+    for (const auto& [link, peer] : std::exchange(without_presence_, {})) {
+        out.log(net::log_level::warning, "peer_without_presence",
+                fmt::format(
+                    "node {} relays neither presence entries nor published messages, since its program uses "
+                    "neither: this matters if other nodes reach each other only through it",
+                    peer),
+                {{"peer", peer}});
     }
     const bool is_heartbeat_due = now >= next_heartbeat_;
     if (is_heartbeat_due || arrivals_ != others_->members().arrivals()) {
@@ -382,6 +381,11 @@ std::span<const codec::frame_kind> presence_service::kinds() const noexcept {
 
 void presence_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     observe_self();
+    if ((peer.features & codec::feature::no_presence) != 0) {
+        without_presence_.emplace(link, peer.replica.node);
+        has_work_ = true;
+        return;
+    }
     if (lowered(frames_, peer.capabilities).frame_bytes_max < codec::presence_frame_bytes_min) {
         return;
     }
@@ -397,6 +401,7 @@ void presence_service::link_up(net::monotonic_time /*now*/, link_id link, const 
 
 void presence_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
     links_.erase(link);
+    without_presence_.erase(link);
     for (auto& [id, owner] : owners_) {
         owner.offers.erase(link);
         if (owner.route == link) {

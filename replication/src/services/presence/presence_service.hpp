@@ -1,7 +1,7 @@
 // The protocol of presence: spreads the heartbeats and the entries of owners, and decides which entries are visible.
 //
 //   const auto service = std::make_shared<presence_service>(options, limits, [] { ... });
-//   self.add(*service);                             // every node does this itself
+//   self.add(*service);                             // a node does this itself
 //   const std::uint64_t id = service->join("lobby", value);
 //
 // docs/guides/presence.md describes the protocol. The service is idle until it has heard of an entry. It may outlive
@@ -16,6 +16,7 @@
 
 #include "services/presence/entry_table.hpp"
 #include "services/presence/presence_feed.hpp"
+#include "services/presence/presence_protocol.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -30,7 +31,7 @@
 
 namespace phoenix::replication {
 
-class presence_service final : public presence_registry, public protocol {
+class presence_service final : public presence_registry, public presence_protocol {
 public:
     /// Beyond this number of owners, a new one replaces the hidden owner that has been silent for longest.
     static constexpr std::size_t owners_max = 1024;
@@ -41,14 +42,12 @@ public:
     presence_service(const presence_options& options, const codec::limits& frames,
                      std::function<void()> on_first_use);
 
-    /// Removes the entries of this node, here and on all other nodes. join() and update() then throw errc::stopping.
-    void stop();
+    // --- presence_protocol
+    void stop() override;
 
-    /// Makes join() and update() throw errc::fenced while a later process has taken over the node's id.
-    void set_fenced(bool is_fenced) noexcept { is_fenced_ = is_fenced; }
+    void set_fenced(bool is_fenced) noexcept override { is_fenced_ = is_fenced; }
 
-    /// Hides all entries, without telling subscribers. Call it when no further tick() follows.
-    void close() noexcept;
+    void close() noexcept override;
 
     // --- presence_registry
     [[nodiscard]] std::uint64_t join(std::string_view room, std::vector<std::byte> value) override;
@@ -209,6 +208,8 @@ private:
     std::map<crdt::replica_id, owner_state> owners_;
     /// The links to peers that support presence.
     std::map<link_id, link_state> links_;
+    /// The peers whose programs lack presence, until that is logged.
+    std::map<link_id, node_id> without_presence_;
     /// The linked processes that are not suspected, ascending.
     std::vector<codec::identity> neighbours_;
     presence_feed feed_;

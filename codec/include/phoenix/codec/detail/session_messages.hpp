@@ -91,6 +91,8 @@ inline constexpr std::uint64_t raft_survey = 1048576;
 inline constexpr std::uint64_t throttling = 16777216;
 /// The sender neither confirms subscriptions nor relays frames of kind `publication`.
 inline constexpr std::uint64_t no_pubsub = 33554432;
+/// The sender wants none of the messages in presence_messages.hpp.
+inline constexpr std::uint64_t no_presence = 67108864;
 
 } // namespace feature
 
