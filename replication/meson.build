@@ -11,7 +11,7 @@ phoenix_node_dep = declare_dependency(link_with: phoenix_node,
 
 replication_parts = []
 # A part is listed after those that it needs, and goes before them on the linker's command line.
-foreach part : ['admin', 'causal', 'keyspace', 'agents', 'presence', 'pubsub', 'threads']
+foreach part : ['admin', 'causal', 'client', 'keyspace', 'agents', 'presence', 'pubsub', 'threads']
   part_sources = []
   foreach place : ['src' / part, 'src/services' / part, 'src/node' / part]
     foreach source : fs.exists(place) ? fs.read(place / 'sources.txt').split() : []
@@ -20,7 +20,7 @@ foreach part : ['admin', 'causal', 'keyspace', 'agents', 'presence', 'pubsub', '
   endforeach
   part_library = library('phoenix_' + part, part_sources, dependencies: [own_private, phoenix_node_dep],
     cpp_args: part == 'agents' ? ['-Dpfr=phoenix_pfr'] : [], # see CMakeLists.txt
-    link_with: part in ['agents', 'pubsub'] ? replication_parts : [],
+    link_with: part in ['agents', 'keyspace', 'pubsub'] ? replication_parts : [],
     version: meson.project_version(), soversion: soversion,
     install: true)
   replication_parts = [part_library] + replication_parts

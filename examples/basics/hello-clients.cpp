@@ -39,7 +39,7 @@ int main(int argc, char** argv) try {
     replication::node node(loop, std::move(types), options);
     auto hits = node.open<counter>("hits");
     auto guests = node.open<names>("guests");
-    // Without these calls, clients could only read.
+    // Clients can read all types, and change these.
     replication::accept_client_writes<counter>(node);
     replication::accept_client_writes<names>(node);
 

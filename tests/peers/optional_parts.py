@@ -9,9 +9,10 @@ import sys
 
 from judge import expect
 
-# One class of each library.
-UNUSED = ["placement_service", "field_service", "causal_service"]
+# The main classes of the optional libraries.
+UNUSED = ["placement_service", "field_service", "causal_service", "client_impl"]
 USED_BY_PEER = [
+    "client_server",
     "presence_service",
     "pubsub_service",
 ]

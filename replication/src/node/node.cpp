@@ -156,11 +156,6 @@ const node_options& node::options() const noexcept {
     return services_->options();
 }
 
-void node::set_client_handler(const object_type& type,
-                              std::function<void(const codec::client_write&)> handler) {
-    impl_->clients().set_handler(type, std::move(handler));
-}
-
 bool node::dial(const std::string& address) {
     return impl_->sessions().dial(address);
 }

@@ -103,7 +103,6 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       domains_(domain_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), options.session, *this),
       detector_(options.detector, options.session.ping_interval),
-      clients_(shard_.objects(), *this, options.delta.frames, options.session.client_bytes_max),
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.delta.frames)),
       protocols_(owner, options.id), memory_(memory_shares_of(options)),
       admits_restrictive_nodes_(options.admits_restrictive_nodes),
@@ -125,7 +124,6 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
         add(*each);
     }
     add_optional_parts(options);
-    add(clients_);
     add(*rpc_.service());
     shard_.publish_capabilities();
     if (!options.recording.path.empty()) {
@@ -162,6 +160,8 @@ void node_impl::add_optional_parts(const node_options& options) {
         mesh_.announce_feature(codec::feature::no_pubsub);
     }
     add(*parts_.channels);
+    parts_.clients = make_clients != nullptr ? make_clients(*this, *this, options) : make_clients_stand_in();
+    add(*parts_.clients);
 }
 
 void node_impl::add(service& added) {
@@ -1017,7 +1017,6 @@ node_status node_impl::status(status_scope scope) const {
     now.upgrades = upgrades_.status();
     protocols_.add_status(now);
     shard_.sum_up(now.convergence);
-    now.clients = {clients_.clients(), clients_.applied_writes(), clients_.rejected_writes()};
     return now;
 }
 

@@ -21,7 +21,7 @@
 #include "node/rights_exchange.hpp"
 #include "node/status_rows.hpp"
 #include "node/upgrade_coordinator.hpp"
-#include "services/client/client_server.hpp"
+#include "services/client/client_host.hpp"
 #include "shard/shard.hpp"
 #include "telemetry/frame_recorder.hpp"
 #include "transport/mesh.hpp"
@@ -83,8 +83,6 @@ public:
         return shard_.delta().options().lag_max.count() != 0 &&
                (shard_.is_throttled() || protocols_.is_throttled());
     }
-
-    [[nodiscard]] client_server& clients() noexcept { return clients_; }
 
     [[nodiscard]] format_catalog& formats() noexcept override { return list_.formats(); }
 
@@ -304,7 +302,6 @@ private:
     mesh mesh_;
     failure_detector detector_;
     optional_parts parts_;
-    client_server clients_;
     rpc rpc_;
     rights_exchange rights_{loop_, shard_, *rpc_.service()};
     protocol_host protocols_;

@@ -76,6 +76,14 @@ std::unique_ptr<protocol> make_pubsub_stand_in(net::loop& owner, node_id self) {
     return std::make_unique<part_stand_in>("pubsub", std::vector{codec::frame_kind::publication}, warn);
 }
 
+std::unique_ptr<protocol> make_clients_stand_in() {
+    using enum codec::frame_kind;
+    return std::make_unique<part_stand_in>("clients", std::vector{client_subscribe, client_write}, [] {
+        throw_error(errc::invalid_request, "this member serves no clients: call accept_client_reads() or "
+                                           "accept_client_writes() in its program");
+    });
+}
+
 } // namespace detail
 
 } // namespace phoenix::replication

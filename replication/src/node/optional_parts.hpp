@@ -17,8 +17,10 @@
 #include <memory>
 
 namespace phoenix::replication {
+class client_host;
+class client_server;
 class presence_service;
-}
+} // namespace phoenix::replication
 
 namespace phoenix::replication::detail {
 
@@ -29,6 +31,8 @@ struct optional_parts {
     std::shared_ptr<presence_protocol> rooms = {};
     /// The pubsub_service, or its stand-in.
     std::unique_ptr<protocol> channels = {};
+    /// The client_server, or its stand-in.
+    std::unique_ptr<protocol> clients = {};
 };
 
 /// Returns a member of optional_parts as its own type. The library of that part calls this.
@@ -49,5 +53,14 @@ template <class Part>
 
 /// Returns a protocol that logs each publication that this node was to relay.
 [[nodiscard]] std::unique_ptr<protocol> make_pubsub_stand_in(net::loop& owner, node_id self);
+
+[[nodiscard, gnu::weak]] std::unique_ptr<protocol> make_clients(node_impl& core, client_host& host,
+                                                                const node_options& options);
+
+/// Returns a protocol that closes the link of each client, and tells it why.
+[[nodiscard]] std::unique_ptr<protocol> make_clients_stand_in();
+
+/// A call of this function links the server for clients.
+[[nodiscard]] client_server& clients_of(const node_impl& core) noexcept;
 
 } // namespace phoenix::replication::detail

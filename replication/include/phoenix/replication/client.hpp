@@ -39,7 +39,7 @@
 
 namespace phoenix::replication {
 
-// Lets clients (client.hpp) change the objects of a type. Without this, they can only read them.
+// Lets clients (client.hpp) change the objects of a type. They can read all types.
 //
 //   replication::node self(loop, options);
 //   accept_client_writes<counter>(self);
@@ -272,6 +272,10 @@ void offer_field(node& member, agents::field<T> State::* field, decltype(client_
 }
 
 } // namespace detail
+
+/// Lets clients read the ordinary objects of all nodes of this program. Each of the accept functions below implies it.
+/// The nodes of a program without clients and keyspaces turn clients away.
+void accept_client_reads(node& member);
 
 /// Applies a client's write to an object of type T. Throws std::system_error if the write is refused.
 template <crdt::delta_crdt T, class PreviousOperation = void>

@@ -7,6 +7,7 @@
 #include "node/keyspace/keyspace_backup.hpp"
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
+#include "services/client/client_server.hpp"
 
 #include <memory>
 
@@ -25,8 +26,8 @@ placement::keyspace& node::open_keyspace(const placement::space_options& layout)
     if (!layout.name.starts_with(codec::client_subscribe::agent_fields)) {
         services_->backups.spaces[layout.name] =
             std::make_unique<placement::detail::keyspace_backup>(opened, services_->backups);
-        impl_->clients().add_space(layout.name,
-                                   std::make_unique<placement::detail::keyspace_clients>(opened));
+        detail::clients_of(*impl_).add_space(layout.name,
+                                             std::make_unique<placement::detail::keyspace_clients>(opened));
     }
     return opened;
 }
@@ -34,7 +35,7 @@ placement::keyspace& node::open_keyspace(const placement::space_options& layout)
 void detail::client_access::accept(node& member, const placement::keyspace& space, const object_type& type,
                                    placed_writer body, client_check check) {
     auto* const clients = dynamic_cast<placement::detail::keyspace_clients*>(
-        member.impl_->clients().find_space(space.options().name));
+        clients_of(*member.impl_).find_space(space.options().name));
     if (clients == nullptr) {
         throw_error(errc::invalid_options, "accepting writes of clients: expected a keyspace of this node");
     }

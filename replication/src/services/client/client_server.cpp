@@ -4,6 +4,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
+#include <phoenix/replication/status.hpp>
 
 #include "cluster/format_catalog.hpp"
 
@@ -94,6 +95,10 @@ void client_server::add_space(const std::string& name, std::unique_ptr<client_sp
 client_space* client_server::find_space(const std::string& name) const {
     const auto found = spaces_.find(name);
     return found != spaces_.end() ? found->second.space.get() : nullptr;
+}
+
+void client_server::add_status(node_status& status) const {
+    status.clients = {links_.size(), applied_, rejected_};
 }
 
 const object_store& client_server::objects_of(const client_link& link) const {

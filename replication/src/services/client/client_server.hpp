@@ -14,6 +14,7 @@
 #include <phoenix/replication/protocol.hpp>
 
 #include "base/state_budget.hpp"
+#include "services/client/client_host.hpp"
 #include "services/client/copy_stream.hpp"
 #include "services/client/space_copy.hpp"
 
@@ -30,33 +31,6 @@
 #include <string>
 
 namespace phoenix::replication {
-
-/// The facts about its node that a client_server needs.
-class client_host {
-public:
-    /// Returns nothing once a write has met its level; until then, the members that have acknowledged it.
-    using level_check = std::function<std::optional<acknowledgements>()>;
-
-    virtual ~client_host() = default;
-
-    /// False while the node's objects may be incomplete or outdated, for example while it is loading.
-    [[nodiscard]] virtual bool can_serve_clients() const noexcept = 0;
-
-    /// True while writers must wait (node::is_throttled). The results of their writes are then delayed.
-    [[nodiscard]] virtual bool is_throttled() const noexcept = 0;
-
-    /// Asks for acknowledgements of the latest write, which has this type. The result is empty if none are needed.
-    [[nodiscard]] virtual level_check watch_level(const object_type& type, consistency_level wanted) = 0;
-
-    /// Returns a number that changes whenever the result of a level_check may have changed.
-    [[nodiscard]] virtual std::uint64_t level_progress() const noexcept = 0;
-
-    /// See format_catalog::admit().
-    [[nodiscard]] virtual std::string admit_format(const codec::data_format& written) = 0;
-
-    /// Starts a task that ends before the node does. Precondition: the node is running.
-    virtual void spawn(net::task<> work) = 0;
-};
 
 class client_server final : public protocol {
 public:
@@ -76,12 +50,6 @@ public:
     /// Returns null if no space has this name.
     [[nodiscard]] client_space* find_space(const std::string& name) const;
 
-    [[nodiscard]] std::size_t clients() const noexcept { return links_.size(); }
-
-    [[nodiscard]] std::uint64_t applied_writes() const noexcept { return applied_; }
-
-    [[nodiscard]] std::uint64_t rejected_writes() const noexcept { return rejected_; }
-
     // --- protocol
     [[nodiscard]] std::string_view name() const noexcept override { return "clients"; }
 
@@ -91,6 +59,7 @@ public:
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
     void tick(net::monotonic_time now, protocol_output& out) override;
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
+    void add_status(node_status& status) const override;
 
     [[nodiscard]] bool serves_admin_clients() const noexcept override { return true; }
 

@@ -3,7 +3,7 @@
 #include <phoenix/net/connect.hpp>
 
 #include "base/options_check.hpp"
-#include "node/client_impl.hpp"
+#include "node/client/client_impl.hpp"
 
 namespace phoenix::replication {
 

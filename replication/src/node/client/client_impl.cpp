@@ -1,4 +1,4 @@
-#include "node/client_impl.hpp"
+#include "node/client/client_impl.hpp"
 
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>

@@ -3,6 +3,7 @@
 #include <phoenix/replication/detail/identity.hpp>
 
 #include "node/node_impl.hpp"
+#include "services/client/client_server.hpp"
 #include "services/client/copy_reader.hpp"
 
 #include <map>
@@ -113,7 +114,7 @@ private:
 } // namespace
 
 void client_access::offer(node& member, const std::string& name, client_field field) {
-    client_server& server = member.impl_->clients();
+    client_server& server = clients_of(*member.impl_);
     const std::string space = codec::client_subscribe::agent_fields;
     auto* fields = dynamic_cast<field_clients*>(server.find_space(space));
     if (fields == nullptr) {
