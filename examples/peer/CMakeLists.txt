@@ -11,7 +11,7 @@ endif()
 add_library(example_peer STATIC ${sources})
 phoenix_batch_by_folder(example_peer)
 target_include_directories(example_peer PUBLIC "${PROJECT_SOURCE_DIR}/examples")
-target_link_libraries(example_peer PUBLIC phoenix::admin phoenix::keyspace phoenix::pubsub phoenix::tls
+target_link_libraries(example_peer PUBLIC phoenix::admin phoenix::keyspace phoenix::pubsub phoenix::tls phoenix::tracing
   PRIVATE phoenix_warnings CLI11::CLI11 OpenSSL::Crypto tomlplusplus::headers Boost::headers ZLIB::ZLIB)
 if(PHOENIX_LUA)
   find_package(LuaCxx REQUIRED)

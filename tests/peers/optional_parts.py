@@ -15,6 +15,7 @@ USED_BY_PEER = [
     "client_server",
     "presence_service",
     "pubsub_service",
+    "write_tracer",
 ]
 
 

@@ -39,7 +39,7 @@ handshake_options handshake_of(const node_options& options, const type_registry&
     made.window_bytes = options.delta.window_bytes;
     made.frames = options.delta.frames;
     made.software = options.software;
-    made.accepts_traces = options.tracing.writes_max > 0;
+    made.accepts_traces = make_tracing != nullptr && options.tracing.writes_max > 0;
     made.security = options.security;
     return made;
 }
@@ -245,14 +245,6 @@ subscription node::on_remote_change(change_callback callback) {
 
 subscription node::on_peer(std::function<void(const peer_event&)> callback) {
     return impl_->data().subscribers().peers().subscribe(std::move(callback));
-}
-
-subscription node::on_trace(std::function<void(const trace_event&)> hook) {
-    return impl_->data().tracing().subscribe(std::move(hook));
-}
-
-void node::trace(const trace_context& context, const std::function<void()>& change) {
-    impl_->data().tracing().trace(context, change);
 }
 
 std::optional<net::endpoint> node::local_endpoint() const {

@@ -67,7 +67,8 @@ namespace {
             options.repair,
             options.gc,
             options.life,
-            std::move(tracing)};
+            std::move(tracing),
+            make_tracing};
 }
 
 [[nodiscard]] codec::recording_start recording_start_of(std::uint64_t id, const type_registry& types) {

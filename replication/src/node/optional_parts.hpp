@@ -13,6 +13,7 @@
 #include <phoenix/replication/protocol.hpp>
 
 #include "services/presence/presence_protocol.hpp"
+#include "shard/write_tracing.hpp"
 
 #include <memory>
 
@@ -35,9 +36,9 @@ struct optional_parts {
     std::unique_ptr<protocol> clients = {};
 };
 
-/// Returns a member of optional_parts as its own type. The library of that part calls this.
-template <class Part>
-[[nodiscard]] Part& linked_part(protocol* part) noexcept {
+/// Returns a part as its own type. The library of that part calls this.
+template <class Part, class Base>
+[[nodiscard]] Part& linked_part(Base* part) noexcept {
     auto* const found = dynamic_cast<Part*>(part);
     PHOENIX_ASSERT(found != nullptr, "the library of a part is not loaded later than that of the node");
     return *found;
@@ -62,5 +63,8 @@ template <class Part>
 
 /// A call of this function links the server for clients.
 [[nodiscard]] client_server& clients_of(const node_impl& core) noexcept;
+
+/// Called for each shard.
+[[nodiscard, gnu::weak]] std::unique_ptr<write_tracing> make_tracing(const write_tracing::shard_parts& given);
 
 } // namespace phoenix::replication::detail

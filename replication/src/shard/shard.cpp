@@ -36,7 +36,8 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
            [this] {
                return loop_.backend().now();
            }}),
-      tracing_(loop_, objects_, delta_, options.tracing, options.name.empty()),
+      tracing_(write_tracing::create(options.make_tracing,
+                                     {loop_, objects_, delta_, options.tracing, options.name.empty()})),
       subscribers_(loop_, objects_, [this] { return host_.has_unsent_frames(); }),
       updates_(options.updates_kept) {
     objects_.set_wall_clock([this] { return clocks_.at(loop_.now()); });
@@ -82,6 +83,13 @@ void shard::log(net::log_level level, std::string_view key, const std::string& t
 }
 
 // --- Running.
+
+std::vector<protocol*> shard::protocols() {
+    std::vector<protocol*> all{&delta_.marks(), tracing_->tracer(), &delta_, &timed_repair_,
+                               &durable_,       &barriers_,         &gc_};
+    std::erase(all, nullptr);
+    return all;
+}
 
 void shard::start(net::scope& children) {
     children.spawn(close_full_batches());
@@ -131,7 +139,7 @@ void shard::before_tick() {
 void shard::notify(bool has_sent) {
     is_collecting_ = !disk_ && delta_.has_open_batch() &&
                      delta_.next_tick() <= net::later(loop_.now(), delta_.options().batch_interval_min);
-    tracing_.notify();
+    tracing_->notify();
     subscribers_.notify(has_sent);
 }
 
@@ -355,7 +363,7 @@ net::task<> shard::until_handed_over() {
 void shard::close() noexcept {
     unthrottled_.set();
     has_loaded_.set();
-    tracing_.stop();
+    tracing_->stop();
     if (disk_) {
         disk_->close();
     }

@@ -29,7 +29,6 @@
 #include "shard/write_tracing.hpp"
 #include "transport/timed_protocol.hpp"
 
-#include <array>
 #include <functional>
 #include <optional>
 #include <string>
@@ -52,6 +51,8 @@ struct shard_options {
     life_cycle_options life;
     /// Shared by all shards of the node.
     std::shared_ptr<trace_hub> tracing;
+    /// Null in a program without tracing.
+    write_tracing::factory make_tracing;
     /// The name of a placed shard in the log; empty for the ordinary objects.
     std::string name = {};
     shard_id id = {};
@@ -110,9 +111,7 @@ public:
     // --- Running.
 
     /// Returns the shard's protocols, in the order in which they must be called.
-    [[nodiscard]] std::array<protocol*, 7> protocols() noexcept {
-        return {&delta_.marks(), &tracing_.tracer(), &delta_, &timed_repair_, &durable_, &barriers_, &gc_};
-    }
+    [[nodiscard]] std::vector<protocol*> protocols();
 
     /// Spawns the shard's tasks.
     void start(net::scope& children);
@@ -246,7 +245,7 @@ public:
 
     [[nodiscard]] notifier& subscribers() noexcept { return subscribers_; }
 
-    [[nodiscard]] write_tracing& tracing() noexcept { return tracing_; }
+    [[nodiscard]] write_tracing& tracing() noexcept { return *tracing_; }
 
     [[nodiscard]] write_tracker& writes() noexcept { return writes_; }
 
@@ -312,7 +311,7 @@ private:
     std::optional<persistence> disk_;
     barriers barriers_{self(), delta_.acks(), delta_.lowest_limits(), delta_.options().acks};
     garbage_collector gc_;
-    write_tracing tracing_;
+    const std::unique_ptr<write_tracing> tracing_;
     notifier subscribers_;
     read_tracker reads_{loop_, delta_, barriers_, quorum_, work_};
     update_log updates_;

@@ -1,15 +1,13 @@
-// Connects the tracing of writes (telemetry/write_tracer.hpp) to a shard's store and replicator.
-//
-// The instance of the ordinary objects also has the node's hooks, and passes them the events of all shards.
+// The side of tracing that a shard and its users see. This class traces nothing. A program with tracing gets the derived
+// class of services/tracing instead.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
-#include <phoenix/replication/events.hpp>
+#include <phoenix/replication/protocol.hpp>
 
-#include "base/callback_list.hpp"
 #include "shard/delta/replicator.hpp"
-#include "telemetry/write_tracer.hpp"
+#include "telemetry/trace_hub.hpp"
 
 #include <functional>
 #include <memory>
@@ -17,26 +15,36 @@
 
 namespace phoenix::replication::detail {
 
-class write_tracing final : private batch_progress {
+class write_tracing {
 public:
-    /// `owner`, `objects` and `delta` must outlive this object.
-    write_tracing(net::loop& owner, object_store& objects, replicator& delta, std::shared_ptr<trace_hub> hub,
-                  bool has_hooks)
-        : loop_(owner), objects_(objects), delta_(delta), hub_(std::move(hub)),
-          tracer_(*this, *hub_, delta.options().frames), has_hooks_(has_hooks) {}
+    /// The referenced parts must outlive the tracing.
+    struct shard_parts {
+        net::loop& loop;
+        object_store& objects;
+        replicator& delta;
+        std::shared_ptr<trace_hub> hub;
+        /// True for the ordinary objects, whose instance takes the events of all shards from the hub.
+        bool has_hooks;
+    };
 
-    /// The protocol, which must be added to the node before the replicator.
-    [[nodiscard]] protocol& tracer() noexcept { return tracer_; }
+    using factory = std::unique_ptr<write_tracing> (*)(const shard_parts&);
 
-    [[nodiscard]] subscription subscribe(callback_list<trace_event>::callback hook) {
-        return hooks_.add(std::move(hook));
+    /// Returns the result of `make`, or an instance of this class if `make` is null.
+    [[nodiscard]] static std::unique_ptr<write_tracing> create(factory make, const shard_parts& given) {
+        return make != nullptr ? make(given) : std::make_unique<write_tracing>(given);
     }
 
-    /// Implements node::traced().
-    void trace(const trace_context& context, const std::function<void()>& change);
+    explicit write_tracing(const shard_parts& given) : hub_(given.hub), has_hooks_(given.has_hooks) {}
+
+    write_tracing(const write_tracing&) = delete;
+    write_tracing& operator=(const write_tracing&) = delete;
+    virtual ~write_tracing() = default;
+
+    /// Returns the protocol, which must be added to the node before the replicator; null if there is none.
+    [[nodiscard]] virtual protocol* tracer() noexcept { return nullptr; }
 
     /// Calls change(), and traces its changes of this shard as one write. The hooks are called after the next tick.
-    void record(const trace_context& context, const std::function<void()>& change);
+    virtual void record(const trace_context& /*trace*/, const std::function<void()>& change) { change(); }
 
     [[nodiscard]] const std::shared_ptr<trace_hub>& hub() const noexcept { return hub_; }
 
@@ -48,41 +56,14 @@ public:
     }
 
     /// Ends all spans, and calls the hooks. May be called repeatedly.
-    void stop() noexcept;
+    virtual void stop() noexcept {}
 
 private:
-    void deliver();
+    /// Even without tracing, a keyspace queues events for a write whose options have a context.
+    virtual void deliver() { hub_->events.clear(); }
 
-    // --- batch_progress
-    void set_listener(batch_listener* listener) noexcept override { delta_.set_listener(listener); }
-
-    [[nodiscard]] std::uint64_t joined(const crdt::replica_id& origin) const noexcept override {
-        return delta_.joined().at(origin);
-    }
-
-    [[nodiscard]] std::uint64_t acknowledged(link_id link, const crdt::replica_id& peer,
-                                             const crdt::replica_id& origin) const noexcept override;
-    [[nodiscard]] std::uint64_t in_transfer(link_id link,
-                                            const crdt::replica_id& origin) const noexcept override;
-
-    [[nodiscard]] bool is_held_by_all(const crdt::replica_id& origin,
-                                      std::uint64_t number) const noexcept override {
-        return delta_.acks().held_by_all(origin) >= number;
-    }
-
-    [[nodiscard]] net::monotonic_time now() const noexcept override { return loop_.backend().now(); }
-
-    [[nodiscard]] net::wall_time wall_now() const noexcept override { return loop_.wall_now(); }
-
-    net::loop& loop_;
-    object_store& objects_;
-    replicator& delta_;
     const std::shared_ptr<trace_hub> hub_;
-    write_tracer tracer_;
     const bool has_hooks_;
-    callback_list<trace_event> hooks_;
-    /// True while a hook runs, or while the function of a traced write runs. Events then stay in the queue.
-    bool is_in_callback_ = false;
 };
 
 } // namespace phoenix::replication::detail

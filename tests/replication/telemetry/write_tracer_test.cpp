@@ -2,7 +2,7 @@
 #include <phoenix/codec/detail/trace_messages.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
-#include "telemetry/write_tracer.hpp"
+#include "services/tracing/write_tracer.hpp"
 
 #include <boost/test/unit_test.hpp>
 

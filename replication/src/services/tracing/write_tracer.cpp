@@ -1,10 +1,8 @@
-#include "telemetry/write_tracer.hpp"
+#include "services/tracing/write_tracer.hpp"
 
 #include <phoenix/codec/detail/trace_messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
-
-#include "base/options_check.hpp"
 
 #include <fmt/format.h>
 
@@ -302,13 +300,6 @@ void write_tracer::check() const noexcept {
     PHOENIX_ASSERT(held() <= hub_.options.writes_max, "the number of traced writes is bounded", held(),
                    hub_.options.writes_max);
     PHOENIX_ASSERT(is_active_ || held() == 0, "the tracer listens while it holds a write", held());
-}
-
-void trace_options::validate() const {
-    constexpr options_check expect("trace_options");
-    expect(writes_max <= 1'000'000, "writes_max", "at most 1000000");
-    expect(timeout >= std::chrono::milliseconds(1) && timeout <= std::chrono::hours(24), "timeout",
-           "1 ms to 24 h");
 }
 
 std::string_view to_string(trace_step step) noexcept {

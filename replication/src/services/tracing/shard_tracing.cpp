@@ -1,4 +1,4 @@
-#include "shard/write_tracing.hpp"
+#include "services/tracing/shard_tracing.hpp"
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
@@ -43,27 +43,27 @@ private:
 
 } // namespace
 
-void write_tracing::trace(const trace_context& context, const std::function<void()>& change) {
+void shard_tracing::trace(const trace_context& context, const std::function<void()>& change) {
     if (!context.is_sampled()) {
         return change();
     }
-    shared_trace outer = std::exchange(hub_->current, hub_->options.writes_max > 0
-                                                          ? std::make_shared<const trace_context>(context)
-                                                          : nullptr);
+    shared_trace outer = std::exchange(hub()->current, hub()->options.writes_max > 0
+                                                           ? std::make_shared<const trace_context>(context)
+                                                           : nullptr);
     std::exception_ptr failure;
     try {
         record(context, change);
     } catch (...) {
         failure = std::current_exception();
     }
-    hub_->current = std::move(outer);
+    hub()->current = std::move(outer);
     notify();
     if (failure) {
         std::rethrow_exception(failure);
     }
 }
 
-void write_tracing::record(const trace_context& context, const std::function<void()>& change) {
+void shard_tracing::record(const trace_context& context, const std::function<void()>& change) {
     const net::monotonic_time began = now();
     std::exception_ptr failure;
     std::set<std::size_t> indices;
@@ -91,7 +91,7 @@ void write_tracing::record(const trace_context& context, const std::function<voi
     }
 }
 
-void write_tracing::deliver() {
+void shard_tracing::deliver() {
     if (std::exchange(is_in_callback_, true)) {
         return;
     }
@@ -101,10 +101,10 @@ void write_tracing::deliver() {
         loop_.log(net::log_level::error, node_component, "trace_hook_failed", "a trace hook failed: " + error,
                   {{"node", objects_.self().node}, {"reason", error}});
     };
-    hub_->deliver([&](const trace_event& event) { hooks_.call(event, log_failure); });
+    hub()->deliver([&](const trace_event& event) { hooks_.call(event, log_failure); });
 }
 
-void write_tracing::stop() noexcept {
+void shard_tracing::stop() noexcept {
     try {
         tracer_.stop();
         notify();
@@ -114,7 +114,7 @@ void write_tracing::stop() noexcept {
     }
 }
 
-std::uint64_t write_tracing::acknowledged(link_id link, const crdt::replica_id& peer,
+std::uint64_t shard_tracing::acknowledged(link_id link, const crdt::replica_id& peer,
                                           const crdt::replica_id& origin) const noexcept {
     // The table of peers outlasts a link, but knows only the latest process of each node.
     const known_peer* const known = delta_.acks().peers().find(peer);
@@ -123,7 +123,7 @@ std::uint64_t write_tracing::acknowledged(link_id link, const crdt::replica_id& 
                     linked != delta_.links().end() ? linked->second.peer.has.at(origin) : 0);
 }
 
-std::uint64_t write_tracing::in_transfer(link_id link, const crdt::replica_id& origin) const noexcept {
+std::uint64_t shard_tracing::in_transfer(link_id link, const crdt::replica_id& origin) const noexcept {
     const auto linked = delta_.links().find(link);
     return linked != delta_.links().end() ? linked->second.transfer.covered(origin) : 0;
 }
