@@ -17,7 +17,7 @@ if is_variable('phoenix_peer')
     args: ['-B', files('plain_frames.py'), phoenix_peer, '--short', '--flatc', flatc.full_path()], timeout: 300, suite: 'peers')
   foreach judge : ['python_peer', 'python_keys', 'stalled_clients', 'wire_small_peer_blocks_forgetting']
     test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
-      suite: 'peers', depends: [python_schema, example_programs['hello-clients']])
+      suite: 'peers', depends: [python_schema, example_programs['hello-clients'], example_programs['hits']])
   endforeach
   test('peers/quoted_examples', python, args: ['-B', files('quoted_examples.py'), example_programs['hits']],
     timeout: 300, suite: 'peers', depends: [example_programs['rpc'], example_programs['embed-node'],

@@ -3,7 +3,7 @@
 
   python_peer.py PHOENIX_PEER [--seed N] [--short]
 
-The test takes hello-clients from the build tree of PHOENIX_PEER.
+The test takes hello-clients and hits from the build tree of PHOENIX_PEER.
 """
 
 import io
@@ -226,6 +226,23 @@ def a_descent_finds_differences(ports, random):
         expect(steps[1:3] == [(LIST, 4), (CHILDREN, 4)], f"expected a descent after a list overflowed, found {steps}")
 
 
+def a_program_without_optional_parts_says_so():
+    own, other = free_ports(2)
+    member = (HOST, own), "tea", b"read this from a file", []
+
+    def attempt():
+        with suppress(ConnectionRefusedError):
+            return link.Link(*member)
+
+    with Program(BUILT_EXAMPLES / "hits", 1, f"{HOST}:{own}", f"{HOST}:{other}"):
+        opened = within(20, attempt, "hits to listen")
+        opened.close()
+        tracing, no_pubsub, no_presence = 1 << 7, 1 << 25, 1 << 26
+        found = opened.welcome.features & (tracing | no_pubsub | no_presence)
+        expect(found == no_pubsub | no_presence, f"expected no optional parts, found the features {found:#x}")
+        expect_error(ConnectionError, "accept_client_reads", Client, *member)
+
+
 def run(_given, random):
     ports = free_ports(2)
     program = BUILT_EXAMPLES / "hello-clients"
@@ -235,6 +252,7 @@ def run(_given, random):
         forgeries_are_refused(ports[0])
         a_repair_does_not_undo_a_later_change(ports[0])
         a_descent_finds_differences(ports, random)
+    a_program_without_optional_parts_says_so()
 
 
 if __name__ == "__main__":

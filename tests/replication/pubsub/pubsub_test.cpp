@@ -2,6 +2,7 @@
 
 #include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"
+#include "cluster/member_source.hpp"
 #include "services/pubsub/packet_inbox.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -63,6 +64,25 @@ struct line_of_three : pubsub_lab {
     sim_peer& one = start({});
     sim_peer& two = start({1});
     sim_peer& three = start({2});
+};
+
+/// Makes its node announce what the node of a program without these parts announces.
+struct lacking_parts final : protocol {
+    explicit lacking_parts(std::uint64_t bits) : features(bits) {}
+
+    void attach(const node_context& node) override { node.host.announce_feature(features); }
+
+    std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
+
+    void link_up(net::monotonic_time, link_id, const link_peer&) override {}
+
+    void link_down(net::monotonic_time, link_id) noexcept override {}
+
+    void receive(net::monotonic_time, link_id, const codec::received_frame&) override {}
+
+    void tick(net::monotonic_time, protocol_output&) override {}
+
+    std::uint64_t features;
 };
 
 } // namespace
@@ -141,6 +161,24 @@ BOOST_FIXTURE_TEST_CASE(a_confirmed_subscription_misses_nothing, line_of_three) 
     once_subscribed(two, [&] { ++confirmed; });
     all.run_for(50ms);
     BOOST_TEST(confirmed == 2);
+}
+
+BOOST_AUTO_TEST_CASE(a_peer_without_presence_is_reported_and_is_neither_awaited_nor_sent_entries) {
+    lacking_parts lacking(codec::feature::no_presence | codec::feature::no_pubsub);
+    pubsub_lab lab;
+    sim_peer& one = lab.start({});
+    sim_peer& bare = lab.add(sim_lab::options(2, {"10.0.0.1:7000"}));
+    bare.own_protocol = &lacking;
+    lab.all.run_for(2s);
+    BOOST_TEST_REQUIRE(one.is_linked(2));
+    BOOST_TEST(!one.has_said("relays neither"));
+    const reader listening(one, "a");
+    bool is_over = false;
+    pubsub_lab::once_subscribed(one, [&] { is_over = true; });
+    lab.all.run_for(50ms);
+    BOOST_TEST(is_over);
+    BOOST_TEST(one.has_said("node 2 relays neither"));
+    BOOST_TEST(bare->channels().subscribers(topic_kind::channel, "a") == 0U);
 }
 
 BOOST_FIXTURE_TEST_CASE(the_wait_for_a_confirmation_ends_with_the_last_subscription, line_of_three) {
