@@ -12,6 +12,8 @@ if cxx.get_id() == 'gcc'
   # Without this, g++ inlines only inline functions and local ones in position-independent code.
   add_project_arguments('-fno-semantic-interposition', language: 'cpp')
 endif
+# With these, the linker's --gc-sections can drop single functions.
+add_project_arguments('-ffunction-sections', '-fdata-sections', language: 'cpp')
 if get_option('unity') != 'off'
   # A unity build includes each source in a larger one, and g++ warns about anonymous namespaces in included files.
   add_project_arguments(cxx.get_supported_arguments('-Wno-subobject-linkage'), language: 'cpp')
@@ -85,7 +87,8 @@ if has_cli11
   pkgconfig.generate(phoenix_sim_runner, name: 'phoenix_sim_runner',
     description: 'Phoenix: programs that run a simulated service with many seeds')
 endif
-pkgconfig.generate(libraries: [replication_parts, phoenix_node], version: meson.project_version(), name: 'phoenix_replication',
+pkgconfig.generate(libraries: [replication_parts, phoenix_node, '-Wl,--gc-sections'],
+  version: meson.project_version(), name: 'phoenix_replication',
   description: 'Phoenix: nodes that replicate typed state')
 pkgconfig.generate(phoenix_codec, name: 'phoenix_codec', description: 'Phoenix: frames and messages')
 pkgconfig.generate(phoenix_crdt, name: 'phoenix_crdt', description: 'Phoenix: replicated data types')

@@ -125,6 +125,8 @@ function(phoenix_library name)
   endforeach()
   target_include_directories(phoenix_${name} PUBLIC "$<BUILD_INTERFACE:${PHOENIX_LIBRARY_DIR}/include>"
     PRIVATE "${PHOENIX_LIBRARY_DIR}/src")
+  # With these, the linker's --gc-sections can drop single functions.
+  target_compile_options(phoenix_${name} PRIVATE -ffunction-sections -fdata-sections)
   phoenix_batch_by_folder(phoenix_${name})
   add_library(phoenix::${name} ALIAS phoenix_${name})
   set_target_properties(phoenix_${name} PROPERTIES

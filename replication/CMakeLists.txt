@@ -2,6 +2,10 @@
 phoenix_library(node src)
 phoenix_precompile_standard_headers(phoenix_node coroutine deque fmt/format.h map ranges set tuple variant)
 target_link_libraries(phoenix_node PUBLIC phoenix_net phoenix_tls phoenix_codec phoenix_crdt PRIVATE OpenSSL::Crypto)
+if(NOT PHOENIX_SANITIZE)
+  # A small program never calls a third of the code in the object files that it needs.
+  target_link_options(phoenix_node INTERFACE LINKER:--gc-sections)
+endif()
 
 add_library(phoenix_replication INTERFACE)
 add_library(phoenix::replication ALIAS phoenix_replication)

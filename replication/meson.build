@@ -6,7 +6,7 @@ phoenix_node = library('phoenix_node', node_sources,
   dependencies: [own_private, phoenix_net_dep, phoenix_tls_dep, phoenix_codec_dep, phoenix_crdt_dep, libcrypto],
   version: meson.project_version(), soversion: soversion,
   install: true)
-phoenix_node_dep = declare_dependency(link_with: phoenix_node,
+phoenix_node_dep = declare_dependency(link_with: phoenix_node, link_args: '-Wl,--gc-sections',
   dependencies: [own_public, phoenix_net_dep, phoenix_tls_dep, phoenix_codec_dep, phoenix_crdt_dep])
 
 replication_parts = []
