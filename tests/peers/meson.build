@@ -17,11 +17,13 @@ if is_variable('phoenix_peer')
     args: ['-B', files('plain_frames.py'), phoenix_peer, '--short', '--flatc', flatc.full_path()], timeout: 300, suite: 'peers')
   foreach judge : ['python_peer', 'python_keys', 'stalled_clients', 'wire_small_peer_blocks_forgetting']
     test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
-      suite: 'peers', depends: [python_schema, example_programs['hello-clients']])
+      suite: 'peers', depends: [python_schema, example_programs['hello-clients'], example_programs['hits']])
   endforeach
   test('peers/quoted_examples', python, args: ['-B', files('quoted_examples.py'), example_programs['hits']],
     timeout: 300, suite: 'peers', depends: [example_programs['rpc'], example_programs['embed-node'],
       example_programs['custom-state'], example_programs['echo']])
+  test('peers/optional_parts', python, args: ['-B', files('optional_parts.py'), phoenix_peer, example_programs['hits']],
+    suite: 'peers')
   test('peers/session_store_example', python,
     args: ['-B', files('session_store_example.py'), example_programs['session-store']], timeout: 300, suite: 'peers')
   agent_node = executable('agent_node', 'agent_node.cpp', dependencies: phoenix_replication_dep)

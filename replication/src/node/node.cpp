@@ -39,7 +39,7 @@ handshake_options handshake_of(const node_options& options, const type_registry&
     made.window_bytes = options.tuning.delta.window_bytes;
     made.frames = options.tuning.delta.frames;
     made.software = options.software;
-    made.accepts_traces = options.tracing.writes_max > 0;
+    made.accepts_traces = make_tracing != nullptr && options.tracing.writes_max > 0;
     made.security = options.security;
     return made;
 }
@@ -135,11 +135,6 @@ raft::kv node::open_kv(const std::string& name) {
     return services_->maps.at(name);
 }
 
-void node::set_client_handler(const object_type& type,
-                              std::function<void(const codec::client_write&)> handler) {
-    impl_->clients().set_handler(type, std::move(handler));
-}
-
 net::task<> node::run() {
     return services_->run();
 }
@@ -185,14 +180,6 @@ net::task<key_page> node::list_keys(const object_type* type, std::string prefix,
 
 subscription node::on_change(change_callback callback, change_source source) {
     return changes_.subscribe(std::move(callback), source == change_source::any);
-}
-
-subscription node::on_trace(std::function<void(const trace_event&)> hook) {
-    return impl_->data().tracing().subscribe(std::move(hook));
-}
-
-void node::trace(const trace_context& context, const std::function<void()>& change) {
-    impl_->data().tracing().trace(context, change);
 }
 
 std::optional<net::endpoint> node::local_endpoint() const {
@@ -242,14 +229,6 @@ net::task<> node::throttle() {
     while (admin_.is_throttled()) {
         co_await net::sleep_for(pause);
     }
-}
-
-std::shared_ptr<presence_registry> node::rooms() noexcept {
-    return impl_->rooms();
-}
-
-pubsub& node::channels() noexcept {
-    return impl_->channels();
 }
 
 node_status node::status(status_scope scope) const {

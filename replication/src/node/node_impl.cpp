@@ -67,7 +67,8 @@ namespace {
             repair_options_of(options),
             gc_options_of(options),
             life_cycle_options_of(options),
-            std::move(tracing)};
+            std::move(tracing),
+            make_tracing};
 }
 
 [[nodiscard]] codec::recording_start recording_start_of(std::uint64_t id, const type_registry& types) {
@@ -105,15 +106,6 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       domains_(domain_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), session_options_of(options), *this),
       detector_(options.tuning.session.ping_interval),
-      presence_(std::make_shared<presence_service>(
-          options.presence, options.tuning.delta.frames,
-          [this, timeout = options.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
-      pubsub_(options.pubsub, options.tuning.delta.frames, presence_,
-              {std::bind_front(&shard::close_batch, &shard_),
-               [this](const crdt::replica_id& origin) {
-                   return shard_.delta().joined().at(origin);
-               }}),
-      clients_(shard_.objects(), *this, options.tuning.delta.frames, options.clients.client_bytes_max),
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.tuning.delta.frames)),
       protocols_(owner, options.id), memory_(memory_shares_of(options)),
       admits_restrictive_nodes_(options.admits_restrictive_nodes),
@@ -134,9 +126,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     for (protocol* const each : shard_.protocols()) {
         add(*each);
     }
-    add(*presence_);
-    add(pubsub_);
-    add(clients_);
+    add_optional_parts(options);
     add(*rpc_.service());
     shard_.publish_capabilities();
     if (!options.recording.path.empty()) {
@@ -158,6 +148,24 @@ node_impl::~node_impl() {
         "a node was destroyed before its run() ended: await run(), for example in net::when_any(), "
         "or stop the loop and wait until loop::run() returns");
     shard_.tracing().stop();
+}
+
+void node_impl::add_optional_parts(const node_options& options) {
+    if (make_presence != nullptr) {
+        parts_.rooms = make_presence(*this, options);
+        add(*parts_.rooms);
+    } else {
+        mesh_.announce_feature(codec::feature::no_presence);
+    }
+    if (make_pubsub != nullptr) {
+        parts_.channels = make_pubsub(*this, options);
+    } else {
+        parts_.channels = make_pubsub_stand_in(loop_, options.id);
+        mesh_.announce_feature(codec::feature::no_pubsub);
+    }
+    add(*parts_.channels);
+    parts_.clients = make_clients != nullptr ? make_clients(*this, *this, options) : make_clients_stand_in();
+    add(*parts_.clients);
 }
 
 void node_impl::add(service& added) {
@@ -221,7 +229,9 @@ net::task<> node_impl::run() {
 }
 
 void node_impl::close() noexcept {
-    presence_->close();
+    if (parts_.rooms != nullptr) {
+        parts_.rooms->close();
+    }
     shard_.close();
     is_running_ = false;
 }
@@ -289,7 +299,9 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     self->shard_.begin_stop();
     const net::monotonic_time handover_due =
         net::later(self->loop_.now(), self->domains_.shard.life.handover_max);
-    self->presence_->stop();
+    if (self->parts_.rooms != nullptr) {
+        self->parts_.rooms->stop();
+    }
     const bool has_left = self->is_non_member_ && self->source_->has_handed_over();
     if (!has_left && !self->is_banned_) {
         co_await self->shard_.until_handed_over();
@@ -620,8 +632,7 @@ void node_impl::renew_if_due() {
               "is faulty, or this machine was reverted to a snapshot";
     begin_incarnation(incarnation_above(identity_.rival()));
     if (is_fenced()) {
-        shard_.set_fenced(false);
-        presence_->set_fenced(false);
+        set_fenced(false);
     }
     work_.set();
     loop_.log(net::log_level::warning, node_component, "new_incarnation",
@@ -655,12 +666,18 @@ void node_impl::renew_incarnation() {
     begin_incarnation(std::max(self().incarnation + 1, incarnation_at(wall_us(loop_))));
 }
 
+void node_impl::set_fenced(bool is_fenced) {
+    shard_.set_fenced(is_fenced);
+    if (parts_.rooms != nullptr) {
+        parts_.rooms->set_fenced(is_fenced);
+    }
+}
+
 void node_impl::stop_writing(std::uint64_t later) {
     if (is_fenced()) {
         return;
     }
-    shard_.set_fenced(true);
-    presence_->set_fenced(true);
+    set_fenced(true);
     loop_.log(
         net::log_level::error, node_component, "fenced",
         fmt::format(
@@ -847,9 +864,8 @@ void node_impl::enforce_bans() {
         } else {
             is_banned_ = true;
             shard_.suspend();
-            shard_.set_fenced(true);
+            set_fenced(true);
             shard_.objects().freeze(errc::banned);
-            presence_->set_fenced(true);
             loop_.log(net::log_level::error, node_component, "banned", describe_ban(self().node),
                       {{"node", self().node}});
         }
@@ -1005,7 +1021,6 @@ node_status node_impl::status(status_scope scope) const {
     now.upgrades = upgrades_.status();
     protocols_.add_status(now);
     shard_.sum_up(now.convergence);
-    now.clients = {clients_.clients(), clients_.applied_writes(), clients_.rejected_writes()};
     return now;
 }
 

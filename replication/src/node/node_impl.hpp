@@ -17,12 +17,11 @@
 #include "keyspace/domain_settings.hpp"
 #include "node/departure_check.hpp"
 #include "node/directory_stamp.hpp"
+#include "node/optional_parts.hpp"
 #include "node/rights_exchange.hpp"
 #include "node/status_rows.hpp"
 #include "node/upgrade_coordinator.hpp"
-#include "services/client/client_server.hpp"
-#include "services/presence/presence_service.hpp"
-#include "services/pubsub/pubsub_service.hpp"
+#include "services/client/client_host.hpp"
 #include "shard/shard.hpp"
 #include "telemetry/frame_recorder.hpp"
 #include "transport/mesh.hpp"
@@ -85,8 +84,6 @@ public:
                (shard_.is_throttled() || protocols_.is_throttled());
     }
 
-    [[nodiscard]] client_server& clients() noexcept { return clients_; }
-
     [[nodiscard]] format_catalog& formats() noexcept override { return list_.formats(); }
 
     [[nodiscard]] upgrade_coordinator& upgrades() noexcept { return upgrades_; }
@@ -95,9 +92,7 @@ public:
 
     [[nodiscard]] rights_exchange& rights() noexcept { return rights_; }
 
-    [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept { return presence_; }
-
-    [[nodiscard]] pubsub& channels() noexcept { return pubsub_; }
+    [[nodiscard]] const optional_parts& parts() const noexcept { return parts_; }
 
     [[nodiscard]] bool is_suspected(node_id node) const noexcept {
         return detector_.is_suspected(loop_.now(), node);
@@ -124,6 +119,8 @@ public:
 private:
     [[nodiscard]] const crdt::replica_id& self() const noexcept { return shard_.self(); }
 
+    void add_optional_parts(const node_options& options);
+
     /// Restores the node's data from disk.
     [[nodiscard]] net::task<> recover();
     [[nodiscard]] net::task<> read_directory();
@@ -137,6 +134,7 @@ private:
     [[nodiscard]] static net::task<> serve(net::scope& children, node_impl* self);
     [[nodiscard]] net::task<> synchronize();
     void tick();
+    void set_fenced(bool is_fenced);
     void stop_writing(std::uint64_t later);
     /// Takes a new incarnation if `identity_` asks for it, and undoes stop_writing().
     void renew_if_due();
@@ -304,10 +302,7 @@ private:
     mesh mesh_;
     failure_detector detector_;
     const node_internals internals_{others(), detector_, domains_, *this};
-    /// Shared with the handles of presence.hpp.
-    const std::shared_ptr<presence_service> presence_;
-    pubsub_service pubsub_;
-    client_server clients_;
+    optional_parts parts_;
     rpc rpc_;
     rights_exchange rights_{loop_, shard_, *rpc_.service()};
     protocol_host protocols_;

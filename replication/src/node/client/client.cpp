@@ -4,7 +4,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "base/options_check.hpp"
-#include "node/client_impl.hpp"
+#include "node/client/client_impl.hpp"
 
 namespace phoenix::replication {
 
