@@ -1,4 +1,5 @@
 #include <phoenix/replication/pubsub.hpp>
+#include <phoenix/replication/detail/builtin_protocol.hpp>
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/unstable.hpp>
 
@@ -72,7 +73,7 @@ struct line_of_three : pubsub_lab {
 struct lacking_parts final : protocol {
     explicit lacking_parts(std::uint64_t bits) : features(bits) {}
 
-    void attach(const node_context& node) override { node.host.announce_feature(features); }
+    void attach(const node_context& node) override { node.internals.host.announce_feature(features); }
 
     std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
 

@@ -12,8 +12,8 @@ namespace phoenix::replication {
 
 std::unique_ptr<protocol> detail::make_clients(node_impl& core, client_host& host,
                                                const node_options& options) {
-    return std::make_unique<client_server>(core.data().objects(), host, options.delta.frames,
-                                           options.session.client_bytes_max);
+    return std::make_unique<client_server>(core.data().objects(), host, options.tuning.delta.frames,
+                                           options.clients.client_bytes_max);
 }
 
 client_server& detail::clients_of(const node_impl& core) noexcept {

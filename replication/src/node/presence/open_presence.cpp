@@ -10,7 +10,7 @@ namespace phoenix::replication {
 
 std::shared_ptr<presence_protocol> detail::make_presence(node_impl& core, const node_options& options) {
     return std::make_shared<presence_service>(
-        options.presence, options.delta.frames,
+        options.presence, options.tuning.delta.frames,
         [&core, timeout = options.presence.timeout] { core.sessions().limit_recovery_time(timeout); });
 }
 

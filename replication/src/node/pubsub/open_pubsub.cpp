@@ -16,20 +16,12 @@ std::unique_ptr<protocol> detail::make_pubsub(node_impl& core, const node_option
         return data.delta().joined().at(origin);
     };
     return std::make_unique<pubsub_service>(
-        options.pubsub, options.delta.frames, presence_of(core),
+        options.pubsub, options.tuning.delta.frames, presence_of(core),
         pubsub_service::batch_source{std::bind_front(&shard::close_batch, &data), joined});
 }
 
 pubsub& node::channels() noexcept {
     return detail::linked_part<pubsub_service>(impl_->parts().channels.get());
-}
-
-std::size_t node::publish(std::string_view channel, std::string_view payload) {
-    return channels().publish(channel, payload);
-}
-
-subscription node::subscribe(std::string_view channel, pubsub::callback handler) {
-    return channels().subscribe(topic_kind::channel, channel, std::move(handler));
 }
 
 } // namespace phoenix::replication

@@ -23,7 +23,7 @@ public:
     /// False while the node's objects may be incomplete or outdated, for example while it is loading.
     [[nodiscard]] virtual bool can_serve_clients() const noexcept = 0;
 
-    /// True while writers must wait (node::is_throttled). The results of their writes are then delayed.
+    /// True while writers must wait (node_admin::is_throttled). The results of their writes are then delayed.
     [[nodiscard]] virtual bool is_throttled() const noexcept = 0;
 
     /// Asks for acknowledgements of the latest write, which has this type. The result is empty if none are needed.
