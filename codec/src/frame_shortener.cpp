@@ -11,7 +11,7 @@ namespace phoenix::codec {
 
 namespace {
 
-constexpr std::array address_fields{&channel_address::space, &channel_address::group,
+constexpr std::array address_fields{&channel_address::keyspace, &channel_address::shard,
                                     &channel_address::sender_offer, &channel_address::receiver_offer};
 
 /// A frame inside an envelope that this process has encoded.
@@ -80,7 +80,7 @@ frame frame_shortener::find_short_form(const frame& original) {
     if (header.kind == frame_kind::ack) {
         return shorten_ack(original);
     }
-    return header.kind == frame_kind::placement_frames ? shorten_envelope(original) : frame();
+    return header.kind == frame_kind::keyspace_frames ? shorten_envelope(original) : frame();
 }
 
 frame frame_shortener::shorten_cached(const frame& batch) {
@@ -119,7 +119,7 @@ frame frame_shortener::shorten_ack(const frame& original) {
 }
 
 frame frame_shortener::shorten_envelope(const frame& original) {
-    placement_envelope envelope = read_envelope(original.payload(), bounds_);
+    keyspace_envelope envelope = read_envelope(original.payload(), bounds_);
     if (!are_worth_shortening(envelope.frames)) {
         return {};
     }

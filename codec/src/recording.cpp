@@ -48,7 +48,7 @@ void redact_inner_frames(std::span<const std::byte> frames, std::span<std::byte>
     frame_reader(recording_limits).feed(frames, [&](const received_frame& inner) {
         if (!depends_on_secret(inner.kind())) {
             std::ranges::copy(inner.bytes(), out.begin());
-        } else if (inner.kind() != frame_kind::placement_frames) {
+        } else if (inner.kind() != frame_kind::keyspace_frames) {
             std::ranges::copy(redact(inner).bytes(), out.begin());
         }
         out = out.subspan(inner.bytes().size());
@@ -116,7 +116,7 @@ bool depends_on_secret(frame_kind kind, std::string_view field) noexcept {
 }
 
 bool depends_on_secret(frame_kind kind) noexcept {
-    return kind == frame_kind::placement_frames ||
+    return kind == frame_kind::keyspace_frames ||
            std::ranges::count(secret_fields, kind, &secret_field::first) > 0;
 }
 

@@ -18,13 +18,12 @@
 using namespace phoenix;
 using namespace std::chrono_literals;
 using replication::consistency_level;
-namespace placement = replication::placement;
 
 using session = replication::value<std::string>;
 
 class session_store {
 public:
-    explicit session_store(placement::keyspace& sessions)
+    explicit session_store(replication::keyspace& sessions)
         : sessions_(sessions), put_(sessions.define<session, std::string>(
                                    "put", [](auto value, const std::string& text) { value.set(text); })) {}
 
@@ -53,7 +52,7 @@ private:
         const consistency_level on_two_disks = consistency_level::majority.durable();
 
         if (verb == "PUT" && lifetime > 0s) {
-            const placement::request_options expiring{.lifetime = lifetime};
+            const replication::request_options expiring{.lifetime = lifetime};
             const auto written = co_await sessions_.update(put_, id, text, on_two_disks, 5s, expiring);
             co_return to_string(written);
         }
@@ -75,22 +74,22 @@ private:
         co_return "rejected: expected PUT id seconds text, GET id, RENEW id seconds, or DEL id";
     }
 
-    placement::keyspace& sessions_;
-    placement::operation<session, std::string> put_;
+    replication::keyspace& sessions_;
+    replication::keyspace_operation<session, std::string> put_;
 };
 
-net::task<> show_progress(replication::member_service& members, const placement::keyspace& sessions) {
+net::task<> show_progress(replication::member_service& members, const replication::keyspace& sessions) {
     while (!members.status().is_member) {
         const auto joined = co_await members.until_joined();
         std::cout << "joining: " << to_string(joined) << std::endl;
         co_await net::sleep_for(100ms);
     }
     for (std::string shown;;) {
-        const placement::space_status now = sessions.status();
+        const replication::keyspace_status now = sessions.status();
         std::ostringstream line;
         line << (now.is_settled() ? "settled: " : "unsettled: ") << now.holding << " shards, " << now.loading
              << " coming, " << now.leaving << " going, " << now.counters.moved_bytes << " bytes received";
-        for (const placement::shard_move& each : now.moves) {
+        for (const replication::shard_move& each : now.moves) {
             line << "; shard " << each.shard << " from node " << each.source;
         }
         if (line.view() != shown) {
@@ -120,7 +119,7 @@ int main(int argc, char** argv) try {
 
     net::loop loop;
     replication::node node(loop, options);
-    placement::keyspace& sessions = node.open_keyspace({.name = "sessions", .shards = 64, .factor = 3});
+    replication::keyspace& sessions = node.open_keyspace({.name = "sessions", .shards = 64, .factor = 3});
     session_store store(sessions);
     net::listener clients(loop, net::endpoint::parse(argv[4]));
     const auto talk = std::bind_front(&session_store::talk, &store);

@@ -50,12 +50,12 @@ groups:
         annotations:
           summary: "A Raft group at {{ $labels.instance }} is {{ $labels.state }}"
       - alert: PhoenixShardsStuck
-        expr: phoenix_placement_shards{role="loading"} > 0 and on (instance, job, space) changes(phoenix_placement_moved_bytes_total[5m]) + on (instance, job, space) changes(phoenix_placement_copies_total{event="loaded"}[5m]) == 0
+        expr: phoenix_keyspace_shards{role="loading"} > 0 and on (instance, job, keyspace) changes(phoenix_keyspace_moved_bytes_total[5m]) + on (instance, job, keyspace) changes(phoenix_keyspace_copies_total{event="loaded"}[5m]) == 0
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} waits for {{ $value }} shards that do not arrive"
       - alert: PhoenixShardsUnavailable
-        expr: phoenix_placement_unavailable_shards > 0
+        expr: phoenix_keyspace_unavailable_shards > 0
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} reaches no copy of {{ $value }} shards"

@@ -90,7 +90,7 @@ class Peers:
         cluster.start()
         self.peers, self.loader = cluster.peers, loader
         with self.peers[0].client() as client:
-            for words in (["FOUND"], ["ADD", 2], ["ADD", 3]):
+            for words in (["BOOTSTRAP"], ["ADD", 2], ["ADD", 3]):
                 client("PHOENIX.RAFT", *words)
 
     def leader(self):

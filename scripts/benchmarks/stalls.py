@@ -35,7 +35,7 @@ class Run:
         self.figures, self.last_ns, self.held_ns = {}, 0, 0
         clients[0]("FLUSHALL") # PeerPair has written a key
         if is_phoenix:
-            clients[0]("PHOENIX.RAFT", "FOUND")
+            clients[0]("PHOENIX.RAFT", "BOOTSTRAP")
             clients[0]("PHOENIX.RAFT", "ADD", 2)
             within(20, lambda: raft_status(clients[1])["role"] == "follower", "the second peer to vote")
 

@@ -32,7 +32,6 @@ namespace {
 using namespace phoenix;
 using namespace std::chrono_literals;
 namespace agents = replication::agents;
-namespace placement = replication::placement;
 
 template <bool IsPlaced>
 struct visitor {
@@ -51,14 +50,14 @@ public:
             members_.emplace_back(members_.size() + 1);
         }
         for (const std::vector<node_id>& replicas :
-             placement::assign_shards(placement::space_id("phoenix.fields/3"), shards, members_, 3)) {
+             replication::assign_shards(replication::keyspace_id("phoenix.fields/3"), shards, members_, 3)) {
             chosen_.push_back(replicas[chosen_.size() % replicas.size()]);
         }
     }
 
     [[nodiscard]] node_id node_for(std::uint64_t agent) const {
         return agent % 101 == 0 ? members_[agent % members_.size()]
-                                : chosen_[placement::shard_of(std::to_string(agent), shards)];
+                                : chosen_[replication::shard_of(std::to_string(agent), shards)];
     }
 
 private:
@@ -116,7 +115,7 @@ void print_status(replication::node& self) {
                   << cells << " 0 0" << std::endl;
         return;
     }
-    const placement::space_status& now = all.keyspaces.front();
+    const replication::keyspace_status& now = all.keyspaces.front();
     std::cout << now.is_settled() << ' ' << (now.idle == now.holding) << ' ' << members << ' ' << now.objects
               << ' ' << now.counters.loaded << ' ' << now.counters.moved_bytes << std::endl;
 }

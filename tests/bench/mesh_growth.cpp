@@ -122,7 +122,7 @@ private:
         }
     }
 
-    [[nodiscard]] net::task<> increment(replication::placement::keyspace& space, std::string key) {
+    [[nodiscard]] net::task<> increment(replication::keyspace& space, std::string key) {
         const std::int64_t amount = 1;
         const auto written =
             co_await space.update(*increment_, key, amount, replication::consistency_level::majority, 5s);
@@ -150,9 +150,9 @@ private:
 
     crdt::bench::report report_;
     std::vector<replication::node*> nodes_;
-    std::vector<replication::placement::keyspace*> spaces_;
+    std::vector<replication::keyspace*> spaces_;
     /// Equal on all nodes.
-    std::optional<replication::placement::operation<crdt::pn_counter, std::int64_t>> increment_;
+    std::optional<replication::keyspace_operation<crdt::pn_counter, std::int64_t>> increment_;
     std::size_t confirmed_ = 0;
     net::sim::world world_;
 };

@@ -45,8 +45,8 @@ struct connection {
     return writer.finish({.origin = origin, .first = number, .last = number});
 }
 
-[[nodiscard]] frame envelope(std::uint64_t group, const std::vector<frame>& frames) {
-    return encode_envelope({0x1234'5678'9abc'def0, group, group + 1, group + 2}, frames);
+[[nodiscard]] frame envelope(std::uint64_t shard, const std::vector<frame>& frames) {
+    return encode_envelope({0x1234'5678'9abc'def0, shard, shard + 1, shard + 2}, frames);
 }
 
 [[nodiscard]] frame acknowledgement(const identity& origin) {
@@ -114,20 +114,20 @@ BOOST_AUTO_TEST_CASE(a_batch_that_was_damaged_in_memory_does_not_get_a_correct_c
     bytes.back() ^= std::byte{1};
     const frame damaged = frame::copy_of(bytes);
     BOOST_TEST(!link.out.shorten(damaged).has_correct_checksum());
-    BOOST_TEST(link.kind_of(envelope(1, {damaged})) == "placement_frames");
+    BOOST_TEST(link.kind_of(envelope(1, {damaged})) == "keyspace_frames");
 }
 
 BOOST_AUTO_TEST_CASE(the_small_frames_of_alternating_channels_take_40_bytes) {
     connection link;
     for (std::uint64_t number = 1; number <= 3; ++number) {
-        for (const std::uint64_t group : {1U, 2U}) {
+        for (const std::uint64_t shard : {1U, 2U}) {
             for (const frame& each : {batch(number), acknowledgement(receiver)}) {
-                const std::size_t bytes = link.send(envelope(group, {each})).bytes().size();
+                const std::size_t bytes = link.send(envelope(shard, {each})).bytes().size();
                 BOOST_TEST((number == 1 || bytes <= 40), bytes);
             }
         }
     }
-    BOOST_TEST(link.kind_of(envelope(1, {batch(4, sender, std::string(5000, 'x'))})) == "placement_frames");
+    BOOST_TEST(link.kind_of(envelope(1, {batch(4, sender, std::string(5000, 'x'))})) == "keyspace_frames");
 }
 
 BOOST_AUTO_TEST_CASE(random_frames_are_restored_although_one_lane_overtakes_the_other) {

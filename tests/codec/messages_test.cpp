@@ -79,9 +79,9 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<commit_reply>(from);
     expect_same_after_decoding<conflict_request>(from);
     expect_same_after_decoding<conflict_reply>(from);
-    expect_same_after_decoding<placement_copies>(from);
-    expect_same_after_decoding<placement_request>(from);
-    expect_same_after_decoding<placement_reply>(from);
+    expect_same_after_decoding<keyspace_copies>(from);
+    expect_same_after_decoding<keyspace_request>(from);
+    expect_same_after_decoding<keyspace_reply>(from);
     expect_same_after_decoding<cache_request>(from);
     expect_same_after_decoding<cache_reply>(from);
     expect_same_after_decoding<cache_revocation>(from);
@@ -291,8 +291,8 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::list_request) == 162);
     BOOST_TEST(static_cast<int>(frame_kind::presence_owners) == 166);
     BOOST_TEST(static_cast<int>(frame_kind::presence_page) == 169);
-    BOOST_TEST(static_cast<int>(frame_kind::placement_copies) == 170);
-    BOOST_TEST(static_cast<int>(frame_kind::placement_reply) == 173);
+    BOOST_TEST(static_cast<int>(frame_kind::keyspace_copies) == 170);
+    BOOST_TEST(static_cast<int>(frame_kind::keyspace_reply) == 173);
     BOOST_TEST(static_cast<int>(frame_kind::compact_ack) == 176);
     BOOST_TEST(static_cast<int>(frame_kind::batch_subscription) == 177);
     BOOST_TEST(static_cast<int>(frame_kind::cache_request) == 178);
@@ -344,9 +344,9 @@ BOOST_AUTO_TEST_CASE(an_envelope_carries_whole_frames_in_their_lane) {
     const frame inner = encode(ack_request{});
     const frame wrapped = encode_envelope(address, std::vector{inner, inner});
     BOOST_TEST((wrapped.on() == lane::bulk && wrapped.has_correct_checksum()));
-    const placement_envelope opened = read_envelope(wrapped.payload());
+    const keyspace_envelope opened = read_envelope(wrapped.payload());
     BOOST_TEST((opened.address == address));
-    BOOST_TEST(wrapped.payload().size() <= opened.frames.size() + placement_envelope::table_bytes);
+    BOOST_TEST(wrapped.payload().size() <= opened.frames.size() + keyspace_envelope::table_bytes);
     BOOST_TEST((opened.frames.data() - wrapped.payload().data()) % 8 == 0);
     BOOST_TEST(opened.frames.size() == 2 * inner.bytes().size());
     BOOST_TEST(std::ranges::equal(opened.frames.last(inner.bytes().size()), inner.bytes()));
@@ -354,9 +354,8 @@ BOOST_AUTO_TEST_CASE(an_envelope_carries_whole_frames_in_their_lane) {
     (void)refusal(errc::malformed_message, [&] { (void)read_envelope(wrapped.payload().first(40)); });
     (void)refusal(errc::limit_exceeded,
                   [&] { (void)encode_envelope(address, std::vector(40, inner), {.frame_bytes_max = 1024}); });
-    (void)refusal(errc::malformed_message,
-                  [] { (void)encode(placement_copies{1, 4, 3, 1, {{.group = 4}}}); });
-    (void)encode(placement_copies{1, 1, 1, 1, std::vector<placement_copy>(placement_copies::page_size)},
+    (void)refusal(errc::malformed_message, [] { (void)encode(keyspace_copies{1, 4, 3, 1, {{.shard = 4}}}); });
+    (void)encode(keyspace_copies{1, 1, 1, 1, std::vector<announced_copy>(keyspace_copies::page_size)},
                  {.frame_bytes_max = 1024});
 }
 

@@ -330,15 +330,15 @@ inline conflict_reply some(random_frames& from) {
 }
 
 template <>
-inline placement_copies some(random_frames& from) {
-    placement_copies made{from.number(),
-                          static_cast<std::uint32_t>(1 + from.below(4096)),
-                          static_cast<std::uint32_t>(from.below(9)),
-                          from.number(),
-                          {},
-                          from.coin()};
+inline keyspace_copies some(random_frames& from) {
+    keyspace_copies made{from.number(),
+                         static_cast<std::uint32_t>(1 + from.below(4096)),
+                         static_cast<std::uint32_t>(from.below(9)),
+                         from.number(),
+                         {},
+                         from.coin()};
     for (std::size_t left = from.below(4); left > 0; --left) {
-        made.copies.push_back({static_cast<std::uint32_t>(from.below(made.groups)),
+        made.copies.push_back({static_cast<std::uint32_t>(from.below(made.shards)),
                                static_cast<copy_stage>(from.below(4)), from.coin(), from.coin(),
                                from.number(), from.number()});
         made.copies.back().has_disk_trouble = made.copies.back().offer % 2 != 0;
@@ -348,9 +348,9 @@ inline placement_copies some(random_frames& from) {
 }
 
 template <>
-inline placement_request some(random_frames& from) {
+inline keyspace_request some(random_frames& from) {
     return {from.number(),
-            static_cast<placement_action>(from.below(11)),
+            static_cast<keyspace_action>(from.below(11)),
             from.number(),
             from.text(from.below(20)),
             from.bytes(from.below(40)),
@@ -366,7 +366,7 @@ inline placement_request some(random_frames& from) {
 }
 
 template <>
-inline placement_reply some(random_frames& from) {
+inline keyspace_reply some(random_frames& from) {
     return {static_cast<reply_status>(from.below(5)),
             from.some_types(),
             from.some_types(),
@@ -406,7 +406,7 @@ inline cache_promise some(random_frames& from) {
 template <>
 inline client_subscribe some(random_frames& from) {
     client_subscribe made{from.coin(), from.text(from.below(4))};
-    for (std::size_t left = made.space.size(); left > 0; --left) {
+    for (std::size_t left = made.keyspace.size(); left > 0; --left) {
         std::vector<std::string>& selection = from.coin() ? made.keys : made.prefixes;
         selection.push_back(from.text(from.below(20)));
     }
@@ -812,11 +812,11 @@ inline raft_snapshot_ack some(random_frames& from) {
     case 35:
         return encode(some<sync_request>(from));
     case 36:
-        return encode(some<placement_copies>(from));
+        return encode(some<keyspace_copies>(from));
     case 37:
-        return encode(some<placement_request>(from));
+        return encode(some<keyspace_request>(from));
     case 38:
-        return encode(some<placement_reply>(from));
+        return encode(some<keyspace_reply>(from));
     case 39:
         return encode(some<raft_member_list>(from));
     case 40:

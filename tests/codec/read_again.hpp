@@ -79,12 +79,12 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<conflict_request>(payload, reading), writing);
     case frame_kind::conflict_reply:
         return encode(decode<conflict_reply>(payload, reading), writing);
-    case frame_kind::placement_copies:
-        return encode(decode<placement_copies>(payload, reading), writing);
-    case frame_kind::placement_request:
-        return encode(decode<placement_request>(payload, reading), writing);
-    case frame_kind::placement_reply:
-        return encode(decode<placement_reply>(payload, reading), writing);
+    case frame_kind::keyspace_copies:
+        return encode(decode<keyspace_copies>(payload, reading), writing);
+    case frame_kind::keyspace_request:
+        return encode(decode<keyspace_request>(payload, reading), writing);
+    case frame_kind::keyspace_reply:
+        return encode(decode<keyspace_reply>(payload, reading), writing);
     case frame_kind::cache_request:
         return encode(decode<cache_request>(payload, reading), writing);
     case frame_kind::cache_reply:
@@ -173,7 +173,7 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<raft_snapshot_ack>(payload, reading), writing);
     case frame_kind::object_offer:
         return encode(decode<object_offer>(payload, reading), writing);
-    case frame_kind::placement_frames:
+    case frame_kind::keyspace_frames:
         static_cast<void>(read_envelope(payload, reading));
         break;
     case frame_kind::short_envelope:

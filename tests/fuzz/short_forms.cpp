@@ -35,7 +35,7 @@ bool verify(const received_frame& restored) {
     } else if (restored.kind() == frame_kind::ack) {
         const frame again = encode(decode<ack>(restored.payload(), bounds));
         is_canonical = std::ranges::equal(again.bytes(), restored.bytes());
-    } else if (restored.kind() == frame_kind::placement_frames) {
+    } else if (restored.kind() == frame_kind::keyspace_frames) {
         frame_reader(bounds).feed(read_envelope(restored.payload()).frames, [&](const received_frame& each) {
             // The input can lay out a whole batch in any way, too.
             is_canonical = verify(each) && each.kind() != frame_kind::batch && is_canonical;

@@ -371,7 +371,7 @@ net::task<> use_upgrade(node& node) {
 
 net::task<> use_keyspace(node& node) {
     using basket = set<std::string>;
-    placement::keyspace& carts = node.open_keyspace({.name = "carts", .shards = 8, .factor = 3});
+    keyspace& carts = node.open_keyspace({.name = "carts", .shards = 8, .factor = 3});
     const auto put = [](auto items, const std::string& item) {
         items.add(item);
     };
@@ -388,13 +388,13 @@ net::task<> use_keyspace(node& node) {
 
     const result<bool> exists = co_await carts.expire_after<basket>("cart:17", 30min, majority, 1s);
     exists.throw_if_failed();
-    const placement::request_options for_an_hour{.lifetime = 1h};
+    const request_options for_an_hour{.lifetime = 1h};
     const auto renewed = co_await carts.update(add, "cart:17", "rum", majority, 1s, for_an_hour);
     renewed.throw_if_failed();
     BOOST_TEST((exists.value && renewed.is_ok()));
 
     causal_token token; // or causal_token::parse(cookie)
-    const placement::request_options session{.token = &token};
+    const request_options session{.token = &token};
     const auto quick = co_await carts.update(add, "cart:17", "gin", consistency_level::local, 1s, session);
     quick.throw_if_failed();
     const auto mine = co_await carts.read<basket>("cart:17", consistency_level::local, 1s, session);

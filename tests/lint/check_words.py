@@ -1,5 +1,5 @@
 """The words law: comments, documents and messages are in plain English. No file contains notes about unfinished work,
-or the paths or names of a particular machine.
+the paths or names of a particular machine, or a name that was replaced.
 
 To pass its own check, this file writes forbidden words with brackets, as in `T[O]DO`, or splits them in two.
 """
@@ -19,7 +19,19 @@ TEXT = re.compile(
     r"|[\w/-]*/[\w-]+|\.[\w-]+|LICENSE")
 EXEMPT = ("LICENSE",)
 QUOTED = "do ya want"  # the data of a test in RFC 4231
+BASELINES = "tests/compatibility/"
 RELEASED = "codec/schema/released/"  # copies of the schemas
+# Names that were replaced. docs/reference/glossary.md has the terms to use.
+OLD_NAMES = (
+    (re.compile(r"\bpl[a]cement::|::pl[a]cement\b|\bpl[a]cement_(?:options|service|copies|frames|request|reply)\b"
+                r"|phoenix_pl[a]cement_|\bsp[a]ce_(?:options|status|counters|id)\b|\b[Kk]ey[ -]sp[a]ce"), "'keyspace'"),
+    (re.compile(r"\b[Kk]ey gr[o]up|\breplication d[o]main"), "'shard'"),
+    (re.compile(r"""["`_]overt[a]ken["`]"""), "'fenced'"),
+    (re.compile(r"`forg[e]tting`|\bforg[e]tting_(?:share|used)\b|phoenix_forg[e]tting"), "'gc'"),
+    (re.compile(r"/vis[i]tor\b|`vis[i]tor`"), "'admin'"),
+    (re.compile(r"(?<!NOT )\bF[O]UND\b|phoenix\.(?:raft|members)[ |]f[o]und\b"), "'bootstrap'"),
+    (re.compile(r"agr[e]ed-members|\bagr[e]ed (?:member )?list"), "'raft-members' or 'Raft-managed'"),
+)
 
 SLASHES = (".hpp", ".cpp", ".h", ".c", ".fbs", ".js", ".mjs", ".css", ".cpp.in", ".hpp.in")
 HASH_LITERALS = re.compile(
@@ -152,9 +164,10 @@ def check(root, files):
         if path in EXEMPT or not TEXT.fullmatch(path):
             continue
         text = tree.read(root, path)
+        old_names = () if path.startswith((RELEASED, BASELINES)) else OLD_NAMES
         for number, line in enumerate(text.splitlines(), 1):
             for pattern, expected in ((MACHINE, "no path or name of a particular machine"),
-                                      (UNFINISHED, "no note about unfinished work")):
+                                      (UNFINISHED, "no note about unfinished work"), *old_names):
                 match = pattern.search(line)
                 if match:
                     findings.append(tree.Finding(path, number, f"expected {expected}, found '{match[0]}'"))
@@ -164,9 +177,12 @@ def check(root, files):
 
 
 def prove():
-    """Tests `MACHINE` and `UNFINISHED` on a temporary file, and tests all other rules on fixtures."""
+    """Tests `MACHINE`, `UNFINISHED` and `OLD_NAMES` on a temporary file, and tests all other rules on fixtures."""
     refused = ["/w" "ork/main/x", "/h" "ome/someone", "// T" "ODO: later", "F" "IXME", "throw error(\"not i" "mplemented\")"]
-    accepted = ["a working tree", "the network/main loop", "a home for it", "mastodon", "implemented"]
+    refused += ["pl" "acement::keyspace", "a key sp" "ace", "key gr" "oups", "`overt" "aken`", "`forg" "etting`",
+                "phoenix://tea/vis" "itor", "PHOENIX.RAFT F" "OUND", "--agr" "eed-members"]
+    accepted = ["a keyspace_id", "Zstd_FOUND", "an overtaken frame", "a working tree",
+                "the network/main loop", "a home for it", "mastodon", "implemented"]
     with tempfile.TemporaryDirectory() as folder:
         (Path(folder) / "notes.md").write_text("\n".join(refused + accepted))
         lines = {finding.line for finding in check(folder, ["notes.md"])}

@@ -5,7 +5,7 @@ if(TARGET example_phoenix_peer)
       admin_leave alerts health pods_in_order systemd_unit
       moving_data restore_after_flushall refused_commands_leave_no_trace
       raft_expiry_after_day_off copy_joins_production volumes_moved
-      locks prefixes recovery forgetting metrics top large members bootstrap presence pubsub access config_file_is_not_toml arguments
+      locks prefixes recovery garbage_collection metrics top large members bootstrap presence pubsub access config_file_is_not_toml arguments
       library_block_too_large raft_pipeline_one_by_one throttle placed_keys)
     phoenix_command_test(peers/${judge} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${judge}.py"
       "$<TARGET_FILE:example_phoenix_peer>" --short)
@@ -33,7 +33,7 @@ if(TARGET example_phoenix_peer)
     "$<TARGET_FILE:example_tls-echo>")
   set_tests_properties(peers/tls_example PROPERTIES SKIP_RETURN_CODE 77)
   # The tests of examples/python fail if a Python module is missing. They are never skipped.
-  foreach(judge IN ITEMS python_peer python_keys stalled_clients wire_small_peer_blocks_forgetting)
+  foreach(judge IN ITEMS python_peer python_keys stalled_clients wire_small_peer_blocks_collection)
     phoenix_command_test(peers/${judge} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${judge}.py"
       "$<TARGET_FILE:example_phoenix_peer>" --short)
   endforeach()

@@ -41,9 +41,9 @@ def case(name, peers, minute, firing, more=()):
 
 
 def loading(moved_bytes):
-    return [("phoenix_placement_shards", 'space="keys",role="loading"', "2x30"),
-            ("phoenix_placement_copies_total", 'space="keys",event="loaded"', "7x30"),
-            ("phoenix_placement_moved_bytes_total", 'space="keys"', moved_bytes)]
+    return [("phoenix_keyspace_shards", 'keyspace="keys",role="loading"', "2x30"),
+            ("phoenix_keyspace_copies_total", 'keyspace="keys",event="loaded"', "7x30"),
+            ("phoenix_keyspace_moved_bytes_total", 'keyspace="keys"', moved_bytes)]
 
 
 def main(*_):
@@ -56,7 +56,7 @@ def main(*_):
              case("all vanish", [VANISHES] * 3, 10, {"PhoenixAllPeersGone": 1}),
              case("shards arrive", [RUNS] * 3, 20, {}, loading("0+100x30")),
              case("shards have no copy", [RUNS] * 3, 20, {"PhoenixShardsUnavailable": 1},
-                  [("phoenix_placement_unavailable_shards", 'space="keys"', "2x30")]),
+                  [("phoenix_keyspace_unavailable_shards", 'keyspace="keys"', "2x30")]),
              case("shards stop arriving", [RUNS] * 3, 20, {"PhoenixShardsStuck": 1}, loading("0+100x5 500x25")),
              case("fenced", [RUNS] * 3, 10, {"PhoenixPeerFenced": 1}, [("phoenix_node_fenced", "", "0x4 1x25")])]
     with tempfile.TemporaryDirectory() as folder:

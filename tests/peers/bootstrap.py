@@ -31,7 +31,7 @@ def one_round(cluster):
         peer.kill()
         shutil.rmtree(cluster.folder / f"data{number}")
         peer.start().ready()
-    expect_error(one, "exists already", "PHOENIX.RAFT", "FOUND")
+    expect_error(one, "exists already", "PHOENIX.RAFT", "BOOTSTRAP")
     expect(until_served(one, "SET", "raft:lock", "bob", "NX") is None, "expected the lock to be taken")
 
     ask(two, "PHOENIX.MEMBERS", "LEAVE")

@@ -33,7 +33,7 @@ def certify(folder, *names):
 
 
 def new_authority(folder):
-    certify(folder, *(f"node{number}=phoenix://{CLUSTER}/node/{number}" for number in (1, 2, 3)), f"diff=phoenix://{CLUSTER}/visitor")
+    certify(folder, *(f"node{number}=phoenix://{CLUSTER}/node/{number}" for number in (1, 2, 3)), f"diff=phoenix://{CLUSTER}/admin")
     return folder
 
 

@@ -19,7 +19,7 @@ VALID = (
     'peer = [\n  "127.0.0.1:1", # rack 2\n  "127.0.0.1:2",\n]',
     'peer = "127.0.0.1:1"\nlisten = []\nmember = [1, 2]',
     'memory-max = "1GiB"\ntls-reload-interval = 0.5\ntls-handshake-timeout = 3',
-    "memory-max = 20_000_000\nagreed-members = true\nvoters = 3\nlisten = '127.0.0.1:1'",
+    "memory-max = 20_000_000\nraft-members = true\nvoters = 3\nlisten = '127.0.0.1:1'",
     'unixsocket = "s"\nunixsocketperm = 770\ntls-port = 0',
     '\ufeffcpu = 0\r\nlog = "off"\r',  # oauth2-proxy issue 2551: a byte order mark
 )
@@ -57,7 +57,7 @@ INVALID = {
     'memory-max = ""': "expected a whole number",
     "delta-buffer-bytes = 1": "at least",
     "tls-reload-interval = nan": "expected 0.01 to 3600",
-    "voters = 3": "requires --agreed-members",
+    "voters = 3": "requires --raft-members",
     'node-tls = "required"': "expected the paths",
     'unixsocket = "s"\nunixsocketperm = 0o770': "without 0x, 0o or 0b",
     'unixsocket = "s"\nunixsocketperm = 778': "expected an octal number",  # Redis pull request 9607
@@ -93,7 +93,7 @@ def check(given, _):
             run("", required, 2, "--config: expected", path, path=path)
 
         run(base + "member = [2, 3]", ("--id", "2"), 0)
-        run(base + 'agreed-members = true\nlisten = "127.0.0.1:1"', ("--voters", "3"), 0)
+        run(base + 'raft-members = true\nlisten = "127.0.0.1:1"', ("--voters", "3"), 0)
         run(base + 'peer = "db:1"', ("sesame",), 2, "Argument 4 was not expected")
         if "peer.toml" in run(base + "member = [1]", ("--member", "2"), 2, "this node's id"):
             wrong.append("expected no line of the file in the error for a flag")

@@ -44,13 +44,13 @@ def main(given, _):
         expect_alone(trial, peers)
         ask(trial, "FLUSHALL")
         ask(trial, "SET", "raft:b", 2, "EX", 3600)
-        group = status_of(trial)["founding"]
+        group = status_of(trial)["cluster_id"]
         trial.kill()
 
         expect_refusal(on_copy(cluster.name), data, "another cluster")
         trial = on_copy("trial").start().ready()
         expect(until_served(trial, "MGET", "raft:a", "raft:b") == [None, "2"], "expected the copy to keep its changes")
-        expect(status_of(trial)["founding"] == group, "expected no second recovery")
+        expect(status_of(trial)["cluster_id"] == group, "expected no second recovery")
         expect_alone(trial, peers)
 
         for peer in peers:

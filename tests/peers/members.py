@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Peers join an agreed member list through one address, move, are removed, return and leave.
+"""Peers join a Raft-managed member list through one address, move, are removed, return and leave.
 
   members.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
@@ -47,14 +47,14 @@ def expect_error(peer, words, *command):
 
 def start(cluster, number, through, has_disk=True):
     disk = ("--data", cluster.folder / f"data{number}", "--durability", "disk") if has_disk else ()
-    peer = cluster.add(number, free_ports(1)[0], [through.listen] if through else [], options=("--agreed-members", *disk))
+    peer = cluster.add(number, free_ports(1)[0], [through.listen] if through else [], options=("--raft-members", *disk))
     peer.has_disk = has_disk
     return peer.start().ready()
 
 
 def one_round(cluster):
     one = start(cluster, 1, None)
-    ask(one, "PHOENIX.MEMBERS", "FOUND")
+    ask(one, "PHOENIX.MEMBERS", "BOOTSTRAP")
     ask(one, "SET", "deleted", "tea")
     two = start(cluster, 2, one, has_disk=False)
     three = start(cluster, 3, two)
@@ -62,7 +62,7 @@ def one_round(cluster):
     expect(ask(four, "EXISTS", "deleted") == 1, "expected a newcomer to have all keys as soon as it answers")
     until_listed([one, two, three, four])
     until(lambda: list_of(four)["voters"] == [1, 3, 4], "the peers with disks to become voters")
-    expect_error(three, "already has member list", "PHOENIX.MEMBERS", "FOUND")
+    expect_error(three, "already has member list", "PHOENIX.MEMBERS", "BOOTSTRAP")
     expect_error(two, "is running", "PHOENIX.MEMBERS", "REMOVE", 4)
     expect_error(two, "expected PHOENIX.MEMBERS LIST", "PHOENIX.MEMBERS", "REMOVE")
 
@@ -115,7 +115,7 @@ def check_wait_after_writes_without_effect(one, two, three):
 
 
 def check_leave_of_a_voter(one, two, three):
-    ask(one, "PHOENIX.RAFT", "FOUND")
+    ask(one, "PHOENIX.RAFT", "BOOTSTRAP")
     expect_error(one, "after PHOENIX.RAFT ADD", "PHOENIX.MEMBERS", "LEAVE")
     until_served(one, "PHOENIX.RAFT", "ADD", 2)
     until(lambda: ask(three, "EXISTS", "new") == 1 and "unknown" not in str(list_of(one)), "peer 3 to be linked again")
@@ -138,7 +138,7 @@ def check_dead_peers(one, two, three):
 
 def faults_round(cluster):
     one = start(cluster, 1, None)
-    ask(one, "PHOENIX.MEMBERS", "FOUND")
+    ask(one, "PHOENIX.MEMBERS", "BOOTSTRAP")
     peers = [one, start(cluster, 2, one), start(cluster, 3, one)]
     until_listed(peers)
     until(lambda: list_of(one)["voters"] == [1, 2, 3], "all peers to become voters")

@@ -4,7 +4,7 @@ if is_variable('phoenix_peer')
       'admin_leave', 'alerts', 'health', 'pods_in_order', 'systemd_unit',
       'moving_data', 'restore_after_flushall', 'refused_commands_leave_no_trace',
       'raft_expiry_after_day_off', 'copy_joins_production', 'volumes_moved',
-      'differences', 'traffic', 'kills', 'agreement', 'locks', 'prefixes', 'recovery', 'forgetting', 'metrics', 'top', 'large', 'members',
+      'differences', 'traffic', 'kills', 'agreement', 'locks', 'prefixes', 'recovery', 'garbage_collection', 'metrics', 'top', 'large', 'members',
       'access', 'config_file_is_not_toml', 'arguments', 'library_block_too_large', 'raft_pipeline_one_by_one',
       'placed_keys']
     test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
@@ -15,7 +15,7 @@ if is_variable('phoenix_peer')
     timeout: 300, suite: 'peers', is_parallel: false)
   test('peers/plain_frames', python,
     args: ['-B', files('plain_frames.py'), phoenix_peer, '--short', '--flatc', flatc.full_path()], timeout: 300, suite: 'peers')
-  foreach judge : ['python_peer', 'python_keys', 'stalled_clients', 'wire_small_peer_blocks_forgetting']
+  foreach judge : ['python_peer', 'python_keys', 'stalled_clients', 'wire_small_peer_blocks_collection']
     test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
       suite: 'peers', depends: [python_schema, example_programs['hello-clients'], example_programs['hits']])
   endforeach

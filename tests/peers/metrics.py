@@ -67,7 +67,7 @@ def start_peers(cluster):
                    "--repair-interval", 1)
         cluster.add(number, ports[number - 1], ports, driver, options=options).metrics = port
     one, two = cluster.start()
-    ask(one, "PHOENIX.RAFT", "FOUND")
+    ask(one, "PHOENIX.RAFT", "BOOTSTRAP")
     ask(one, "PHOENIX.RAFT", "ADD", 2)
     return one, two
 

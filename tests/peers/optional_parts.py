@@ -10,7 +10,7 @@ import sys
 from judge import expect
 
 # The main classes of the optional libraries.
-UNUSED = ["placement_service", "field_service", "causal_service", "client_impl"]
+UNUSED = ["keyspace_service", "field_service", "causal_service", "client_impl"]
 USED_BY_PEER = [
     "client_server",
     "presence_service",

@@ -151,7 +151,7 @@ def large_values_travel_in_pieces(peers):
 
 
 def commands_cover_all_kinds(peers):
-    ask(peers[0], "PHOENIX.RAFT", "FOUND")
+    ask(peers[0], "PHOENIX.RAFT", "BOOTSTRAP")
     with peers[0].client() as client:
         client("MSET", "a", "a", *[word for key in KEYS for word in (key, key)])
         expect_equal(client.pipeline([("SET", "raft:a", 1), ("SADD", "p:set", 1), ("DBSIZE",)]), ["OK", 1, len(KEYS) + 3])

@@ -188,7 +188,7 @@ def one_round(cluster):
     peers[2].start()
     until_open(peers)
     a_cluster_without_a_group_lists_its_keys(peers[2])
-    for step in ("FOUND",), ("ADD", 2), ("ADD", 3):
+    for step in ("BOOTSTRAP",), ("ADD", 2), ("ADD", 3):
         ask(peers[0], "PHOENIX.RAFT", *step)
     lock_library_misses_prefix(peers)
     commands_see_both_kinds(peers)

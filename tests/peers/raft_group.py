@@ -15,7 +15,7 @@ def start_group(cluster, size=3, options=()):
         data = cluster.folder / f"data{number}"
         cluster.add(number, port, [other for other in ports if other != port], options=("--data", data, *options)).data = data
     peers = cluster.start()
-    ask(peers[0], "PHOENIX.RAFT", "FOUND")
+    ask(peers[0], "PHOENIX.RAFT", "BOOTSTRAP")
     for last, added in zip(peers, peers[1:]):
         ask(last, "PHOENIX.RAFT", "ADD", added.number)
     return peers

@@ -83,11 +83,11 @@ def check_commands(peers, operator):
     leader_of(peers)
     operator.expect(0, "leader", "status")
     operator.expect(1, "a majority of the voters answers (nodes 1,2,3 of 1,2,3)", "recover")
-    expect("exists already" in refusal_of(first, "PHOENIX.RAFT", "FOUND"), "expected a second group to be refused")
+    expect("exists already" in refusal_of(first, "PHOENIX.RAFT", "BOOTSTRAP"), "expected a second group to be refused")
     operator.expect(2, "address 1: expected HOST:PORT", "recover", "nowhere")
     operator.expect(2, "ADDRESS is required", "status", at=[])
     operator.expect(0, "HOST:PORT", "--help", at=[])
-    for surplus in ("FOUND", "a", "b"), ("STATUS", "a"), ("ADD", 3, "a"), ("ADD", 3, "PRIORITY", -1), ("RESOLVE", "1-"):
+    for surplus in ("BOOTSTRAP", "a", "b"), ("STATUS", "a"), ("ADD", 3, "a"), ("ADD", 3, "PRIORITY", -1), ("RESOLVE", "1-"):
         expect(refusal_of(first, "PHOENIX.RAFT", *surplus).startswith("ERR expected"), f"expected {surplus} to be refused")
     ask(second, "PHOENIX.RAFT", "ADD", 3, "LEARNER", "PRIORITY", 7)
     learners = status_of(second)["learners"]
@@ -174,7 +174,7 @@ def lose_all(peers, operator):
     fence = ask(peers[0], "PHOENIX.RAFT", "REVISION", "raft:last")
     empty_directories(peers)
     operator.expect(1, "no peer that answers has data", "recover")
-    ask(peers[0], "PHOENIX.RAFT", "FOUND")
+    ask(peers[0], "PHOENIX.RAFT", "BOOTSTRAP")
     expect("tuesday" in refusal_of(peers[0], "PHOENIX.BACKUP", "RESTORE", "tuesday"), "expected a missing backup to be named")
     until_served(peers[0], "PHOENIX.BACKUP", "RESTORE", "monday")
     add_to(peers[0], peers[1:])

@@ -98,7 +98,7 @@ def check(given, _):
         listen, metrics = free_ports(2)
         peer = cluster.add(1, listen, [], options=("--metrics", f"{HOST}:{metrics}", "--data", cluster.folder / "data"))
         cluster.start()
-        ask(peer, "PHOENIX.RAFT", "FOUND")
+        ask(peer, "PHOENIX.RAFT", "BOOTSTRAP")
         until_served(peer, "DEL", "raft:first")
         expect_errors(peer, 100, *["JSON.GET sesame"] * 100)
         expect_errors(peer, 100, *(f"sesame{number}" for number in range(100)))

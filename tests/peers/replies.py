@@ -462,7 +462,7 @@ def judge_replies(given, random):
         requests = Requests(random, is_valkey, has_scripts)
         compared = sum(compare_session(port, peer.port, requests, random.choice("23")) for _ in range(70 * given.rounds))
         say(f"{compared} replies to random requests on ordinary keys agree")
-        expect(Client(peer.port).ask(["PHOENIX.RAFT", "FOUND"]) == (b"+", b"OK"), "expected the group to be founded")
+        expect(Client(peer.port).ask(["PHOENIX.RAFT", "BOOTSTRAP"]) == (b"+", b"OK"), "expected the group to be founded")
         requests, sessions = AgreedRequests(random, is_valkey, has_scripts), (30 if given.short else 70) * given.rounds
         compared = sum(compare_agreed_session(port, peer.port, requests, random.choice("23")) for _ in range(sessions))
         say(f"{compared} replies to random requests on consensus keys agree")

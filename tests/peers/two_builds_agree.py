@@ -95,7 +95,7 @@ def judge_builds(given, random):
     admin = judge.program_beside(given.program, "admin")
     with Cluster(given.program, "builds") as cluster:
         restart(cluster, builds, ports, 0, METHODS[0])
-        for command in ("FOUND",), ("ADD", 2), ("ADD", 3):
+        for command in ("BOOTSTRAP",), ("ADD", 2), ("ADD", 3):
             until_served(cluster.peers[0], "PHOENIX.RAFT", *command)
         for turn in range(given.rounds):
             for peer in cluster.peers:

@@ -14,7 +14,7 @@ from raft_group import status_of, until_served
 
 
 def identities(peers):
-    return [(now["disk"], now["founding"]) for now in map(status_of, peers)]
+    return [(now["disk"], now["cluster_id"]) for now in map(status_of, peers)]
 
 
 def main(given, _):

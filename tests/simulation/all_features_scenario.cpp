@@ -51,11 +51,10 @@ struct courier {
 constexpr std::uint64_t depots = 4;
 
 /// One process's access to the keyspace.
-struct depot_space {
-    replication::placement::keyspace& space;
-    replication::placement::operation<number_set, std::uint64_t> add =
-        space.define<number_set, std::uint64_t>("add",
-                                                [](auto set, std::uint64_t number) { set.add(number); });
+struct depot_keyspace {
+    replication::keyspace& space;
+    replication::keyspace_operation<number_set, std::uint64_t> add = space.define<number_set, std::uint64_t>(
+        "add", [](auto set, std::uint64_t number) { set.add(number); });
 };
 
 constexpr std::string_view session_prefix = "session:";
@@ -110,7 +109,7 @@ struct host {
     net::sim::node* machine = nullptr;
     replication::node* peer = nullptr;
     replication::raft::group* group = nullptr;
-    depot_space* placed = nullptr;
+    depot_keyspace* placed = nullptr;
 };
 
 class deployment {
@@ -203,7 +202,7 @@ private:
         });
         replication::node peer(here, options,
                                replication::agents::schema(ledger::types()).add<courier>("courier"));
-        depot_space placed{peer.open_keyspace({.name = "depots", .shards = 4})};
+        depot_keyspace placed{peer.open_keyspace({.name = "depots", .shards = 4})};
         own.placed = &placed;
         replication::raft::group group = peer.open_group("registers", registers);
         removal_watch watch(peer, sessions_, world_);
@@ -422,7 +421,7 @@ private:
         if (status.links.size() + 1 != size_ || status.is_time_provisional) {
             return "lacks a link, or the cluster time";
         }
-        if (!std::ranges::all_of(status.keyspaces, &replication::placement::space_status::is_settled) ||
+        if (!std::ranges::all_of(status.keyspaces, &replication::keyspace_status::is_settled) ||
             !own.unread.empty()) {
             return "lacks a shard, or cannot read one";
         }

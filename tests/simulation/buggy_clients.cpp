@@ -264,7 +264,7 @@ std::string buggy_process::find_fault() {
     }
     const replication::node_status status = node_.status(replication::status_scope::brief);
     if (status.is_fenced || status.links.size() + 1 != ledger_.sound.size()) {
-        return "is overtaken, or lacks a link";
+        return "is fenced, or lacks a link";
     }
     if (status.gc.removed_objects > 0) {
         return "forgets no removals, because of node " + std::to_string(status.gc.blocked_by);

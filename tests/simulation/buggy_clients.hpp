@@ -87,8 +87,8 @@ private:
     buggy_ledger::writes& own_;
     replication::node node_;
     counter_store& operations_;
-    replication::placement::keyspace& space_;
-    replication::placement::operation<text_set, std::string> add_;
+    replication::keyspace& space_;
+    replication::keyspace_operation<text_set, std::string> add_;
     std::uint64_t presence_entry_ = 0;
     /// The payloads that have arrived, each with a node and a round.
     std::set<std::string> heard_;

@@ -208,7 +208,7 @@ private:
         }
     }
 
-    /// Asks for conflicts through the proxy: either the visitor's frames are altered, or those of the buggy node.
+    /// Asks for conflicts through the proxy: either the admin client's frames are altered, or those of the buggy node.
     net::task<> visit() {
         replication::admin_options options{.cluster = "bugs", .secret = secret, .deadline = 1s};
         options.security.frames = replication::frame_authentication::off;

@@ -3,7 +3,7 @@
 #include <phoenix/codec/detail/frame_compression.hpp>
 #include <phoenix/codec/detail/frame_reader.hpp>
 #include <phoenix/codec/detail/frame_shortener.hpp>
-#include <phoenix/codec/detail/placement_messages.hpp>
+#include <phoenix/codec/detail/keyspace_messages.hpp>
 #include <phoenix/codec/detail/raft_messages.hpp>
 #include <phoenix/codec/detail/rpc_messages.hpp>
 #include <phoenix/codec/detail/session_messages.hpp>
@@ -107,7 +107,7 @@ private:
             return sent_hello_ = maybe_alter(frame);
         case kind::proof:
             return maybe_alter(proof(route_.is_outgoing, sent_hello_));
-        case kind::placement_frames:
+        case kind::keyspace_frames:
             return alter_envelope(frame);
         case kind::rpc_request:
             return maybe_alter(codec::encode(with_altered_body<codec::rpc_request>(frame)));
@@ -151,7 +151,7 @@ private:
     }
 
     [[nodiscard]] codec::frame alter_envelope(const codec::frame& frame) {
-        const codec::placement_envelope envelope = codec::read_envelope(frame.payload());
+        const codec::keyspace_envelope envelope = codec::read_envelope(frame.payload());
         codec::channel_address address = envelope.address;
         std::vector<codec::frame> inner;
         codec::frame_reader(codec::limits{}).feed(envelope.frames, [&](const codec::received_frame& each) {
@@ -162,7 +162,7 @@ private:
             codec::frame& chosen = inner[bugs_.random(inner.size())];
             chosen = maybe_alter(chosen);
         } else if (bugs_.strikes(frame.kind())) {
-            const std::array fields{&address.space, &address.group, &address.sender_offer,
+            const std::array fields{&address.keyspace, &address.shard, &address.sender_offer,
                                     &address.receiver_offer};
             std::uint64_t& chosen = *fields[bugs_.random(fields.size())];
             chosen = bugs_.alter(frame.kind(), "address", chosen, sizeof chosen);

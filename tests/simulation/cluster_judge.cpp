@@ -243,7 +243,7 @@ std::string cluster::describe_nodes() const {
             continue;
         }
         const replication::node_status status = each->peer->status();
-        text += "node " + name(status.self) + (status.is_fenced ? " is overtaken" : "") +
+        text += "node " + name(status.self) + (status.is_fenced ? " is fenced" : "") +
                 (status.receives_transfer ? " receives a transfer" : "") + ", has" + vector(status.has) +
                 "; " + std::to_string(status.buffered_batches) + " batches buffered\n";
         for (const auto& link : status.links) {

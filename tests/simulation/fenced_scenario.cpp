@@ -41,7 +41,7 @@ void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) 
     for_up_to(2'000);
     nodes.rejoin(lost);
     if (!all.run_until([&] { return nodes.peer(lost)->admin().is_fenced(); }, returning_max)) {
-        return nodes.blame("the node that was isolated does not know that it was overtaken");
+        return nodes.blame("the node that was isolated does not know that it was fenced");
     }
     nodes.dismiss(lost);
     if (random.below(2) == 0) {

@@ -44,7 +44,7 @@ namespace {
 
 } // namespace
 
-placed_service::placed_service(replication::node& node, const placement::space_options& layout)
+placed_service::placed_service(replication::node& node, const replication::keyspace_options& layout)
     : space(node.open_keyspace(layout)),
       increment(space.define<crdt::pn_counter, std::int64_t>(
           "increment", [](auto counter, std::int64_t amount) { counter.increment(amount); })),

@@ -1,4 +1,4 @@
-// A simulated machine whose node has one key space, with counters and registers.
+// A simulated machine whose node has one keyspace, with counters and registers.
 #pragma once
 
 #include <phoenix/crdt/lww_register.hpp>
@@ -14,16 +14,14 @@
 
 namespace phoenix::simulation {
 
-namespace placement = replication::placement;
-
 using placed_text = crdt::lww_register<std::string>;
 
 struct placed_service {
-    placed_service(replication::node& node, const placement::space_options& layout);
+    placed_service(replication::node& node, const replication::keyspace_options& layout);
 
-    placement::keyspace& space;
-    placement::operation<crdt::pn_counter, std::int64_t> increment;
-    placement::operation<placed_text, std::string> set;
+    replication::keyspace& space;
+    replication::keyspace_operation<crdt::pn_counter, std::int64_t> increment;
+    replication::keyspace_operation<placed_text, std::string> set;
 };
 
 struct placed_machine {
@@ -35,7 +33,7 @@ struct placed_machine {
 
     replication::type_registry types;
     replication::node_options options;
-    placement::space_options layout{.name = "placed"};
+    replication::keyspace_options layout{.name = "placed"};
     /// Called before a node runs, with a scope whose tasks end before that node. May be empty.
     std::function<void(net::scope&)> on_start;
     /// Called when a process ends, while its copies still exist. May be empty.

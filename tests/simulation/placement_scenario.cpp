@@ -1,4 +1,4 @@
-// Clients on all nodes increment counters in a key space, and wait for a majority. Meanwhile, networks, processes and
+// Clients on all nodes increment counters in a keyspace, and wait for a majority. Meanwhile, networks, processes and
 // clocks fail, nodes join, and nodes are removed: one for good, and others while they are cut off.
 //
 // Each write adds 1 to a digit of its own in a counter, in base 4. So a counter shows which writes it contains, and
@@ -101,15 +101,15 @@ private:
     void add_machine() {
         placed_machine& made = machines_.emplace_back(node_id(machines_.size() + 1), initial_members_);
         made.layout = layout_;
-        made.options.tuning.placement.moves_max = random_.between(1, 4);
-        made.options.tuning.placement.requests_max = random_.between(1, 16);
-        made.options.tuning.placement.load_timeout = std::chrono::milliseconds(random_.below(2'000));
+        made.options.tuning.keyspaces.moves_max = random_.between(1, 4);
+        made.options.tuning.keyspaces.requests_max = random_.between(1, 16);
+        made.options.tuning.keyspaces.load_timeout = std::chrono::milliseconds(random_.below(2'000));
         made.options.life.handover_max = 100ms;
         made.options.repair.interval = 2s;
         if (has_small_frames_) {
             made.options.tuning.delta.frames.frame_bytes_max = 2048;
             made.options.tuning.store.key_bytes_max = made.options.tuning.delta.frames.key_bytes_max = 64;
-            made.options.tuning.placement.log_bytes_max = 0;
+            made.options.tuning.keyspaces.log_bytes_max = 0;
         }
         if (keeps_members_) {
             made.options.tuning.loading.links_max = made.options.tuning.loading.links_max_beside_open = 1h;
@@ -212,7 +212,7 @@ private:
         return found != nullptr ? found->value() : 0;
     }
 
-    [[nodiscard]] static placement::shard_status status_at(const placed_machine& each, std::size_t key) {
+    [[nodiscard]] static replication::shard_status status_at(const placed_machine& each, std::size_t key) {
         return each.placed->space.status(each.placed->space.shard_of(placed_key(key)));
     }
 
@@ -231,7 +231,8 @@ private:
             std::array<std::size_t, digits_per_key> held{};
             for (const placed_machine& each : machines_) {
                 const std::int64_t value = value_at(each, key);
-                const bool holds = value != 0 && status_at(each, key).role == placement::shard_role::holding;
+                const bool holds =
+                    value != 0 && status_at(each, key).role == replication::shard_role::holding;
                 for (std::size_t digit = 0; value != 0 && digit < digits_per_key; ++digit) {
                     if (digit_of(value, digit) > 1) {
                         blame(describe_write(key, digit) + " was applied twice");
@@ -300,7 +301,7 @@ private:
             for (const placed_machine* const each : members) {
                 const std::string node = "node " + std::to_string(each->options.id);
                 if (!std::ranges::binary_search(replicas, each->options.id)) {
-                    if (status_at(*each, key).role != placement::shard_role::none ||
+                    if (status_at(*each, key).role != replication::shard_role::none ||
                         value_at(*each, key) != 0) {
                         return node + " has not freed its copy of " + placed_key(key);
                     }
@@ -318,7 +319,7 @@ private:
     /// then.
     const bool keeps_members_;
     const std::size_t size_;
-    const placement::space_options layout_;
+    const replication::keyspace_options layout_;
     const bool has_small_frames_;
     std::array<std::vector<placed_write>, placed_keys> writes_;
     std::uint64_t acknowledged_ = 0;

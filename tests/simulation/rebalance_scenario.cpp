@@ -1,4 +1,4 @@
-// Five nodes hold a key space with factor 3, and a sixth joins while all five write. A single seed prints the figures.
+// Five nodes hold a keyspace with factor 3, and a sixth joins while all five write. A single seed prints the figures.
 //
 // The *bytes that had to move* are the keys and encoded states of the objects that existed when the node started,
 // once for each new replica of their shard. To keep the loads even, a few shards also move between the five.
@@ -78,9 +78,9 @@ public:
     }
 
     /// Returns the replicas of each shard.
-    [[nodiscard]] placement::shard_map replicas() const {
+    [[nodiscard]] replication::shard_map replicas() const {
         const placed_machine& first = machines_.front();
-        placement::shard_map map;
+        replication::shard_map map;
         while (map.size() < first.layout.shards) {
             map.push_back(first.placed->space.status(static_cast<std::uint32_t>(map.size())).replicas);
         }
@@ -89,10 +89,10 @@ public:
 
     /// Returns the size of the first `count` acknowledged objects on the nodes that were no replicas `before`.
     [[nodiscard]] std::size_t bytes_at_new_replicas(std::size_t count,
-                                                    const placement::shard_map& before) const {
+                                                    const replication::shard_map& before) const {
         std::size_t bytes = 0;
         for (const placed_machine& each : machines_) {
-            const placement::keyspace& space = each.placed->space;
+            const replication::keyspace& space = each.placed->space;
             for (const std::string& key : std::span(acknowledged_).first(count)) {
                 const auto* const found = space.find_here<placed_text>(key);
                 if (found != nullptr &&
@@ -143,7 +143,7 @@ private:
 
     /// Writes on the replicas themselves, which saves most of the simulator's work.
     void preload() {
-        const placement::keyspace& space = machines_.front().placed->space;
+        const replication::keyspace& space = machines_.front().placed->space;
         while (started_ < preloaded_keys) {
             std::string key = next_key();
             placed_machine& holder = machines_[space.status(space.shard_of(key)).replicas[started_ % 3] - 1];
@@ -186,7 +186,7 @@ net::sim::outcome run_rebalance(const net::sim::run_options& options) {
     const net::nanoseconds began = world.elapsed();
     const std::uint64_t bytes_before = world.counted().bytes;
     const std::size_t existing = cluster.acknowledged();
-    const placement::shard_map before = cluster.replicas();
+    const replication::shard_map before = cluster.replicas();
     cluster.add_machine();
     const bool has_settled = cluster.settle();
     const net::nanoseconds took = world.elapsed() - began;

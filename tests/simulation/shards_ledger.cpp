@@ -40,7 +40,7 @@ constexpr const char* shards_backup_path = "/backup";
 }
 
 /// Returns null unless the node serves the key's shard.
-[[nodiscard]] const replication::object_store* served_objects(placement::keyspace& space,
+[[nodiscard]] const replication::object_store* served_objects(replication::keyspace& space,
                                                               const std::string& key) {
     const replication::detail::shard* const copy =
         replication::unstable::raw(space).serving_copy(space.shard_of(key));
@@ -66,7 +66,7 @@ shards_ledger::object& shards_ledger::create(object_kind kind) {
 // --- Requests.
 
 shards_ledger::client shards_ledger::connect(placed_machine& machine) {
-    placement::keyspace& space = machine.placed->space;
+    replication::keyspace& space = machine.placed->space;
     machines_[machine.options.id] = &machine;
     return {&machine,
             space.define<element_set, std::string>(
@@ -74,11 +74,11 @@ shards_ledger::client shards_ledger::connect(placed_machine& machine) {
             space.define<replication::counter, std::int64_t>(
                 "count", [](auto counter, std::int64_t amount) { counter.increment(amount); }),
             replication::unstable::raw(space).define_raw(
-                "remove", [this, &machine](const placement::operation_call& call) {
+                "remove", [this, &machine](const replication::operation_call& call) {
                     removal& wanted = removals_.at(crdt::decode<std::uint64_t>(call.argument));
                     apply(wanted, call.objects);
                     machine.node->note(fmt::format("removes {} from {}", wanted.found, call.key));
-                    return placement::operation_effect();
+                    return replication::operation_effect();
                 })};
 }
 
@@ -137,10 +137,10 @@ shards_ledger::promise shards_ledger::promise_of(moment began, replication::cons
 
 net::task<bool> shards_ledger::add(client from, object& to, replication::consistency_level level,
                                    net::nanoseconds timeout) {
-    placement::keyspace& space = from.machine->placed->space;
+    replication::keyspace& space = from.machine->placed->space;
     const std::size_t index = to.items.size();
     item& added = to.items.emplace_back();
-    placement::request_options options;
+    replication::request_options options;
     if (to.kind == object_kind::lease) {
         options.lifetime = std::chrono::milliseconds(random_.between(100, 2'000));
         added.may_be_gone = added.must_expire = true;
@@ -175,7 +175,7 @@ net::task<bool> shards_ledger::lease(client from, replication::consistency_level
     co_await net::sleep_for(pause);
     item& only = made.items.front();
     only.must_expire = false;
-    placement::keyspace& space = from.machine->placed->space;
+    replication::keyspace& space = from.machine->placed->space;
     // A renewal may be lost if only a node that is then removed has seen it.
     level = replication::consistency_level::majority.durable();
     const replication::result<bool> renewed = co_await space.persist<element_set>(made.key, level, timeout);
@@ -192,10 +192,10 @@ net::task<bool> shards_ledger::remove(client from, object& target, replication::
     const moment began = now();
     const bool takes_all = target.is_counter() || random_.below(3) == 0;
     const removal& made = removals_.emplace_back(removal{&target, takes_all});
-    placement::keyspace& space = from.machine->placed->space;
-    const placement::request_options usual;
+    replication::keyspace& space = from.machine->placed->space;
+    const replication::request_options usual;
     const auto result = co_await replication::unstable::raw(space).call_raw(
-        from.remove, placement::operation_kind::shrink, target.key, argument, level, timeout, usual);
+        from.remove, replication::operation_kind::shrink, target.key, argument, level, timeout, usual);
     if (result) {
         from.machine->node->note(fmt::format("the removal of {} from {} is durable", made.found, target.key));
         for (const std::size_t index : made.found) {
@@ -234,7 +234,7 @@ void shards_ledger::apply(removal& wanted, replication::object_store& objects) {
 net::task<bool> shards_ledger::check_read(client from, const object& wanted, bool is_majority,
                                           net::nanoseconds timeout) {
     using replication::consistency_level;
-    placement::keyspace& space = from.machine->placed->space;
+    replication::keyspace& space = from.machine->placed->space;
     const consistency_level level = is_majority ? consistency_level::majority : consistency_level::local;
     const expectation expected{fmt::format("a read of node {}", from.machine->options.id),
                                is_majority ? now() : 0};
@@ -353,7 +353,7 @@ shards_ledger::content shards_ledger::read(const replication::object_store& obje
                                : content_of(objects.read<stored_set>(wanted.key).value());
 }
 
-shards_ledger::content shards_ledger::read_here(const placement::keyspace& space, const object& wanted) {
+shards_ledger::content shards_ledger::read_here(const replication::keyspace& space, const object& wanted) {
     if (wanted.is_counter()) {
         const auto* const counter = space.find_here<replication::counter>(wanted.key);
         return counter != nullptr ? content_of(*counter) : content();
@@ -362,13 +362,13 @@ shards_ledger::content shards_ledger::read_here(const placement::keyspace& space
     return set != nullptr ? content_of(*set) : content();
 }
 
-std::string shards_ledger::find_unfinished(const std::vector<placement::keyspace*>& members) const {
+std::string shards_ledger::find_unfinished(const std::vector<replication::keyspace*>& members) const {
     for (const object& each : objects_) {
         const auto describe = [&](const char* fault) {
             return fmt::format("{} in shard {} {}", each.key, members.front()->shard_of(each.key), fault);
         };
         std::vector<content> copies;
-        for (placement::keyspace* const space : members) {
+        for (replication::keyspace* const space : members) {
             const replication::object_store* const objects = served_objects(*space, each.key);
             if (objects == nullptr) {
                 continue;
@@ -434,7 +434,7 @@ void shards_ledger::judge(const object& wanted, content found, const expectation
         const auto report = [&](const char* fault) {
             const std::uint32_t shard = machines_.begin()->second->layout.shards;
             fail(fmt::format("in {}, item {} of {} in shard {} {}", expected.source, index, wanted.key,
-                             placement::shard_of(wanted.key, shard), fault));
+                             replication::shard_of(wanted.key, shard), fault));
         };
         const std::optional<promise>& removed = promised.removed;
         if (found[index] == 0 && must_have(wanted, index, expected)) {
@@ -452,7 +452,7 @@ void shards_ledger::judge(const object& wanted, content found, const expectation
     }
 }
 
-void shards_ledger::judge_copies(placement::keyspace& space, moment since) {
+void shards_ledger::judge_copies(replication::keyspace& space, moment since) {
     for (const object& each : objects_) {
         if (const replication::object_store* const objects = served_objects(space, each.key)) {
             judge(each, read(*objects, each), {"a copy that has started empty", since});
@@ -460,7 +460,7 @@ void shards_ledger::judge_copies(placement::keyspace& space, moment since) {
     }
 }
 
-void shards_ledger::judge_end(placement::keyspace& space) {
+void shards_ledger::judge_end(replication::keyspace& space) {
     for (const object& each : objects_) {
         if (const replication::object_store* const objects = served_objects(space, each.key)) {
             judge(each, read(*objects, each), {.source = "the end", .is_final = true});

@@ -33,8 +33,8 @@ public:
     /// One process's access to the keyspace.
     struct client {
         placed_machine* machine;
-        placement::operation<element_set, std::string> add;
-        placement::operation<replication::counter, std::int64_t> increment;
+        replication::keyspace_operation<element_set, std::string> add;
+        replication::keyspace_operation<replication::counter, std::int64_t> increment;
         std::uint64_t remove;
     };
 
@@ -85,13 +85,13 @@ public:
     void fail(std::string reason);
 
     /// Returns the first difference between the copies, or the first garbage in them; empty if there is none.
-    [[nodiscard]] std::string find_unfinished(const std::vector<placement::keyspace*>& members) const;
+    [[nodiscard]] std::string find_unfinished(const std::vector<replication::keyspace*>& members) const;
 
     /// Judges the open copies of a node that has started empty at the moment `since`.
-    void judge_copies(placement::keyspace& space, moment since);
+    void judge_copies(replication::keyspace& space, moment since);
 
     /// Judges the copies of a node after all work is done.
-    void judge_end(placement::keyspace& space);
+    void judge_end(replication::keyspace& space);
 
 private:
     enum class object_kind : std::uint8_t { set, counter, lease, archive };
@@ -143,7 +143,7 @@ private:
     [[nodiscard]] static content content_of(const replication::counter& counter);
     [[nodiscard]] static content read(const replication::object_store& objects, const object& wanted);
     /// Reads a node's copy, even if that is closed.
-    [[nodiscard]] static content read_here(const placement::keyspace& space, const object& wanted);
+    [[nodiscard]] static content read_here(const replication::keyspace& space, const object& wanted);
     [[nodiscard]] static const replication::stored_object* find(const replication::object_store& objects,
                                                                 const object& wanted);
 

@@ -187,8 +187,8 @@ private:
         options.repair.interval = options.tuning.repair.scrub_interval = {};
         options.updates_kept = 0;
         options.zone = has_zones_ ? "zone-" + std::to_string(options.id % 3) : "";
-        options.tuning.placement.moves_max = random_.between(1, 4);
-        options.tuning.placement.load_timeout = std::chrono::milliseconds(random_.below(2'000));
+        options.tuning.keyspaces.moves_max = random_.between(1, 4);
+        options.tuning.keyspaces.load_timeout = std::chrono::milliseconds(random_.below(2'000));
         if (has_memory_limit_) {
             options.memory_max = 32UL << 20;
             options.gc.pinned_bytes_max = 1024;
@@ -197,7 +197,7 @@ private:
         if (has_short_logs_) {
             options.tuning.delta.frames.frame_bytes_max = 4096;
             options.tuning.store.key_bytes_max = options.tuning.delta.frames.key_bytes_max = 64;
-            options.tuning.placement.log_bytes_max = 0;
+            options.tuning.keyspaces.log_bytes_max = 0;
         }
         if (list_ == list_kind::raft) {
             options.raft_members = {.address = fmt::format("10.0.0.{}:7000", std::uint64_t{options.id}),
@@ -331,8 +331,8 @@ private:
         if (own.running == nullptr) {
             return;
         }
-        const placement::keyspace& space = own.placed->space;
-        const placement::space_counters counters = space.status().counters;
+        const replication::keyspace& space = own.placed->space;
+        const replication::keyspace_counters counters = space.status().counters;
         tallies_["dropped_copies"] += counters.dropped;
         tallies_["reloads"] += counters.reloads;
         tallies_["collected_objects"] += counters.collected_objects;
@@ -531,8 +531,8 @@ private:
         std::set<node_id> copies;
         std::size_t open = 0;
         for (const shard_machine* const each : present) {
-            const placement::shard_status status = each->placed->space.status(shard);
-            if (status.role == placement::shard_role::holding) {
+            const replication::shard_status status = each->placed->space.status(shard);
+            if (status.role == replication::shard_role::holding) {
                 ++open;
                 copies.insert(status.replicas.begin(), status.replicas.end());
                 copies.insert(status.missing.begin(), status.missing.end());
@@ -563,7 +563,7 @@ private:
     }
 
     [[nodiscard]] std::string find_unfinished() const {
-        std::vector<placement::keyspace*> members;
+        std::vector<replication::keyspace*> members;
         for (const shard_machine& each : machines_) {
             if (each.stage == machine_stage::left) {
                 continue;
@@ -585,7 +585,7 @@ private:
 
     void note_copies(const shard_machine& own) const {
         for (std::uint32_t shard = 0; own.running != nullptr && shard < layout_.shards; ++shard) {
-            const placement::shard_status status = own.placed->space.status(shard);
+            const replication::shard_status status = own.placed->space.status(shard);
             own.node->note(fmt::format("shard {}: role {}, replicas {}, holders {}, missing {}, {} objects, "
                                        "collection waits for node {}",
                                        shard, static_cast<int>(status.role), status.replicas, status.holders,
@@ -596,7 +596,7 @@ private:
     net::sim::random_source random_;
     const list_kind list_;
     const std::size_t size_;
-    const placement::space_options layout_;
+    const replication::keyspace_options layout_;
     std::uint64_t losses_left_;
     /// Raft needs frames of the usual size.
     const bool has_short_logs_;

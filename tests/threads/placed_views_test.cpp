@@ -28,8 +28,8 @@ struct placed_thread {
         thread.call(write).get().throw_if_failed();
     }
 
-    placement::keyspace* space = nullptr;
-    std::optional<placement::operation<counter, std::uint32_t>> add;
+    keyspace* space = nullptr;
+    std::optional<keyspace_operation<counter, std::uint32_t>> add;
     node_thread thread;
 };
 

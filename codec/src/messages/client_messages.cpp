@@ -11,10 +11,12 @@ using namespace detail;
 namespace {
 
 void check_client_subscribe(const client_subscribe& message) {
-    const bool has_space = !message.space.empty();
-    require_at_most("client_subscribe.space", client_subscribe::space_bytes_max, message.space.size());
-    require_at_most("client_subscribe.keys", has_space ? client_subscribe::keys_max : 0, message.keys.size());
-    require_at_most("client_subscribe.prefixes", has_space ? client_subscribe::prefixes_max : 0,
+    const bool has_keyspace = !message.keyspace.empty();
+    require_at_most("client_subscribe.keyspace", client_subscribe::keyspace_bytes_max,
+                    message.keyspace.size());
+    require_at_most("client_subscribe.keys", has_keyspace ? client_subscribe::keys_max : 0,
+                    message.keys.size());
+    require_at_most("client_subscribe.prefixes", has_keyspace ? client_subscribe::prefixes_max : 0,
                     message.prefixes.size());
 }
 
@@ -64,19 +66,19 @@ frame encode(const client_subscribe& message, const limits& bounds) {
     const auto keys = write_selection(message.keys);
     const auto prefixes = write_selection(message.prefixes);
     message_builder out(client_subscribe::kind, bounds, keys.values.size() + prefixes.values.size());
-    const auto space = out.column(std::as_bytes(std::span(message.space)));
+    const auto keyspace = out.column(std::as_bytes(std::span(message.keyspace)));
     const auto flat_key_ends = out.column(keys.ends);
     const auto flat_keys = out.column(keys.values);
     const auto flat_prefix_ends = out.column(prefixes.ends);
     const auto flat_prefixes = out.column(prefixes.values);
-    return out.finish(wire::CreateClientSubscribe(out.flat(), message.whole_states, space, flat_key_ends,
+    return out.finish(wire::CreateClientSubscribe(out.flat(), message.whole_states, keyspace, flat_key_ends,
                                                   flat_keys, flat_prefix_ends, flat_prefixes));
 }
 
 client_subscribe client_subscribe::read(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::ClientSubscribe>(kind, payload, bounds);
     client_subscribe message{
-        flat.whole_states(), std::string(text(bytes(flat.space()))),
+        flat.whole_states(), std::string(text(bytes(flat.keyspace()))),
         read_selection("client_subscribe.key_ends", flat.key_ends(), bytes(flat.keys())),
         read_selection("client_subscribe.prefix_ends", flat.prefix_ends(), bytes(flat.prefixes()))};
     check_client_subscribe(message);

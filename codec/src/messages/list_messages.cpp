@@ -49,7 +49,7 @@ constexpr std::uint64_t data_row_flag = 4;
 
 struct flat_holding {
     std::uint64_t node;
-    std::uint64_t space;
+    std::uint64_t keyspace;
 
     friend auto operator<=>(const flat_holding&, const flat_holding&) = default;
 };
@@ -58,8 +58,8 @@ struct flat_holding {
 struct holding_columns {
     explicit holding_columns(std::span<const list_row> all) {
         for (const list_row& row : all) {
-            for (const auto& [space, numbers] : row.holdings) {
-                keys.push_back({row.node, space});
+            for (const auto& [keyspace, numbers] : row.holdings) {
+                keys.push_back({row.node, keyspace});
                 shards.add(numbers);
             }
         }
@@ -87,9 +87,9 @@ void read_holdings(const Table& flat, std::span<list_row> to) {
         }
         if (shards[index].empty() ||
             std::ranges::adjacent_find(shards[index], std::greater_equal()) != shards[index].end()) {
-            refuse(where, "at least one shard of a keyspace, in ascending order", keys[index].space);
+            refuse(where, "at least one shard of a keyspace, in ascending order", keys[index].keyspace);
         }
-        row->holdings[keys[index].space] = owned(shards[index]);
+        row->holdings[keys[index].keyspace] = owned(shards[index]);
     }
 }
 
@@ -119,8 +119,8 @@ std::uint32_t checksum_of(const raft_member_list& list) noexcept {
         if (each.claim != 0) {
             sum = crc32c(std::as_bytes(std::span(&each.claim, 1)), sum);
         }
-        for (const auto& [space, shards] : each.holdings) {
-            sum = crc32c(std::as_bytes(std::span(&space, 1)), sum);
+        for (const auto& [keyspace, shards] : each.holdings) {
+            sum = crc32c(std::as_bytes(std::span(&keyspace, 1)), sum);
             sum = crc32c(std::as_bytes(std::span(shards)), sum);
         }
     }

@@ -176,7 +176,7 @@ void write(reply_writer& reply, const replication::gc_status& status) {
         .add("blocked_by", status.blocked_by)
         .add("waiting_ms", static_cast<std::uint64_t>(status.waiting.count() / 1'000'000))
         .add("fold_blocked_by", status.fold_blocked_by)
-        .add("forgotten_keys", status.collected_objects)
+        .add("collected_keys", status.collected_objects)
         .add("folded_keys", status.folded_objects)
         .add("reloads", status.reloads)
         .add("unsent_keys", std::uint64_t{status.unsent_deltas});
@@ -200,8 +200,8 @@ void write(reply_writer& reply, const replication::memory_status& status, std::u
         .add("batches_used", std::uint64_t{status.batches.used})
         .add("journal_share", std::uint64_t{status.journal.share})
         .add("journal_used", std::uint64_t{status.journal.used})
-        .add("forgetting_share", std::uint64_t{status.gc.share})
-        .add("forgetting_used", std::uint64_t{status.gc.used})
+        .add("gc_share", std::uint64_t{status.gc.share})
+        .add("gc_used", std::uint64_t{status.gc.used})
         .add("keys_share", std::uint64_t{status.objects_share})
         .add("keys_used", std::uint64_t{status.objects_used})
         .write_to(reply);
@@ -274,7 +274,7 @@ void run_phoenix_status(call& c) {
         .add("cluster", status.cluster)
         .add("driver", status.driver)
         .add("listens", std::string_view(to_string(status.listens)))
-        .add("overtaken", status.is_fenced)
+        .add("fenced", status.is_fenced)
         .add("time_provisional", status.is_time_provisional)
         .add("loading", c.owner.is_loading())
         .add("loading_obstacle", std::string_view(status.loading_obstacle))
@@ -299,7 +299,7 @@ void run_phoenix_status(call& c) {
         .add("repaired_keys", status.convergence.repaired)
         .add("repair_us", static_cast<std::uint64_t>(status.convergence.busy.count() / 1000));
     out.name("converged_ratio").real(status.convergence.converged_ratio());
-    write(out.name("forgetting"), status.gc);
+    write(out.name("gc"), status.gc);
     write(out.name("memory"), status.memory, c.owner.peers().used_memory());
     write(out.name("vector"), status.has);
     write_all(out.name("links"), status.links);

@@ -79,7 +79,7 @@ change_members(replication::member_service& members, std::span<const std::string
     const auto is = [&](std::string_view name, std::size_t words) {
         return request.size() == words && equals_nocase(request[1], name);
     };
-    if (is("found", 2)) {
+    if (is("bootstrap", 2)) {
         return members.bootstrap();
     }
     if (is("leave", 2)) {
@@ -93,7 +93,7 @@ change_members(replication::member_service& members, std::span<const std::string
         return members.remove(parsed.node, parsed.kind, replication::member_service::default_timeout,
                               parsed.mode);
     }
-    refuse("ERR expected PHOENIX.MEMBERS LIST, FOUND, LEAVE, RECOVER, or REMOVE id [FOREVER|ACCEPT-LOSS] "
+    refuse("ERR expected PHOENIX.MEMBERS LIST, BOOTSTRAP, LEAVE, RECOVER, or REMOVE id [FOREVER|ACCEPT-LOSS] "
            "[FORCE]");
 }
 
@@ -118,7 +118,7 @@ net::task<> answer_members(replication::member_service* members, const replicati
                            replication::raft::group keys, std::span<const std::string_view> request,
                            reply_writer& reply) {
     if (members == nullptr) {
-        refuse("ERR expected a peer with --agreed-members");
+        refuse("ERR expected a peer with --raft-members");
     }
     if (request.size() == 2 && equals_nocase(request[1], "list")) {
         reply_members(members->status(), local.status(replication::status_scope::brief).gc, reply);

@@ -13,7 +13,7 @@
 
 namespace resp {
 
-/// Writes the reply. `members` is null if the peer runs without --agreed-members. `keys` is the group of the consensus
+/// Writes the reply. `members` is null if the peer runs without --raft-members. `keys` is the group of the consensus
 /// keys. Throws command_error. All arguments must stay valid until the task ends.
 [[nodiscard]] net::task<> answer_members(replication::member_service* members, const replication::node& local,
                                          replication::raft::group keys,

@@ -153,7 +153,7 @@ std::string describe_keyspace(const call& c) {
         expiring += consensus->expiring();
     }
     // As in Redis Cluster, a peer counts only the placed keys that it holds.
-    for (const replication::placement::space_status& space : c.owner.peers().brief_status().keyspaces) {
+    for (const replication::keyspace_status& space : c.owner.peers().brief_status().keyspaces) {
         keys += space.objects - space.removed_objects;
     }
     return keys > 0 ? line("db0", fmt::format("keys={},expires={},avg_ttl=0", keys, expiring)) : "";
@@ -222,7 +222,7 @@ std::string describe_server(const call& c, const replication::node_status& statu
     text += line("phoenix_id", status.self.node);
     text += line("phoenix_cluster", field_value(status.cluster));
     text += line("phoenix_incarnation", status.self.incarnation);
-    text += line("phoenix_overtaken", status.is_fenced ? 1U : 0U);
+    text += line("phoenix_fenced", status.is_fenced ? 1U : 0U);
     text += line("phoenix_clients", status.clients.linked);
     text += line("phoenix_time_provisional", status.is_time_provisional ? 1U : 0U);
     text += line("phoenix_driver", status.driver);
@@ -338,7 +338,7 @@ void run_info(call& c) {
         text += line("maxmemory_policy", "noeviction");
         text += line("phoenix_deleted_keys", status.gc.removed_objects);
         text += line("phoenix_pinned_bytes", status.gc.pinned_bytes);
-        text += line("phoenix_forgetting_blocked_by", status.gc.blocked_by);
+        text += line("phoenix_gc_blocked_by", status.gc.blocked_by);
     }
     if (section("Persistence")) {
         text += describe_persistence(c, status);

@@ -20,7 +20,7 @@ struct flag_group {
          {"--id", "--cluster", "--secret-file", "--listen", "--peer", "--resp", "--data", "--memory-max",
           "--requirepass-file", "--metrics", "--bootstrap-expect", "--config"}},
         {"Members",
-         {"--id-from-hostname", "--member", "--agreed-members", "--advertise", "--voters",
+         {"--id-from-hostname", "--member", "--raft-members", "--advertise", "--voters",
           "--admit-restrictive-nodes", "--lenient-start", "--on-absence"}},
         {"Disk", {"--durability", "--backup-directory", "--copied-data", "--snapshot-compression"}},
         {"Consensus keys",

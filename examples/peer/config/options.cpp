@@ -328,14 +328,14 @@ parsed_options parse_options(int argc, char** argv) {
                  "may then seem to be missing");
     bool is_raft_managed = false;
     phoenix::replication::member_options listed;
-    app.add_flag("--agreed-members", is_raft_managed,
-                 "Take part in a member list on which the peers agree. PHOENIX.MEMBERS FOUND creates "
+    app.add_flag("--raft-members", is_raft_managed,
+                 "Take part in a Raft-managed member list. PHOENIX.MEMBERS BOOTSTRAP creates "
                  "the list; later peers need only one --peer");
     bind_number(
         app, "--bootstrap-expect", made.bootstrap_expect,
         "The peers with the ids 1 to this number create the member list and the group of the consensus "
         "keys, once, when they are all linked. They need --data. Give all peers the same value. "
-        "Implies --agreed-members",
+        "Implies --raft-members",
         whole_number{1, 32});
     const CLI::Option* const advertise = app.add_option(
         "--advertise", listed.address,
@@ -371,7 +371,7 @@ parsed_options parse_options(int argc, char** argv) {
         app.add_option("--agents-secret-file", agents_secret_file,
                        "A file with the secrets of that cluster, one per line")
             ->needs(visited);
-    link_flags visits(app, "--agents", "a certificate with the URI phoenix://AGENTS-CLUSTER/visitor");
+    link_flags visits(app, "--agents", "a certificate with the URI phoenix://AGENTS-CLUSTER/admin");
     app.get_option("--agents-certificate")->needs(visited);
     bind_choice(app, "--log", made.log,
                 "The lowest level that is logged: trace, debug, info, warning, error or off", levels);
@@ -533,8 +533,7 @@ parsed_options parse_options(int argc, char** argv) {
         if (is_raft_managed || made.bootstrap_expect != 0) {
             made.raft_members = complete_member_options(std::move(listed), made);
         } else if (const CLI::Option* const given = voters->empty() ? advertise : voters; !given->empty()) {
-            throw std::invalid_argument(given->get_name() +
-                                        " requires --agreed-members or --bootstrap-expect");
+            throw std::invalid_argument(given->get_name() + " requires --raft-members or --bootstrap-expect");
         }
         if (made.multi_bytes_max < 1024 || made.multi_bytes_max > std::size_t{64} << 20) {
             throw std::invalid_argument(

@@ -31,7 +31,7 @@ struct peer_options {
     std::vector<std::uint64_t> members;
     bool admits_restrictive_nodes = false;
     bool starts_leniently = false;
-    /// Set by --agreed-members and by --bootstrap-expect.
+    /// Set by --raft-members and by --bootstrap-expect.
     std::optional<phoenix::replication::member_options> raft_members;
     std::size_t bootstrap_expect = 0;
     phoenix::replication::raft::hosting_options groups;

@@ -88,7 +88,7 @@ net::task<> prefix_change::settle(const keyspace& ordinary, const raft_frontend&
     // The ordinary keys come last, since more of them can arrive during the wait for a majority.
     co_await check_consensus(consensus);
     if (!former_placed_.empty()) {
-        placement::keyspace& space = placed->space();
+        replication::keyspace& space = placed->space();
         co_await check_placed(space);
     }
     co_await check_ordinary(ordinary);
@@ -133,7 +133,7 @@ net::task<> prefix_change::check_consensus(const raft_frontend& consensus) {
     }
 }
 
-net::task<> prefix_change::check_placed(placement::keyspace& space) {
+net::task<> prefix_change::check_placed(replication::keyspace& space) {
     // All shards are checked. Otherwise, a peer without a hidden key could create another key of the same name.
     constexpr std::size_t limit = 16'384;
     constexpr net::nanoseconds timeout = std::chrono::seconds(5);
@@ -147,7 +147,7 @@ net::task<> prefix_change::check_placed(placement::keyspace& space) {
         return wanted_.matches(key) || !placed_.prefixes.matches(key);
     };
     for (std::uint64_t cursor = 0;;) {
-        const placement::request_options usual;
+        const replication::request_options usual;
         const replication::result<replication::key_page> page =
             co_await replication::unstable::raw(space).list_raw(nullptr, all, cursor, limit, level, timeout,
                                                                 usual);
@@ -160,7 +160,7 @@ net::task<> prefix_change::check_placed(placement::keyspace& space) {
             if (cursor == 0) {
                 co_return;
             }
-        } else if (const placement::space_status here = space.status();
+        } else if (const replication::keyspace_status here = space.status();
                    is_closing && here.has_started && here.objects == 0) {
             co_return;
         } else {

@@ -41,7 +41,7 @@ public:
 private:
     [[nodiscard]] net::task<> check_ordinary(const keyspace& keys);
     [[nodiscard]] net::task<> check_consensus(const raft_frontend& consensus);
-    [[nodiscard]] net::task<> check_placed(placement::keyspace& space);
+    [[nodiscard]] net::task<> check_placed(replication::keyspace& space);
     [[nodiscard]] std::string describe_hidden(std::string_view kind, std::string_view key) const;
     /// Logs an obstacle if it is new, and waits before the next attempt.
     [[nodiscard]] net::task<> wait_because(std::string obstacle);

@@ -105,7 +105,7 @@ net::task<> raft_frontend::administer(std::span<const std::string_view> request,
         reply_status(reply);
         co_return;
     }
-    if (equals_nocase(wanted, "found") && request.size() == 2) {
+    if (equals_nocase(wanted, "bootstrap") && request.size() == 2) {
         co_await group_.bootstrap();
     } else if (equals_nocase(wanted, "barrier") && request.size() == 2) {
         co_await replication::or_throw(group_.catch_up());
@@ -121,7 +121,7 @@ net::task<> raft_frontend::administer(std::span<const std::string_view> request,
         co_await resolve(request[2], reply);
         co_return;
     } else {
-        refuse("ERR expected PHOENIX.RAFT STATUS, FOUND, ADD id [LEARNER] [PRIORITY n], REMOVE id, "
+        refuse("ERR expected PHOENIX.RAFT STATUS, BOOTSTRAP, ADD id [LEARNER] [PRIORITY n], REMOVE id, "
                "TRANSFER id, BARRIER, RECOVER, REVISION key or RESOLVE token");
     }
     reply.ok();
@@ -180,7 +180,7 @@ void raft_frontend::reply_status(reply_writer& reply) const {
     field("leader_reason").bulk(leader_reason(now));
     // These ids are unsigned 64-bit numbers, which do not fit into RESP's signed integers.
     field("disk").bulk(std::to_string(now.self.disk));
-    field("founding").bulk(std::to_string(now.members.cluster_id));
+    field("cluster_id").bulk(std::to_string(now.members.cluster_id));
     for (const auto& [name, value] : numbers) {
         field(name).integer(static_cast<std::int64_t>(value));
     }

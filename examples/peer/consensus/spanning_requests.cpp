@@ -428,7 +428,7 @@ private:
             wanted.is_block = true;
             wanted.add(std::array<std::string_view, 2>{"type", key});
         }
-        placement::shard_list shards;
+        replication::shard_list shards;
         for (const auto& each : requests) {
             shards.push_back(each.first);
         }

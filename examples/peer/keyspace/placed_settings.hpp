@@ -10,7 +10,7 @@
 
 namespace resp {
 
-/// See placement::space_options.
+/// See replication::keyspace_options.
 struct placed_layout {
     std::uint32_t shards = 64;
     std::uint32_t factor = 3;
@@ -27,7 +27,7 @@ struct placed_settings {
     /// The prefixes of consensus keys take precedence over these.
     key_prefixes prefixes = {};
     placed_layout layout = {};
-    /// See placement::space_options. Peers may differ in this, so that it can be changed one peer at a time.
+    /// See replication::keyspace_options. Peers may differ in this, so that it can be changed one peer at a time.
     bool is_cache = false;
 
     [[nodiscard]] bool is_enabled() const noexcept { return !prefixes.empty(); }

@@ -23,16 +23,16 @@ namespace {
 constexpr net::nanoseconds placed_timeout = std::chrono::seconds(5);
 
 /// A query may run on several replicas, so it must have no effects.
-[[nodiscard]] placement::operation_kind operation_kind_of(const raft_request& wanted) {
-    auto kind = placement::operation_kind::query;
+[[nodiscard]] replication::operation_kind operation_kind_of(const raft_request& wanted) {
+    auto kind = replication::operation_kind::query;
     for (const std::vector<std::string>& each : wanted.commands) {
         const command& what = *find_command(each.front());
         if (what.has(command_flag::deny_oom)) {
-            return placement::operation_kind::update;
+            return replication::operation_kind::update;
         }
         // The replica applies its memory limit to each command of a script.
         if (what.has(command_flag::write) || what.handler == run_publish || what.name == "eval") {
-            kind = placement::operation_kind::shrink;
+            kind = replication::operation_kind::shrink;
         }
     }
     return kind;
@@ -109,16 +109,16 @@ net::task<placed_connection::shard_replies> placed_connection::run_all(shard_req
 }
 
 net::task<std::string> placed_connection::send(std::uint32_t shard, raft_request wanted) {
-    const placement::operation_kind kind = operation_kind_of(wanted);
-    const placement::request_options extras{.token = &seen_, .shard = shard};
+    const replication::operation_kind kind = operation_kind_of(wanted);
+    const replication::request_options extras{.token = &seen_, .shard = shard};
     const std::uint64_t part = replication::unstable::raw(space_).token_part(shard);
-    net::task<replication::result<placement::operation_reply>> request =
+    net::task<replication::result<replication::operation_reply>> request =
         replication::unstable::raw(space_).call_raw(operation_, kind, {}, wanted.encode(),
                                                     replication::consistency_level::local, placed_timeout,
                                                     extras);
     wanted.commands.clear();
-    const replication::result<placement::operation_reply> done = co_await std::move(request);
-    if (kind != placement::operation_kind::query && done.outcome != replication::outcome::rejected) {
+    const replication::result<replication::operation_reply> done = co_await std::move(request);
+    if (kind != replication::operation_kind::query && done.outcome != replication::outcome::rejected) {
         written_.set_part(part, seen_.part(part));
         last_write_ = requests_;
         client_.is_last_write_placed = true;
@@ -151,9 +151,9 @@ void placed_connection::check_read(const replication::result<>& status) {
     }
 }
 
-net::task<> placed_connection::catch_up(placement::shard_list shards) {
+net::task<> placed_connection::catch_up(replication::shard_list shards) {
     if (!space_.options().is_cache) {
-        const replication::result<placement::shard_list> heard = co_await space_.read_barrier(
+        const replication::result<replication::shard_list> heard = co_await space_.read_barrier(
             shards, replication::consistency_level::majority, placed_timeout, &seen_);
         check_read(heard);
     }
@@ -161,8 +161,8 @@ net::task<> placed_connection::catch_up(placement::shard_list shards) {
 
 net::task<> placed_connection::confirm() {
     if (!space_.options().is_cache) {
-        const placement::shard_list all = shards_with({});
-        const replication::result<placement::shard_list> spread = co_await space_.write_barrier(
+        const replication::shard_list all = shards_with({});
+        const replication::result<replication::shard_list> spread = co_await space_.write_barrier(
             all, replication::consistency_level::majority, placed_timeout, &seen_);
         if (!spread) {
             refuse("UNKNOWN only some of the keys may have been changed: " + spread.reason);
@@ -172,7 +172,7 @@ net::task<> placed_connection::confirm() {
 
 net::task<replication::key_page> placed_connection::list(std::string prefix, std::uint64_t cursor,
                                                          std::size_t limit) {
-    const placement::request_options extras{.token = &seen_};
+    const replication::request_options extras{.token = &seen_};
     const replication::consistency_level level = space_.options().is_cache
                                                      ? replication::consistency_level::local
                                                      : replication::consistency_level::majority;
@@ -227,11 +227,11 @@ net::task<> placed_connection::count_copies(std::uint32_t shard, replication::co
     replication::causal_token token;
     token.set_part(replication::unstable::raw(space_).token_part(shard),
                    written_.part(replication::unstable::raw(space_).token_part(shard)));
-    const placement::request_options extras{.token = &token, .shard = shard};
-    net::task<replication::result<placement::operation_reply>> request =
-        replication::unstable::raw(space_).call_raw(operation_, placement::operation_kind::shrink, {},
+    const replication::request_options extras{.token = &token, .shard = shard};
+    net::task<replication::result<replication::operation_reply>> request =
+        replication::unstable::raw(space_).call_raw(operation_, replication::operation_kind::shrink, {},
                                                     raft_request().encode(), wanted, timeout, extras);
-    const replication::result<placement::operation_reply> done = co_await std::move(request);
+    const replication::result<replication::operation_reply> done = co_await std::move(request);
     copies = done.value.acknowledged.nodes.size();
 }
 

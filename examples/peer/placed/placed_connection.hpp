@@ -41,18 +41,18 @@ public:
     /// Runs the requests concurrently. A request that fails gets an error as its reply.
     [[nodiscard]] net::task<shard_replies> run_all(shard_requests requests);
 
-    [[nodiscard]] placement::shard_list shards_with(std::string_view prefix) const {
+    [[nodiscard]] replication::shard_list shards_with(std::string_view prefix) const {
         return space_.shards_with(prefix);
     }
 
     /// Makes the later requests of this connection see every write that a majority of these shards has confirmed.
     /// Throws a command_error that names the shards without a majority. Does nothing for a cache.
-    [[nodiscard]] net::task<> catch_up(placement::shard_list shards);
+    [[nodiscard]] net::task<> catch_up(replication::shard_list shards);
 
     /// Waits until a majority of each shard has all that this connection has seen. Otherwise like catch_up().
     [[nodiscard]] net::task<> confirm();
 
-    /// See placement::keyspace::list(). Needs a majority of each shard, except for a cache. Throws command_error.
+    /// See replication::keyspace::list(). Needs a majority of each shard, except for a cache. Throws command_error.
     [[nodiscard]] net::task<replication::key_page> list(std::string prefix, std::uint64_t cursor,
                                                         std::size_t limit);
 
@@ -80,7 +80,7 @@ private:
     [[nodiscard]] net::task<> count_copies(std::uint32_t shard, replication::consistency_level wanted,
                                            net::nanoseconds timeout, std::size_t& copies);
 
-    placement::keyspace& space_;
+    replication::keyspace& space_;
     const std::uint64_t operation_;
     executor& run_;
     client_state& client_;

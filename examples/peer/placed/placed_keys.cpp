@@ -16,7 +16,7 @@ namespace resp {
 namespace {
 
 /// The keys in one copy of a shard, and their clock.
-class shard_keys final : public placement::shard_companion, private expiry_clock {
+class shard_keys final : public replication::shard_companion, private expiry_clock {
 public:
     shard_keys(net::loop& here, replication::object_store& objects)
         : loop_(here), objects_(objects), keys_(objects, *this) {}
@@ -58,16 +58,16 @@ placed_keys::placed_keys(net::loop& here, replication::node& node, placed_layout
     : space_(node.open_keyspace(
           {.name = "keys", .shards = layout.shards, .factor = layout.factor, .is_cache = is_cache})),
       operation_(replication::unstable::raw(space_).define_raw(
-          "resp.request", [this](const placement::operation_call& input) { return carry_out(input); })) {
+          "resp.request", [this](const replication::operation_call& input) { return carry_out(input); })) {
     replication::unstable::raw(space_).set_companions(
         [&here](replication::object_store& objects) { return std::make_unique<shard_keys>(here, objects); });
 }
 
-keyspace& placed_keys::keys_of(placement::shard_companion& companion) {
+keyspace& placed_keys::keys_of(replication::shard_companion& companion) {
     return dynamic_cast<shard_keys&>(companion).keys();
 }
 
-placement::operation_effect placed_keys::carry_out(const placement::operation_call& input) const {
+replication::operation_effect placed_keys::carry_out(const replication::operation_call& input) const {
     const raft_request wanted = raft_request::decode(input.argument);
     keyspace& keys = keys_of(*input.companion);
     // The peer of the client accepts no larger result.
@@ -80,7 +80,7 @@ placement::operation_effect placed_keys::carry_out(const placement::operation_ca
 }
 
 std::string placed_keys::describe() const {
-    const placement::space_status now = space_.status();
+    const replication::keyspace_status now = space_.status();
     std::string text;
     const auto add = [&text](std::string_view name, const auto& value) {
         text += fmt::format("placed_{}:{}\r\n", name, value);
@@ -103,7 +103,7 @@ std::string placed_keys::describe() const {
     add("moved_bytes", now.counters.moved_bytes);
     add("moves", now.moves.size());
     for (std::size_t index = 0; index < now.moves.size(); ++index) {
-        const placement::shard_move& move = now.moves[index];
+        const replication::shard_move& move = now.moves[index];
         add(fmt::format("move{}", index),
             fmt::format("shard={},source={},bytes={},keys={},keys_expected={}", move.shard, move.source,
                         move.bytes, move.objects, move.objects_expected));

@@ -20,8 +20,6 @@
 
 namespace resp {
 
-namespace placement = replication::placement;
-
 class placed_keys {
 public:
     /// Opens the keyspace. This object must be alive while the node runs, and `here` must outlive the node.
@@ -33,21 +31,21 @@ public:
     /// Call this before the node runs. `run` must be alive while it does.
     void run_requests_with(executor& run) noexcept { run_ = &run; }
 
-    [[nodiscard]] placement::keyspace& space() const noexcept { return space_; }
+    [[nodiscard]] replication::keyspace& space() const noexcept { return space_; }
 
     /// The id of the operation. Its argument is an encoded raft_request, and its result is the reply to the client.
     [[nodiscard]] std::uint64_t operation() const noexcept { return operation_; }
 
     /// Returns the keys in the copy of a shard that has this companion.
-    [[nodiscard]] static keyspace& keys_of(placement::shard_companion& companion);
+    [[nodiscard]] static keyspace& keys_of(replication::shard_companion& companion);
 
     /// Returns the lines of INFO about the keyspace.
     [[nodiscard]] std::string describe() const;
 
 private:
-    [[nodiscard]] placement::operation_effect carry_out(const placement::operation_call& input) const;
+    [[nodiscard]] replication::operation_effect carry_out(const replication::operation_call& input) const;
 
-    placement::keyspace& space_;
+    replication::keyspace& space_;
     const std::uint64_t operation_;
     executor* run_ = nullptr;
 };

@@ -237,7 +237,7 @@ action define_diff(CLI::App& command) {
     command.add_option("--secret-file", options->secret_file,
                        "A file whose first line is the secret of the cluster");
     const auto links = std::make_shared<resp::link_flags>(
-        command, "--node", "a certificate with the URI phoenix://CLUSTER/visitor");
+        command, "--node", "a certificate with the URI phoenix://CLUSTER/admin");
     command.add_flag("--explain", options->explains, "Print the reason for each difference, and both values");
     return [options, links] {
         options->security = links->read(!options->secret_file.empty(), "--secret-file");

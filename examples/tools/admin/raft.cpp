@@ -65,7 +65,7 @@ struct peer {
     peer(std::string its_address, const reply& status)
         : address(std::move(its_address)), id{status["node"].text, status["disk"].text},
           role(status["role"].text), failure(status["failure"].text), alarm(status["alarm"].text),
-          leader(status["leader"].text), term(status["term"].text), cluster_id(status["founding"].text),
+          leader(status["leader"].text), term(status["term"].text), cluster_id(status["cluster_id"].text),
           last(std::stoull(status["last_term"].text), std::stoull(status["last_entry"].text)),
           voters(members_of(status["voters"])), old_voters(members_of(status["old_voters"])),
           learners(members_of(status["learners"])) {}

@@ -101,7 +101,7 @@ private:
     const fields& node = latest->node;
     const double limit = node.number("maxmemory").value_or(0);
     const std::pair<bool, const char*> by_priority[] = {
-        {node.text("phoenix_overtaken") == "1", "overtaken"},
+        {node.text("phoenix_fenced") == "1", "fenced"},
         {node.text("loading") == "1", "loading"},
         {node.text("aof_last_write_status") == "err", "disk_error"},
         {limit > 0 && node.number("used_memory") > limit, "memory_full"},

@@ -26,8 +26,6 @@ namespace phoenix::replication {
 
 namespace {
 
-namespace inspection = placement::inspection;
-
 /// A range is not split further if ranges of its size hold fewer than this many objects on average.
 constexpr std::uint64_t objects_a_range = 8;
 
@@ -53,14 +51,15 @@ public:
     [[nodiscard]] const crdt::replica_id& node() const noexcept { return node_.node(); }
 
     /// Directs the queries to the node's first shard at or after `from`, and returns it.
-    [[nodiscard]] net::task<std::optional<inspection::position>> select(inspection::position from) {
+    [[nodiscard]] net::task<std::optional<shard_inspection::position>>
+    select(shard_inspection::position from) {
         const codec::frame request = codec::encode(codec::rpc_value{crdt::encode(from)}, node_.limits());
-        const result<codec::frame> reply = co_await node_.call(inspection::select_method.name, request);
+        const result<codec::frame> reply = co_await node_.call(shard_inspection::select_method.name, request);
         if (reply.error == errc::unknown_method) {
             co_return std::nullopt; // the node has no keyspaces
         }
         reply.throw_if_failed();
-        const auto found = crdt::decode<inspection::position>(
+        const auto found = crdt::decode<shard_inspection::position>(
             codec::decode_body<codec::rpc_value>(reply.value, node_.limits()).value);
         if (found.first.empty()) {
             co_return std::nullopt;
@@ -74,7 +73,7 @@ public:
 
     /// Selects the same shard again, if any, after other sources have used the connection.
     [[nodiscard]] net::task<> resume() {
-        const std::optional<inspection::position> wanted = shard_;
+        const std::optional<shard_inspection::position> wanted = shard_;
         if (wanted) {
             const auto found = co_await select(*wanted);
             if (found != wanted) {
@@ -142,25 +141,26 @@ private:
         if (!shard_) {
             co_return co_await node_.ask(question, expected);
         }
-        const codec::frame request = codec::encode(inspection::enclose(question), node_.limits());
-        const result<codec::frame> reply = co_await node_.call(inspection::ask_method.name, request);
+        const codec::frame request = codec::encode(shard_inspection::enclose(question), node_.limits());
+        const result<codec::frame> reply = co_await node_.call(shard_inspection::ask_method.name, request);
         if (!reply) {
             throw_unavailable(*shard_, reply.reason);
         }
-        codec::frame answer = inspection::enclosed_frame(
+        codec::frame answer = shard_inspection::enclosed_frame(
             codec::decode_body<codec::rpc_value>(reply.value, node_.limits()), node_.limits());
         codec::require_body(answer, expected);
         co_return answer;
     }
 
-    [[noreturn]] void throw_unavailable(const inspection::position& shard, std::string_view reason) const {
+    [[noreturn]] void throw_unavailable(const shard_inspection::position& shard,
+                                        std::string_view reason) const {
         throw_error(errc::unavailable, fmt::format("comparing shard {} of '{}' on node {}: {}; try again",
                                                    shard.second, shard.first, node().node, reason));
     }
 
     admin_client& node_;
     /// Empty for the ordinary objects.
-    std::optional<inspection::position> shard_;
+    std::optional<shard_inspection::position> shard_;
     std::uint64_t requests_ = 0;
 };
 
@@ -291,8 +291,8 @@ private:
 };
 
 /// Selects the first shard at or after `from` that both nodes have, and returns it.
-[[nodiscard]] net::task<std::optional<inspection::position>> select_common(source* first, source* second,
-                                                                           inspection::position from) {
+[[nodiscard]] net::task<std::optional<shard_inspection::position>>
+select_common(source* first, source* second, shard_inspection::position from) {
     for (;;) {
         const auto ours = co_await first->select(from);
         if (!ours) {
@@ -319,8 +319,8 @@ net::task<comparison> compare_nodes(admin_client* first, admin_client* second, c
     source theirs(*second);
     comparer ordinary(ours, theirs, *types);
     bool has_suspects = co_await ordinary.find_suspects();
-    std::map<inspection::position, comparer> shards;
-    for (inspection::position next;; ++next.second) {
+    std::map<shard_inspection::position, comparer> shards;
+    for (shard_inspection::position next;; ++next.second) {
         const auto common = co_await select_common(&ours, &theirs, next);
         if (!common) {
             break;

@@ -27,14 +27,14 @@ struct surveyed_shard {
 using surveyed_layout = std::tuple<std::string, std::uint32_t, std::size_t>;
 using shard_survey = std::map<surveyed_layout, std::vector<surveyed_shard>>;
 
-[[nodiscard]] surveyed_layout surveyed_layout_of(const space_inventory& space) {
+[[nodiscard]] surveyed_layout surveyed_layout_of(const keyspace_inventory& space) {
     return {space.name, space.factor, space.shards.size()};
 }
 
 [[nodiscard]] shard_survey survey_shards(const inventories& answers) {
     shard_survey all;
     for (const auto& [node, answer] : answers) {
-        for (const space_inventory& space : answer.spaces) {
+        for (const keyspace_inventory& space : answer.spaces) {
             std::vector<surveyed_shard>& shards = all[surveyed_layout_of(space)];
             shards.resize(space.shards.size());
             for (std::size_t number = 0; number < shards.size(); ++number) {
@@ -149,7 +149,7 @@ result<> judge_room(const inventory_query& query, const inventories& answers) {
     for (const auto& [node, answer] : answers) {
         // Shards that the node gives up do not count: it frees them only after others have loaded them.
         std::uint64_t gain = 0;
-        for (const space_inventory& space : answer.spaces) {
+        for (const keyspace_inventory& space : answer.spaces) {
             const std::vector<surveyed_shard>& shards = all.at(surveyed_layout_of(space));
             for (std::size_t number = 0; number < shards.size(); ++number) {
                 const shard_inventory& own = space.shards[number];

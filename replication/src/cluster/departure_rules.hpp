@@ -50,7 +50,7 @@ struct shard_inventory {
     std::uint64_t bytes = 0;
 };
 
-struct space_inventory {
+struct keyspace_inventory {
     static constexpr bool is_memberwise = true;
 
     std::string name;
@@ -76,7 +76,7 @@ struct inventory {
     std::uint64_t incarnation = 0;
     /// The nodes that this node is taking off the list, which may include itself.
     std::vector<node_id> departing = {};
-    std::vector<space_inventory> spaces = {};
+    std::vector<keyspace_inventory> spaces = {};
 };
 
 /// By the node that has answered.

@@ -10,21 +10,21 @@ namespace phoenix::replication {
 
 namespace {
 
-[[nodiscard]] bool may_hold(const codec::list_row& row, std::uint64_t space, std::uint32_t shard) {
-    const auto found = row.holdings.find(space);
+[[nodiscard]] bool may_hold(const codec::list_row& row, std::uint64_t keyspace, std::uint32_t shard) {
+    const auto found = row.holdings.find(keyspace);
     return !row.is_dismissed && (row.claim == 0 || (found != row.holdings.end() &&
                                                     std::ranges::binary_search(found->second, shard)));
 }
 
 } // namespace
 
-void holder_record::add(std::uint64_t space, std::uint32_t shard) {
-    own_.emplace(space, static_cast<std::uint16_t>(shard));
+void holder_record::add(std::uint64_t keyspace, std::uint32_t shard) {
+    own_.emplace(keyspace, static_cast<std::uint16_t>(shard));
 }
 
-void holder_record::remove(std::uint64_t space, std::uint32_t shard) {
-    const auto found = own_.find({space, static_cast<std::uint16_t>(shard)});
-    PHOENIX_ASSERT(found != own_.end(), "only a recorded copy is deleted", space, shard);
+void holder_record::remove(std::uint64_t keyspace, std::uint32_t shard) {
+    const auto found = own_.find({keyspace, static_cast<std::uint16_t>(shard)});
+    PHOENIX_ASSERT(found != own_.end(), "only a recorded copy is deleted", keyspace, shard);
     own_.erase(found);
     static_cast<void>(renew());
 }
@@ -55,8 +55,8 @@ bool holder_record::is_up_to_date() const {
            row->holdings == own();
 }
 
-bool holder_record::was_holder(std::uint64_t space, std::uint32_t shard) const {
-    const auto found = former_.find(space);
+bool holder_record::was_holder(std::uint64_t keyspace, std::uint32_t shard) const {
+    const auto found = former_.find(keyspace);
     return found != former_.end() && std::ranges::binary_search(found->second, shard);
 }
 
@@ -68,11 +68,11 @@ void holder_record::adopt(const codec::raft_member_list& list) {
     list_ = list;
 }
 
-std::vector<node_id> holder_record::of(std::uint64_t space, std::uint32_t shard) const {
+std::vector<node_id> holder_record::of(std::uint64_t keyspace, std::uint32_t shard) const {
     std::vector<node_id> found;
     if (list_.number != 0) {
         for (const codec::list_row& each : list_.rows) {
-            if (may_hold(each, space, shard)) {
+            if (may_hold(each, keyspace, shard)) {
                 found.push_back(node_id(each.node));
             }
         }

@@ -1,9 +1,9 @@
 // The holders of the shards of all keyspaces: the nodes that may store their data.
 //
-//   holders.add(space, shard);
+//   holders.add(keyspace, shard);
 //   const std::uint64_t claim = holders.renew();
 //   if (holders.is_committed(claim)) { ... }        // the node may store data of the shard
-//   for (const node_id node : holders.of(space, shard)) { ... }
+//   for (const node_id node : holders.of(keyspace, shard)) { ... }
 //
 // With a Raft-managed member list, each node names its shards in its own row. A node stays a holder until it has deleted
 // its copy, or is removed for good. Without that list, a record could be lost together with the copies that it names.
@@ -32,9 +32,9 @@ public:
 
     // --- This node's copies.
 
-    void add(std::uint64_t space, std::uint32_t shard);
+    void add(std::uint64_t keyspace, std::uint32_t shard);
     /// Undoes one call of add(). Precondition: the copy cannot return after a crash.
-    void remove(std::uint64_t space, std::uint32_t shard);
+    void remove(std::uint64_t keyspace, std::uint32_t shard);
 
     /// Asks Raft to commit this node's shards anew. Returns the argument for is_committed().
     [[nodiscard]] std::uint64_t renew();
@@ -52,7 +52,7 @@ public:
     [[nodiscard]] bool is_up_to_date() const;
 
     /// True if an earlier process of this node was a holder of the shard when it ended. Needs a Raft-managed list.
-    [[nodiscard]] bool was_holder(std::uint64_t space, std::uint32_t shard) const;
+    [[nodiscard]] bool was_holder(std::uint64_t keyspace, std::uint32_t shard) const;
 
     // --- All nodes.
 
@@ -60,7 +60,7 @@ public:
 
     /// Returns the holders of a shard, ascending. Without a Raft-managed list, configured members that this node has
     /// never heard of are included.
-    [[nodiscard]] std::vector<node_id> of(std::uint64_t space, std::uint32_t shard) const;
+    [[nodiscard]] std::vector<node_id> of(std::uint64_t keyspace, std::uint32_t shard) const;
 
 private:
     /// The claim of a process that has not called renew(). It accepts an equal row of an earlier process.

@@ -1,8 +1,8 @@
 #include "cluster/list_exchange.hpp"
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/detail/close_reason.hpp>
 #include <phoenix/replication/detail/builtin_protocol.hpp>
+#include <phoenix/replication/detail/close_reason.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include "cluster/holder_record.hpp"
@@ -28,9 +28,10 @@ namespace {
 }
 
 [[nodiscard]] std::string describe_refusal(const codec::raft_member_list& list, node_id self, node_id peer) {
-    return fmt::format("{}. Node {} does not take part in agreed lists: restart it with a member_service "
-                       "(phoenix-peer --agreed-members)",
-                       describe_exclusion(list, self, peer), peer);
+    return fmt::format(
+        "{}. Node {} does not take part in Raft-managed member lists: restart it with a member_service "
+        "(phoenix-peer --raft-members)",
+        describe_exclusion(list, self, peer), peer);
 }
 
 } // namespace
@@ -145,7 +146,8 @@ std::string list_exchange::bootstrap_obstacle() const {
     for (const node_id node : all) {
         if (list_at(node) != std::uint64_t{0}) {
             return fmt::format(
-                "node {} is not linked to this node, or does not take part in agreed member lists", node);
+                "node {} is not linked to this node, or does not take part in Raft-managed member lists",
+                node);
         }
     }
     // All members see the same candidates, so only one of them bootstraps a list, even if all try at once.

@@ -13,7 +13,7 @@
 #include <string>
 #include <utility>
 
-namespace phoenix::replication::placement::inspection {
+namespace phoenix::replication::shard_inspection {
 
 /// The name of a keyspace, and the number of one of its shards.
 using position = std::pair<std::string, std::uint32_t>;
@@ -41,4 +41,4 @@ inline constexpr std::uint32_t overhead_bytes = codec::rpc_reply::overhead_bytes
     return found->share();
 }
 
-} // namespace phoenix::replication::placement::inspection
+} // namespace phoenix::replication::shard_inspection

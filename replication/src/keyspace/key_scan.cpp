@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <iterator>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 namespace {
 
@@ -53,4 +53,4 @@ key_scan::page key_scan::found() const {
     return {std::move(keys), end_};
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 class key_scan {
 public:
@@ -48,4 +48,4 @@ private:
     std::size_t key_bytes_ = 0;
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -6,9 +6,9 @@
 
 #include "keyspace/key_routing.hpp"
 #include "keyspace/key_scan.hpp"
+#include "keyspace/keyspace_machine.hpp"
 #include "keyspace/request_actions.hpp"
 #include "keyspace/request_client.hpp"
-#include "keyspace/space_machine.hpp"
 #include "keyspace/watch_client.hpp"
 
 #include <fmt/format.h>
@@ -19,12 +19,12 @@
 #include <numeric>
 #include <set>
 
-namespace phoenix::replication::placement {
+namespace phoenix::replication {
 
 namespace {
 
 /// Returns the number of replicas that must acknowledge a request. It is 0 if the node that carries it out is enough.
-[[nodiscard]] std::uint32_t copies_for(consistency_level wanted, const space_options& space) {
+[[nodiscard]] std::uint32_t copies_for(consistency_level wanted, const keyspace_options& space) {
     const std::string expected = "using keyspace '" + space.name + "': expected a level ";
     if (wanted.is_met_by(true, 0, space.factor) && !wanted.is_met_by(false, space.factor, space.factor)) {
         return wanted.is_durable() ? 1 : 0;
@@ -35,10 +35,10 @@ namespace {
         }
     }
     throw_error(errc::invalid_options,
-                fmt::format("{}that {} nodes can meet (space_options::factor)", expected, space.factor));
+                fmt::format("{}that {} nodes can meet (keyspace_options::factor)", expected, space.factor));
 }
 
-result<acknowledgements> result_in(const codec::placement_reply& reply, node_id self) {
+result<acknowledgements> result_in(const codec::keyspace_reply& reply, node_id self) {
     switch (reply.status) {
     case codec::reply_status::elsewhere:
         return result<>::rejected(detail::cause_of(reply, errc::unavailable), reply.error);
@@ -60,13 +60,13 @@ result<acknowledgements> result_in(const codec::placement_reply& reply, node_id 
     return {std::move(status), std::move(found)};
 }
 
-[[nodiscard]] std::uint64_t token_part_of(const codec::placement_request& request) noexcept {
-    return request.space + request.shard;
+[[nodiscard]] std::uint64_t token_part_of(const codec::keyspace_request& request) noexcept {
+    return request.keyspace + request.shard;
 }
 
 /// Makes the token also name what a request has written or read. Returns false if the reply has no token.
-[[nodiscard]] bool extend_token(causal_token& token, const codec::placement_request& request,
-                                const codec::placement_reply& reply) {
+[[nodiscard]] bool extend_token(causal_token& token, const codec::keyspace_request& request,
+                                const codec::keyspace_reply& reply) {
     if (reply.token.empty()) {
         return false;
     }
@@ -82,14 +82,14 @@ result<acknowledgements> result_in(const codec::placement_reply& reply, node_id 
 
 /// Completes a request, and has it carried out.
 [[nodiscard]] net::task<result<operation_reply>>
-run_request(detail::space_machine& space, detail::request_client& client, codec::placement_request request,
+run_request(detail::keyspace_machine& space, detail::request_client& client, codec::keyspace_request request,
             consistency_level wanted, net::nanoseconds timeout, request_options extras, shared_trace trace) {
     if (request.is_read() && wanted.is_durable()) {
         throw_error(errc::invalid_options,
                     "reading: expected a level without durable(), which is for writes");
     }
-    const bool has_key = request.action != codec::placement_action::list;
-    request.space = space.id();
+    const bool has_key = request.action != codec::keyspace_action::list;
+    request.keyspace = space.id();
     request.shard = has_key
                         ? extras.shard.value_or(detail::shards_of(space.options(), request.key, false).first)
                         : request.shard;
@@ -97,7 +97,7 @@ run_request(detail::space_machine& space, detail::request_client& client, codec:
     request.is_durable = wanted.is_durable();
     if (extras.lifetime) {
         request.lifetime_us = static_cast<std::uint64_t>(
-            std::clamp<std::int64_t>(extras.lifetime->count(), 0, codec::placement_request::lifetime_us_max));
+            std::clamp<std::int64_t>(extras.lifetime->count(), 0, codec::keyspace_request::lifetime_us_max));
     }
     if (extras.token != nullptr) {
         request.token = extras.token->part(token_part_of(request)).to_string();
@@ -107,14 +107,14 @@ run_request(detail::space_machine& space, detail::request_client& client, codec:
                                          "the token exceeds causal_token::text_bytes_max");
         }
     }
-    codec::placement_reply reply = co_await client.call(space, request, timeout, extras.preferred, trace);
+    codec::keyspace_reply reply = co_await client.call(space, request, timeout, extras.preferred, trace);
     result<acknowledgements> met = result_in(reply, space.shared().self.node);
     operation_reply answer{std::move(met.value), std::move(reply.state)};
     if (extras.token != nullptr && has_key && !extend_token(*extras.token, request, reply) && met) {
         met = result<>::unconfirmed(errc::limit_exceeded,
                                     "the replica has a withheld change, which no token can name");
     }
-    space_counters& counted = space.counters();
+    keyspace_counters& counted = space.counters();
     if (!request.is_read()) {
         ++(met.outcome == outcome::rejected  ? counted.writes_rejected
            : met.outcome == outcome::unknown ? counted.writes_unknown
@@ -131,8 +131,9 @@ run_request(detail::space_machine& space, detail::request_client& client, codec:
 
 /// Like run_request(), but takes the trace context at the time of the call.
 [[nodiscard]] net::task<result<operation_reply>>
-submit_request(detail::space_machine& space, detail::request_client& client, codec::placement_request request,
-               consistency_level wanted, net::nanoseconds timeout, request_options extras) {
+submit_request(detail::keyspace_machine& space, detail::request_client& client,
+               codec::keyspace_request request, consistency_level wanted, net::nanoseconds timeout,
+               request_options extras) {
     const trace_hub* const hub = space.shared().node.shard.tracing.get();
     shared_trace trace;
     if (hub != nullptr && hub->options.writes_max > 0 && !request.is_read()) {
@@ -150,12 +151,12 @@ submit_request(detail::space_machine& space, detail::request_client& client, cod
     co_return result<bool>(written, written.value.value == crdt::encode(true));
 }
 
-[[nodiscard]] net::task<result<shard_list>> run_barrier(raw_keyspace* shared, detail::space_machine* space,
+[[nodiscard]] net::task<result<shard_list>> run_barrier(raw_keyspace* shared, detail::keyspace_machine* space,
                                                         operation_kind kind, shard_list shards,
                                                         consistency_level wanted, net::nanoseconds timeout,
                                                         causal_token* token) {
     constexpr std::size_t named_shards_max = 32;
-    const space_options& options = space->options();
+    const keyspace_options& options = space->options();
     // Only the shard knows which copies a majority read must hear.
     const bool is_fixed =
         kind == operation_kind::query && wanted.which() == consistency_level::kind::majority;
@@ -217,10 +218,10 @@ net::task<result<operation_reply>> raw_keyspace::call_raw(std::uint64_t id, oper
                                                           std::string key, keyspace::bytes argument,
                                                           consistency_level wanted, net::nanoseconds timeout,
                                                           request_options extras) {
-    const codec::placement_action action = kind == operation_kind::update   ? codec::placement_action::operate
-                                           : kind == operation_kind::shrink ? codec::placement_action::shrink
-                                                                            : codec::placement_action::query;
-    codec::placement_request request{
+    const codec::keyspace_action action = kind == operation_kind::update   ? codec::keyspace_action::operate
+                                          : kind == operation_kind::shrink ? codec::keyspace_action::shrink
+                                                                           : codec::keyspace_action::query;
+    codec::keyspace_request request{
         .action = action, .target = id, .key = std::move(key), .argument = std::move(argument)};
     return submit_request(space_, client_, std::move(request), wanted, timeout, extras);
 }
@@ -235,19 +236,19 @@ net::task<result<acknowledgements>> raw_keyspace::remove_raw(const object_type& 
                                                              consistency_level wanted,
                                                              net::nanoseconds timeout,
                                                              request_options extras) {
-    codec::placement_request request{.action = codec::placement_action::remove,
-                                     .target = shared_.common_version(type),
-                                     .key = std::move(key)};
+    codec::keyspace_request request{.action = codec::keyspace_action::remove,
+                                    .target = shared_.common_version(type),
+                                    .key = std::move(key)};
     return acknowledgements_of(submit_request(space_, client_, std::move(request), wanted, timeout, extras));
 }
 
 net::task<result<bool>> keyspace::change_deadline(const object_type& type, std::string key,
                                                   std::uint64_t cluster_time, consistency_level wanted,
                                                   net::nanoseconds timeout, request_options extras) {
-    codec::placement_request request{.action = codec::placement_action::expire,
-                                     .target = shared_.common_version(type),
-                                     .key = std::move(key),
-                                     .argument = crdt::encode(cluster_time)};
+    codec::keyspace_request request{.action = codec::keyspace_action::expire,
+                                    .target = shared_.common_version(type),
+                                    .key = std::move(key),
+                                    .argument = crdt::encode(cluster_time)};
     return existence_after(submit_request(space_, client_, std::move(request), wanted, timeout, extras));
 }
 
@@ -256,9 +257,9 @@ net::task<result<bool>> keyspace::change_deadline(const object_type& type, std::
 net::task<result<keyspace::bytes>> raw_keyspace::read_raw(const object_type& type, std::string key,
                                                           consistency_level wanted, net::nanoseconds timeout,
                                                           request_options extras) {
-    codec::placement_request request{.action = codec::placement_action::read,
-                                     .target = shared_.common_version(type),
-                                     .key = std::move(key)};
+    codec::keyspace_request request{.action = codec::keyspace_action::read,
+                                    .target = shared_.common_version(type),
+                                    .key = std::move(key)};
     auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
     keyspace::bytes& state = found.value.value;
     if (request.target != type.id() && !state.empty()) {
@@ -270,9 +271,9 @@ net::task<result<keyspace::bytes>> raw_keyspace::read_raw(const object_type& typ
 net::task<result<std::optional<std::uint64_t>>>
 keyspace::read_deadline(const object_type& type, std::string key, consistency_level wanted,
                         net::nanoseconds timeout, request_options extras) {
-    codec::placement_request request{.action = codec::placement_action::deadline,
-                                     .target = shared_.common_version(type),
-                                     .key = std::move(key)};
+    codec::keyspace_request request{.action = codec::keyspace_action::deadline,
+                                    .target = shared_.common_version(type),
+                                    .key = std::move(key)};
     const auto found = co_await submit_request(space_, client_, request, wanted, timeout, extras);
     result<std::optional<std::uint64_t>> time(found, std::nullopt);
     if (!found.value.value.empty()) {
@@ -293,9 +294,9 @@ net::task<result<key_page>> raw_keyspace::list_raw(const object_type* type, std:
                                                     : detail::shards_of(space_.options(), prefix, true);
     cursor = std::max(cursor, shards.first * positions);
     std::uint64_t position = cursor % positions;
-    codec::placement_request request{.action = codec::placement_action::list,
-                                     .key = std::move(prefix),
-                                     .shard = static_cast<std::uint32_t>(cursor / positions)};
+    codec::keyspace_request request{.action = codec::keyspace_action::list,
+                                    .key = std::move(prefix),
+                                    .shard = static_cast<std::uint32_t>(cursor / positions)};
     key_page page;
     while (request.shard < shards.end && page.keys.size() < limit) {
         request.target = type != nullptr ? shared_.common_version(*type) : 0;
@@ -380,7 +381,7 @@ bool raw_keyspace::passes_writes_on(std::uint32_t shard) const {
 }
 
 std::uint64_t raw_keyspace::token_part(std::uint32_t shard) const noexcept {
-    return token_part_of({.space = space_.id(), .shard = shard});
+    return token_part_of({.keyspace = space_.id(), .shard = shard});
 }
 
 causal_token raw_keyspace::watched_token(std::string_view key) const {
@@ -390,7 +391,7 @@ causal_token raw_keyspace::watched_token(std::string_view key) const {
     return seen;
 }
 
-const space_options& keyspace::options() const noexcept {
+const keyspace_options& keyspace::options() const noexcept {
     return space_.options();
 }
 
@@ -409,7 +410,7 @@ void keyspace::repair_now() {
     space_.for_each_copy([](replication::detail::shard& copy) { copy.repairs().repair_now(); });
 }
 
-space_status keyspace::status() const {
+keyspace_status keyspace::status() const {
     return space_.status();
 }
 
@@ -438,4 +439,4 @@ void keyspace::add_deadline_setter(detail::deadline_setter setter) {
     }
 }
 
-} // namespace phoenix::replication::placement
+} // namespace phoenix::replication

@@ -7,7 +7,7 @@
 
 #include <utility>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 void keyspace_clients::accept(const object_type& type, write_body body, write_check check) {
     if (!writers_.contains(type.id())) {
@@ -52,7 +52,7 @@ net::task<result<>> keyspace_clients::write(codec::client_write message, consist
     if (found->second.check) {
         found->second.check(message);
     }
-    const domain_settings& node = space_.shared_.node;
+    const shard_settings& node = space_.shared_.node;
     const net::monotonic_time deadline = net::later(node.loop->now(), timeout);
     const std::string key = std::exchange(message.key, std::string());
     const codec::frame frame = codec::encode(message, node.shard.delta.frames);
@@ -74,4 +74,4 @@ net::task<result<>> keyspace_clients::write(codec::client_write message, consist
     co_return written;
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

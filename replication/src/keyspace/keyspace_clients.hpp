@@ -3,20 +3,20 @@
 
 #include <phoenix/replication/keyspace.hpp>
 
-#include "services/client/client_space.hpp"
+#include "services/client/client_keyspace.hpp"
 
 #include <cstdint>
 #include <functional>
 #include <map>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
-class keyspace_clients final : public client_space {
+class keyspace_clients final : public client_keyspace {
 public:
     using write_check = std::function<void(const codec::client_write&)>;
     using write_body = void (*)(const operation_call&, const codec::client_write&);
 
-    /// `space` must outlive this object.
+    /// `keyspace` must outlive this object.
     explicit keyspace_clients(keyspace& space) noexcept : space_(space) {}
 
     /// Lets clients change objects of a type. `check` runs on their member, and may be empty. `body` runs on a replica.
@@ -40,4 +40,4 @@ private:
     std::map<std::uint64_t, writer> writers_;
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

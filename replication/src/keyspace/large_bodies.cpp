@@ -8,14 +8,14 @@
 #include <chrono>
 #include <span>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 namespace {
 
 constexpr net::nanoseconds body_pause_max = std::chrono::seconds(10);
 constexpr std::size_t bodies_max = 1024;
 
-void copy_piece(std::span<const std::byte> rest, const codec::limits& frames, codec::placement_reply& reply) {
+void copy_piece(std::span<const std::byte> rest, const codec::limits& frames, codec::keyspace_reply& reply) {
     const auto piece = rest.first(std::min(rest.size(), large_bodies::piece_bytes(frames)));
     reply.state.assign(piece.begin(), piece.end());
     reply.remaining = rest.size() - piece.size();
@@ -23,11 +23,11 @@ void copy_piece(std::span<const std::byte> rest, const codec::limits& frames, co
 
 } // namespace
 
-std::optional<codec::placement_reply> large_bodies::receive(net::monotonic_time now, link_id link,
-                                                            const codec::limits& frames,
-                                                            codec::placement_request& request) {
-    const bool is_upload = request.action == codec::placement_action::upload;
-    const bool is_download = request.action == codec::placement_action::download;
+std::optional<codec::keyspace_reply> large_bodies::receive(net::monotonic_time now, link_id link,
+                                                           const codec::limits& frames,
+                                                           codec::keyspace_request& request) {
+    const bool is_upload = request.action == codec::keyspace_action::upload;
+    const bool is_download = request.action == codec::keyspace_action::download;
     if (!is_upload && !is_download && request.offset == 0) {
         return std::nullopt;
     }
@@ -37,10 +37,10 @@ std::optional<codec::placement_reply> large_bodies::receive(net::monotonic_time 
         bytes = std::move(kept.mapped().bytes);
     }
     if (is_download ? request.offset >= bytes.size() : request.offset != bytes.size()) {
-        return codec::placement_reply{.status = codec::reply_status::elsewhere,
-                                      .error = "the pieces of a large argument or result took too long"};
+        return codec::keyspace_reply{.status = codec::reply_status::elsewhere,
+                                     .error = "the pieces of a large argument or result took too long"};
     }
-    codec::placement_reply reply;
+    codec::keyspace_reply reply;
     if (is_download) {
         copy_piece(std::span(bytes).subspan(request.offset), frames, reply);
     } else if (auto failure = check_room(bytes.size() + request.argument.size())) {
@@ -59,7 +59,7 @@ std::optional<codec::placement_reply> large_bodies::receive(net::monotonic_time 
 }
 
 void large_bodies::split(net::monotonic_time now, const body_id& id, const codec::limits& frames,
-                         codec::placement_reply& reply) {
+                         codec::keyspace_reply& reply) {
     if (reply.state.size() <= piece_bytes(frames)) {
         return;
     }
@@ -73,7 +73,7 @@ void large_bodies::split(net::monotonic_time now, const body_id& id, const codec
     copy_piece(kept.bytes, frames, reply);
 }
 
-std::optional<codec::placement_reply> large_bodies::check_room(std::size_t bytes) const {
+std::optional<codec::keyspace_reply> large_bodies::check_room(std::size_t bytes) const {
     std::size_t total = bytes;
     for (const auto& [id, each] : bodies_) {
         total += each.bytes.size();
@@ -84,7 +84,7 @@ std::optional<codec::placement_reply> large_bodies::check_room(std::size_t bytes
     return failure_reply(bytes > bytes_max_ ? codec::reply_status::refused : codec::reply_status::elsewhere,
                          errc::limit_exceeded,
                          fmt::format("expected at most {} large arguments and results with {} bytes "
-                                     "(tuning.placement.large_bytes_max), found {} with {}",
+                                     "(tuning.keyspaces.large_bytes_max), found {} with {}",
                                      bodies_max, bytes_max_, bodies_.size() + 1, total));
 }
 
@@ -104,4 +104,4 @@ net::monotonic_time large_bodies::next_expiry() const noexcept {
     return next;
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -4,7 +4,7 @@
 // dropped if its caller pauses for too long, or if its link closes. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/detail/placement_messages.hpp>
+#include <phoenix/codec/detail/keyspace_messages.hpp>
 #include <phoenix/replication/protocol.hpp>
 
 #include <cstddef>
@@ -14,11 +14,11 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 class large_bodies {
 public:
-    /// The caller's link, and placement_request::transfer.
+    /// The caller's link, and keyspace_request::transfer.
     using body_id = std::pair<link_id, std::uint64_t>;
 
     /// Returns the size of a piece. The rest of the frame is for the key, the token and the lists of nodes.
@@ -30,14 +30,14 @@ public:
 
     /// Returns the reply to a request that concerns only a piece, or whose earlier pieces are lost. Otherwise, completes
     /// the argument of the request.
-    [[nodiscard]] std::optional<codec::placement_reply> receive(net::monotonic_time now, link_id link,
-                                                                const codec::limits& frames,
-                                                                codec::placement_request& request);
+    [[nodiscard]] std::optional<codec::keyspace_reply> receive(net::monotonic_time now, link_id link,
+                                                               const codec::limits& frames,
+                                                               codec::keyspace_request& request);
 
     /// Leaves only the first piece of the state in `reply`, and keeps the rest. Makes the reply a failure if there is
     /// no room.
     void split(net::monotonic_time now, const body_id& id, const codec::limits& frames,
-               codec::placement_reply& reply);
+               codec::keyspace_reply& reply);
 
     void link_down(link_id link) noexcept;
     void expire(net::monotonic_time now) noexcept;
@@ -50,10 +50,10 @@ private:
     };
 
     /// Returns a failure unless there is room for a further body of this size.
-    [[nodiscard]] std::optional<codec::placement_reply> check_room(std::size_t bytes) const;
+    [[nodiscard]] std::optional<codec::keyspace_reply> check_room(std::size_t bytes) const;
 
     std::size_t bytes_max_ = 0;
     std::map<body_id, body> bodies_;
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 namespace {
 
@@ -46,4 +46,4 @@ bool is_census(std::span<const witness> all, std::size_t majority) noexcept {
            std::ranges::any_of(all, is_current);
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

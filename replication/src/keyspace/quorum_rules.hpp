@@ -17,7 +17,7 @@
 #include <cstdint>
 #include <span>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 /// The steps of a copy in the record, which repeat. All but the first are counted.
 enum class standing : std::uint8_t {
@@ -56,4 +56,4 @@ struct witness {
 /// is missing from `all`, and no data has moved between the answers.
 [[nodiscard]] bool is_census(std::span<const witness> all, std::size_t majority) noexcept;
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

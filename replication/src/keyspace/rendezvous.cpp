@@ -11,7 +11,7 @@
 #include <numeric>
 #include <utility>
 
-namespace phoenix::replication::placement {
+namespace phoenix::replication {
 
 namespace {
 
@@ -170,7 +170,7 @@ private:
 
 } // namespace
 
-std::uint64_t space_id(const std::string& name) {
+std::uint64_t keyspace_id(const std::string& name) {
     return crdt::bytes_hash(name);
 }
 
@@ -188,4 +188,4 @@ shard_map assign_shards(std::uint64_t space, std::uint32_t shards, std::span<con
     return shard_dealer(space, shards, members, factor, zones).deal();
 }
 
-} // namespace phoenix::replication::placement
+} // namespace phoenix::replication

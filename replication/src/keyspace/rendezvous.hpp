@@ -1,7 +1,7 @@
 // Assigns keys to shards, and shards to nodes.
 //
 //   const std::uint32_t shard = shard_of("cart:17", 64);
-//   const shard_map replicas = assign_shards(space_id("carts"), 64, members, 3);    // then replicas[shard]
+//   const shard_map replicas = assign_shards(keyspace_id("carts"), 64, members, 3);    // then replicas[shard]
 //
 // The members take turns. Each goes through the shards in a pseudo-random order of its own, and takes those that still
 // have room for it, up to a limit. A member's order does not depend on the others, so few shards move when the members
@@ -21,10 +21,10 @@
 #include <string_view>
 #include <vector>
 
-namespace phoenix::replication::placement {
+namespace phoenix::replication {
 
 /// Returns the number that identifies a keyspace on the wire.
-[[nodiscard]] std::uint64_t space_id(const std::string& name);
+[[nodiscard]] std::uint64_t keyspace_id(const std::string& name);
 
 /// Returns a number below `shards`, which must not be 0.
 [[nodiscard]] std::uint32_t shard_of(std::string_view key, std::uint32_t shards) noexcept;
@@ -42,4 +42,4 @@ using shard_map = std::vector<std::vector<node_id>>;
                                       std::span<const node_id> members, std::size_t factor,
                                       std::span<const std::uint64_t> zones = {});
 
-} // namespace phoenix::replication::placement
+} // namespace phoenix::replication

@@ -8,7 +8,7 @@
 #include <array>
 #include <utility>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 namespace {
 
@@ -73,8 +73,8 @@ const object_type& requested_type(const service_state& shared, std::uint64_t id)
 }
 
 operation_effect carry_out(const service_state& shared, object_store& objects, change_feed& changes,
-                           shard_companion* companion, const codec::placement_request& request) {
-    using action = codec::placement_action;
+                           shard_companion* companion, const codec::keyspace_request& request) {
+    using action = codec::keyspace_action;
     operation_call input{objects, changes, request.key, request.argument, std::nullopt, companion};
     if (request.lifetime_us) {
         input.lifetime = std::chrono::microseconds(*request.lifetime_us);
@@ -106,7 +106,7 @@ operation_effect carry_out(const service_state& shared, object_store& objects, c
     return {.value = out.take()};
 }
 
-codec::placement_reply failure_reply(codec::reply_status status, std::error_code cause, std::string reason) {
+codec::keyspace_reply failure_reply(codec::reply_status status, std::error_code cause, std::string reason) {
     const auto causes = reply_causes();
     const auto found = std::ranges::find(causes, cause);
     return {.status = status,
@@ -114,7 +114,7 @@ codec::placement_reply failure_reply(codec::reply_status status, std::error_code
             .cause = static_cast<std::uint8_t>(found != causes.end() ? found - causes.begin() + 1 : 0)};
 }
 
-codec::placement_reply refusal_of(const std::exception& thrown) {
+codec::keyspace_reply refusal_of(const std::exception& thrown) {
     const auto* const known = dynamic_cast<const std::system_error*>(&thrown);
     const std::error_code cause = known != nullptr ? known->code() : std::error_code();
     const bool is_local = cause == errc::stopping || cause == errc::fenced || cause == errc::reloading;
@@ -122,17 +122,17 @@ codec::placement_reply refusal_of(const std::exception& thrown) {
                          thrown.what());
 }
 
-std::error_code cause_of(const codec::placement_reply& reply, errc fallback) noexcept {
+std::error_code cause_of(const codec::keyspace_reply& reply, errc fallback) noexcept {
     const auto causes = reply_causes();
     return reply.cause > 0 && reply.cause <= causes.size() ? causes[reply.cause - 1U]
                                                            : make_error_code(fallback);
 }
 
-void send_reply(const service_state& shared, call_id call, codec::placement_reply reply) {
+void send_reply(const service_state& shared, call_id call, codec::keyspace_reply reply) {
     constexpr std::size_t error_bytes_max = 256;
     reply.error.resize(std::min(
         {reply.error.size(), error_bytes_max, std::size_t{shared.node.shard.delta.frames.text_bytes_max}}));
     shared.calls->reply(call, reply);
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -7,7 +7,7 @@
 #include <string>
 #include <system_error>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 /// The id of the operation without an effect, which all keyspaces have.
 inline constexpr std::uint64_t barrier_operation = 1;
@@ -18,18 +18,18 @@ inline constexpr std::uint64_t barrier_operation = 1;
 /// Carries out a write or a read of one key. Passes on the exceptions of the store and of the operation.
 [[nodiscard]] operation_effect carry_out(const service_state& shared, object_store& objects,
                                          change_feed& changes, shard_companion* companion,
-                                         const codec::placement_request& request);
+                                         const codec::keyspace_request& request);
 
-[[nodiscard]] codec::placement_reply failure_reply(codec::reply_status status, std::error_code cause,
-                                                   std::string reason);
+[[nodiscard]] codec::keyspace_reply failure_reply(codec::reply_status status, std::error_code cause,
+                                                  std::string reason);
 
 /// Returns the reply to a request that has thrown before any change.
-[[nodiscard]] codec::placement_reply refusal_of(const std::exception& thrown);
+[[nodiscard]] codec::keyspace_reply refusal_of(const std::exception& thrown);
 
 /// Returns the error that a reply names, or else `fallback`.
-[[nodiscard]] std::error_code cause_of(const codec::placement_reply& reply, errc fallback) noexcept;
+[[nodiscard]] std::error_code cause_of(const codec::keyspace_reply& reply, errc fallback) noexcept;
 
 /// Shortens the text of the error to the limits of the link, and answers a call.
-void send_reply(const service_state& shared, call_id call, codec::placement_reply reply);
+void send_reply(const service_state& shared, call_id call, codec::keyspace_reply reply);
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

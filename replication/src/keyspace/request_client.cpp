@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 using codec::reply_status;
 
@@ -27,12 +27,11 @@ namespace {
 constexpr net::nanoseconds retry_pause_min = std::chrono::milliseconds(1);
 constexpr net::nanoseconds retry_pause_max = std::chrono::milliseconds(50);
 
-[[nodiscard]] codec::placement_reply own_reply(reply_status status, std::string error) {
+[[nodiscard]] codec::keyspace_reply own_reply(reply_status status, std::string error) {
     return {.status = status, .error = std::move(error)};
 }
 
-void attach_trace(codec::placement_request& request, const trace_context& trace,
-                  const codec::limits& bounds) {
+void attach_trace(codec::keyspace_request& request, const trace_context& trace, const codec::limits& bounds) {
     request.traceparent = trace.traceparent();
     // In a very small frame, the state could take the room of the argument.
     request.tracestate = trace.tracestate().size() <= bounds.frame_bytes_max / 8 ? trace.tracestate() : "";
@@ -81,19 +80,19 @@ private:
     trace_outcome outcome_ = trace_outcome::unknown;
 };
 
-net::task<codec::placement_reply> request_client::call(space_machine& space,
-                                                       codec::placement_request& request,
-                                                       net::nanoseconds timeout, node_id preferred,
-                                                       shared_trace trace) {
+net::task<codec::keyspace_reply> request_client::call(keyspace_machine& space,
+                                                      codec::keyspace_request& request,
+                                                      net::nanoseconds timeout, node_id preferred,
+                                                      shared_trace trace) {
     space.expect_node();
     net::loop& owner = *shared_.node.loop;
     const net::monotonic_time deadline = net::later(owner.now(), timeout);
     const std::uint32_t shard = request.shard;
-    request.space = space.id();
+    request.keyspace = space.id();
     const bool is_read = request.is_read();
     net::nanoseconds patience = is_read ? read_retry_interval : timeout;
     net::nanoseconds pause = retry_pause_min;
-    std::optional<codec::placement_reply> last;
+    std::optional<codec::keyspace_reply> last;
     for (std::size_t attempts = 0; owner.now() < deadline; pause = std::min(2 * pause, retry_pause_max)) {
         if (const std::optional<link_id> link = choose(space, shard, attempts, preferred)) {
             const net::monotonic_time until = std::min(deadline, net::later(owner.now(), patience));
@@ -104,7 +103,7 @@ net::task<codec::placement_reply> request_client::call(space_machine& space,
                 attach_trace(request, *trace, shared_.calls->limits_for(*link));
                 span = *link != own_link ? std::make_unique<forwarding_span>(shared_, trace, *link) : nullptr;
             }
-            codec::placement_reply reply;
+            codec::keyspace_reply reply;
             if (request.argument.size() > large_bodies::piece_bytes(shared_.calls->limits_for(*link))) {
                 reply = co_await upload(*link, request, deadline);
             } else {
@@ -151,7 +150,7 @@ net::task<codec::placement_reply> request_client::call(space_machine& space,
     co_return *std::move(last);
 }
 
-std::optional<link_id> request_client::choose(const space_machine& space, std::uint32_t shard,
+std::optional<link_id> request_client::choose(const keyspace_machine& space, std::uint32_t shard,
                                               std::size_t attempts, node_id preferred) const {
     // All nodes prefer the same replica, so that successive writes of a key usually see each other. Reads avoid a
     // replica with disk trouble, too, since they would miss the latest writes there. So they would at one that is cut off.
@@ -183,19 +182,19 @@ std::optional<link_id> request_client::choose(const space_machine& space, std::u
     return std::get<link_id>(ranked[attempts % choices]);
 }
 
-net::task<codec::placement_reply> request_client::upload(link_id link, codec::placement_request& request,
-                                                         net::monotonic_time deadline) {
+net::task<codec::keyspace_reply> request_client::upload(link_id link, codec::keyspace_request& request,
+                                                        net::monotonic_time deadline) {
     const std::size_t piece_bytes = large_bodies::piece_bytes(shared_.calls->limits_for(link));
     std::vector<std::byte> whole = std::exchange(request.argument, std::vector<std::byte>());
-    codec::placement_request piece = request;
+    codec::keyspace_request piece = request;
     request.argument = std::move(whole);
     for (;; piece.offset += piece_bytes) {
         const std::span<const std::byte> rest = std::span(request.argument).subspan(piece.offset);
         const std::span<const std::byte> next = rest.first(std::min(rest.size(), piece_bytes));
         const bool is_last = next.size() == rest.size();
-        piece.action = is_last ? request.action : codec::placement_action::upload;
+        piece.action = is_last ? request.action : codec::keyspace_action::upload;
         piece.argument.assign(next.begin(), next.end());
-        codec::placement_reply reply = co_await attempt(link, piece, deadline);
+        codec::keyspace_reply reply = co_await attempt(link, piece, deadline);
         if (!is_last && reply.status == reply_status::failed) {
             reply.status = reply_status::elsewhere;
         }
@@ -205,19 +204,20 @@ net::task<codec::placement_reply> request_client::upload(link_id link, codec::pl
     }
 }
 
-net::task<codec::placement_reply> request_client::download(link_id link,
-                                                           const codec::placement_request& request,
-                                                           codec::placement_reply reply,
-                                                           net::monotonic_time deadline) {
+net::task<codec::keyspace_reply> request_client::download(link_id link,
+                                                          const codec::keyspace_request& request,
+                                                          codec::keyspace_reply reply,
+                                                          net::monotonic_time deadline) {
     if (reply.remaining > shared_.node.shard.delta.frames.object_bytes_max) {
         co_return failure_reply(request.is_read() ? reply_status::refused : reply_status::failed,
                                 errc::limit_exceeded, "the result exceeds frames.object_bytes_max");
     }
-    codec::placement_request next{
-        .space = request.space, .action = codec::placement_action::download, .transfer = request.transfer};
+    codec::keyspace_request next{.keyspace = request.keyspace,
+                                 .action = codec::keyspace_action::download,
+                                 .transfer = request.transfer};
     while (reply.remaining > 0) {
         next.offset = reply.state.size();
-        const codec::placement_reply piece = co_await attempt(link, next, deadline);
+        const codec::keyspace_reply piece = co_await attempt(link, next, deadline);
         if (piece.state.empty() || piece.state.size() > reply.remaining) {
             co_return own_reply(reply_status::failed, "a piece of the result is missing: " + piece.error);
         }
@@ -227,14 +227,14 @@ net::task<codec::placement_reply> request_client::download(link_id link,
     co_return reply;
 }
 
-net::task<codec::placement_reply>
-request_client::attempt(link_id link, const codec::placement_request& request, net::monotonic_time deadline) {
+net::task<codec::keyspace_reply> request_client::attempt(link_id link, const codec::keyspace_request& request,
+                                                         net::monotonic_time deadline) {
     if (link != own_link && !shared_.links.contains(link)) {
         co_return own_reply(reply_status::elsewhere, "the link to the replica has closed");
     }
     const wire_method method = shared_.method();
-    result<codec::placement_reply> reply =
-        co_await shared_.calls->call<codec::placement_reply>(link, method, request, deadline);
+    result<codec::keyspace_reply> reply =
+        co_await shared_.calls->call<codec::keyspace_reply>(link, method, request, deadline);
     if (reply) {
         co_return std::move(reply.value);
     }
@@ -246,4 +246,4 @@ request_client::attempt(link_id link, const codec::placement_request& request, n
                         reply.reason);
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -6,27 +6,27 @@
 
 #include <phoenix/net/task.hpp>
 
-#include "keyspace/space_machine.hpp"
+#include "keyspace/keyspace_machine.hpp"
 
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 class request_client {
 public:
     explicit request_client(service_state& shared) noexcept : shared_(shared) {}
 
     /// Returns the last reply. Without one, the status is `failed` if the request was sent, and `elsewhere` if it was
-    /// not. Sets the space of `request`, which must outlive the task.
-    [[nodiscard]] net::task<codec::placement_reply> call(space_machine& space,
-                                                         codec::placement_request& request,
-                                                         net::nanoseconds timeout, node_id preferred,
-                                                         shared_trace trace);
+    /// not. Sets the keyspace of `request`, which must outlive the task.
+    [[nodiscard]] net::task<codec::keyspace_reply> call(keyspace_machine& space,
+                                                        codec::keyspace_request& request,
+                                                        net::nanoseconds timeout, node_id preferred,
+                                                        shared_trace trace);
 
     /// Returns the link for a request's next attempt; nothing if no node can take it now.
-    [[nodiscard]] std::optional<link_id> choose(const space_machine& space, std::uint32_t shard,
+    [[nodiscard]] std::optional<link_id> choose(const keyspace_machine& space, std::uint32_t shard,
                                                 std::size_t attempts, node_id preferred = 0) const;
 
     /// Returns a number above 0 that this process has not used for a transfer or a poll.
@@ -34,19 +34,19 @@ public:
 
 private:
     /// Sends all pieces of a large argument but the last, and then the request with that piece.
-    [[nodiscard]] net::task<codec::placement_reply> upload(link_id link, codec::placement_request& request,
-                                                           net::monotonic_time deadline);
+    [[nodiscard]] net::task<codec::keyspace_reply> upload(link_id link, codec::keyspace_request& request,
+                                                          net::monotonic_time deadline);
     /// Completes a reply that has only the first piece of its result.
-    [[nodiscard]] net::task<codec::placement_reply> download(link_id link,
-                                                             const codec::placement_request& request,
-                                                             codec::placement_reply reply,
-                                                             net::monotonic_time deadline);
+    [[nodiscard]] net::task<codec::keyspace_reply> download(link_id link,
+                                                            const codec::keyspace_request& request,
+                                                            codec::keyspace_reply reply,
+                                                            net::monotonic_time deadline);
     /// Sends the request once, and waits for the reply until `deadline`.
-    [[nodiscard]] net::task<codec::placement_reply>
-    attempt(link_id link, const codec::placement_request& request, net::monotonic_time deadline);
+    [[nodiscard]] net::task<codec::keyspace_reply>
+    attempt(link_id link, const codec::keyspace_request& request, net::monotonic_time deadline);
 
     service_state& shared_;
     std::uint64_t last_number_ = 0;
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

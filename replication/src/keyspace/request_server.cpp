@@ -11,21 +11,21 @@
 #include <exception>
 #include <utility>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
-using codec::placement_action;
+using codec::keyspace_action;
 using codec::reply_status;
 
 namespace {
 
 constexpr std::size_t listed_per_turn = 4096;
 
-[[nodiscard]] codec::placement_reply moving_reply() {
+[[nodiscard]] codec::keyspace_reply moving_reply() {
     return {.status = reply_status::elsewhere, .error = "the shard is moving"};
 }
 
 [[nodiscard]] operation_effect carry_out_write(const service_state& shared, shard_copy& copy,
-                                               const codec::placement_request& request) {
+                                               const codec::keyspace_request& request) {
     replication::detail::shard& data = copy.data();
     operation_effect effect;
     const auto write = [&] {
@@ -42,8 +42,8 @@ constexpr std::size_t listed_per_turn = 4096;
 
 } // namespace
 
-void request_server::accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request) {
-    if (request.action == placement_action::watch) {
+void request_server::accept(net::monotonic_time now, const rpc_call& call, codec::keyspace_request request) {
+    if (request.action == keyspace_action::watch) {
         return shard_.serves() ? shard_.copy()->watches().accept(now, call, request)
                                : send_reply(shared_, call.id, moving_reply());
     }
@@ -81,8 +81,8 @@ net::monotonic_time request_server::serve(net::monotonic_time now) {
     return budget == 0 ? net::later(now, net::nanoseconds(1)) : due;
 }
 
-std::optional<codec::placement_reply> request_server::begin(net::monotonic_time now, open_request& open) {
-    const codec::placement_request& request = open.request;
+std::optional<codec::keyspace_reply> request_server::begin(net::monotonic_time now, open_request& open) {
+    const codec::keyspace_request& request = open.request;
     if (!shard_.serves()) {
         return moving_reply();
     }
@@ -94,8 +94,8 @@ std::optional<codec::placement_reply> request_server::begin(net::monotonic_time 
     }
     replication::detail::shard& data = shard_.copy()->data();
     object_store& objects = data.objects();
-    if (request.action == placement_action::operate && objects.is_memory_full()) {
-        return codec::placement_reply{
+    if (request.action == keyspace_action::operate && objects.is_memory_full()) {
+        return codec::keyspace_reply{
             .status = reply_status::full,
             .error = fmt::format("the objects of node {} exceed their share of node_options::memory_max: "
                                  "free memory with remove() or shrink(), or raise the limit",
@@ -116,7 +116,7 @@ std::optional<codec::placement_reply> request_server::begin(net::monotonic_time 
         }
         open.has_begun = true;
         open.source = data.self();
-        if (request.action == placement_action::list) {
+        if (request.action == keyspace_action::list) {
             open.scan.emplace(request.target != 0 ? &requested_type(shared_, request.target) : nullptr,
                               request.key, crdt::decode<key_scan::query>(request.argument));
         } else if (!request.is_read()) {
@@ -137,15 +137,15 @@ std::optional<codec::placement_reply> request_server::begin(net::monotonic_time 
     }
 }
 
-std::optional<codec::placement_reply> request_server::finish(net::monotonic_time now, open_request& open,
-                                                             std::size_t& budget) {
+std::optional<codec::keyspace_reply> request_server::finish(net::monotonic_time now, open_request& open,
+                                                            std::size_t& budget) {
     const bool is_read = open.request.is_read();
     if (!is_read) {
         issue_token(open);
     } else if (!shard_.serves() || open.source != shard_.copy()->data().self()) {
         return moving_reply();
     }
-    codec::placement_reply reply = count(open);
+    codec::keyspace_reply reply = count(open);
     const bool is_met = reply.is_met;
     const bool is_throttled = !is_read && shard_.is_throttled();
     if ((!is_met || is_throttled || open.awaits_disk) && open.deadline > now) {
@@ -168,7 +168,7 @@ std::optional<codec::placement_reply> request_server::finish(net::monotonic_time
     return reply;
 }
 
-codec::placement_reply request_server::count(open_request& open) {
+codec::keyspace_reply request_server::count(open_request& open) {
     replication::detail::shard& data = shard_.copy()->data();
     const consistency_level count = consistency_level::nodes(open.request.copies);
     const consistency_level wanted = open.request.is_durable ? count.durable() : count;
@@ -233,7 +233,7 @@ void request_server::issue_token(open_request& open) {
     }
 }
 
-void request_server::send(net::monotonic_time now, const open_request& open, codec::placement_reply reply) {
+void request_server::send(net::monotonic_time now, const open_request& open, codec::keyspace_reply reply) {
     if (const link_id link = open.call.link; link != own_link && !reply.state.empty()) {
         shared_.bodies.split(now, {link, open.request.transfer}, shared_.calls->limits_for(link), reply);
         if (reply.status != reply_status::done && !open.request.is_read()) {
@@ -243,4 +243,4 @@ void request_server::send(net::monotonic_time now, const open_request& open, cod
     send_reply(shared_, open.call, std::move(reply));
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -8,14 +8,14 @@
 #include <list>
 #include <optional>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 class request_server {
 public:
     request_server(service_state& shared, shard_replica& shard) noexcept : shared_(shared), shard_(shard) {}
 
     /// Queues a request for the next serve(). It is dropped if its call is cancelled.
-    void accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request);
+    void accept(net::monotonic_time now, const rpc_call& call, codec::keyspace_request request);
 
     /// Returns the latest time for the next call. The shard needs a tick afterwards.
     [[nodiscard]] net::monotonic_time serve(net::monotonic_time now);
@@ -25,7 +25,7 @@ public:
 private:
     struct open_request {
         call_id call;
-        codec::placement_request request;
+        codec::keyspace_request request;
         net::monotonic_time deadline;
         /// The request begins once the copy has reached this token. At `begins_by`, it is left to another replica.
         causal_token awaited;
@@ -49,16 +49,16 @@ private:
 
     /// Begins a request unless it must wait for its token, and applies it if it is a write. Returns a reply if the
     /// request has failed.
-    [[nodiscard]] std::optional<codec::placement_reply> begin(net::monotonic_time now, open_request& open);
+    [[nodiscard]] std::optional<codec::keyspace_reply> begin(net::monotonic_time now, open_request& open);
     /// Returns the reply to a request that has begun, once it is ready. `budget` limits the objects of listings.
-    [[nodiscard]] std::optional<codec::placement_reply> finish(net::monotonic_time now, open_request& open,
-                                                               std::size_t& budget);
+    [[nodiscard]] std::optional<codec::keyspace_reply> finish(net::monotonic_time now, open_request& open,
+                                                              std::size_t& budget);
     /// Returns the replicas that have acknowledged the request so far.
-    [[nodiscard]] codec::placement_reply count(open_request& open);
+    [[nodiscard]] codec::keyspace_reply count(open_request& open);
     /// Sets the value of a read. Returns false if it needs a further call.
     [[nodiscard]] bool read(open_request& open, std::size_t& budget);
     void issue_token(open_request& open);
-    void send(net::monotonic_time now, const open_request& open, codec::placement_reply reply);
+    void send(net::monotonic_time now, const open_request& open, codec::keyspace_reply reply);
 
     service_state& shared_;
     shard_replica& shard_;
@@ -66,4 +66,4 @@ private:
     std::list<open_request> requests_;
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -1,15 +1,15 @@
-// The state that all parts of a placement_service share, and the state that the shards of one keyspace share.
+// The state that all parts of a keyspace_service share, and the state that the shards of one keyspace share.
 #pragma once
 
-#include <phoenix/codec/detail/placement_messages.hpp>
+#include <phoenix/codec/detail/keyspace_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/options.hpp>
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/status.hpp>
 
-#include "keyspace/domain_settings.hpp"
+#include "keyspace/keyspace_service.hpp"
 #include "keyspace/large_bodies.hpp"
-#include "keyspace/placement_service.hpp"
+#include "keyspace/shard_settings.hpp"
 #include "transport/rpc_service.hpp"
 
 #include <chrono>
@@ -21,7 +21,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 /// A read without a result after this time is repeated at another holder. The time doubles with each attempt.
 inline constexpr net::nanoseconds read_retry_interval = std::chrono::milliseconds(250);
@@ -34,8 +34,8 @@ struct service_state {
 
     [[nodiscard]] wire_method method() const noexcept { return {"phoenix.keyspace", options.requests_max}; }
 
-    placement_options options;
-    domain_settings node;
+    keyspace_tuning options;
+    shard_settings node;
     std::map<std::uint64_t, operation_body> operations;
     /// One for each type that can expire and has an operation.
     std::vector<deadline_setter> deadline_setters;
@@ -48,7 +48,7 @@ struct service_state {
     const failure_detector* detector = nullptr;
     /// The number of shards for which shard_replica::is_throttled() was true after their last tick.
     std::size_t throttled_shards = 0;
-    /// No move begins before this time, to stay within placement_options::move_bytes_per_second_max.
+    /// No move begins before this time, to stay within keyspace_tuning::move_bytes_per_second_max.
     net::monotonic_time next_move{};
 
     // --- The node, as of the last tick.
@@ -75,11 +75,11 @@ struct service_state {
 };
 
 /// The exchange of one keyspace's announcements on one link.
-struct space_link {
+struct keyspace_link {
     /// The last view that was announced in each direction; 0 before the first.
     std::uint64_t view = 0;
     std::uint64_t announced_view = 0;
-    /// The last value of codec::placement_copies::is_leaving in each direction.
+    /// The last value of codec::keyspace_copies::is_leaving in each direction.
     bool is_leaving = false;
     bool announced_leaving = false;
     /// This node's last question on the link, the peer's answer, and the member list under which it has answered.
@@ -93,11 +93,11 @@ struct space_link {
     bool is_mismatched = false;
     /// A peer ignores announcements until it opens the keyspace. So it gets only an empty one, the greeting, until it
     /// has sent one itself.
-    bool has_space = false;
+    bool has_keyspace = false;
     bool is_greeted = false;
 };
 
-struct space_state {
+struct keyspace_state {
     /// The number of replicas that consistency_level::majority needs.
     [[nodiscard]] std::size_t majority() const noexcept { return options.factor / 2 + 1; }
 
@@ -113,7 +113,7 @@ struct space_state {
     void log(std::uint32_t shard, protocol_output::log_record record) const;
 
     service_state& shared;
-    const space_options options;
+    const keyspace_options options;
     const std::uint64_t id;
     /// Schedules a tick of a shard at the end of this turn.
     const std::function<void(std::uint32_t)> wake;
@@ -129,15 +129,15 @@ struct space_state {
     /// have announced no view at all.
     std::vector<node_id> awaited = {};
     std::vector<node_id> unreachable = {};
-    /// The number of shards that are receiving their first data; at most placement_options::moves_max.
+    /// The number of shards that are receiving their first data; at most keyspace_tuning::moves_max.
     std::size_t moves = 0;
-    std::map<link_id, space_link> links = {};
-    /// See codec::placement_copies::question.
+    std::map<link_id, keyspace_link> links = {};
+    /// See codec::keyspace_copies::question.
     std::uint64_t question = 0;
     bool is_question_due = false;
-    space_counters counters = {};
+    keyspace_counters counters = {};
     /// Empty if the copies have no companions.
     companion_factory make_companion = {};
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

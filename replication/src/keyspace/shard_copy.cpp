@@ -11,11 +11,9 @@
 #include <algorithm>
 #include <iterator>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
-using replication::detail::inner_frame_bytes;
-
-shard_copy::shard_copy(space_state& space, std::unique_ptr<placed_shard> placed, shard_host& host)
+shard_copy::shard_copy(keyspace_state& space, std::unique_ptr<placed_shard> placed, shard_host& host)
     : space_(space), number_(placed->id.number), placed_(std::move(placed)), protocols_{&exchange_} {
     placed_->set_host(&host);
     std::ranges::copy(data_.protocols(), std::back_inserter(protocols_));
@@ -125,7 +123,7 @@ void shard_copy::close_channel(net::monotonic_time now, link_id link) noexcept {
     }
 }
 
-void shard_copy::receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope) {
+void shard_copy::receive(net::monotonic_time now, link_id link, const codec::keyspace_envelope& envelope) {
     codec::frame_reader reader(data_.delta().options().frames);
     reader.feed(envelope.frames, [&](const codec::received_frame& frame) {
         const auto found = channels_.find(link);
@@ -159,7 +157,7 @@ void shard_copy::inspect(net::monotonic_time now, call_id call, const codec::fra
         link_peer peer;
         peer.replica.node = node_id(codec::admin_node);
         peer.capabilities = {.object_bytes_max = bounds.object_bytes_max,
-                             .frame_bytes_max = bounds.frame_bytes_max - inspection::overhead_bytes,
+                             .frame_bytes_max = bounds.frame_bytes_max - shard_inspection::overhead_bytes,
                              .entries_max = bounds.entries_max,
                              .key_bytes_max = bounds.key_bytes_max};
         const link_id id{++channels_opened_};
@@ -189,7 +187,7 @@ void shard_copy::answer_inspectors(const protocol_output& produced) {
         if (failed != produced.failed.end()) {
             end_inspection(link, failed->why);
         } else if (answer != produced.frames.end() && each.unanswered) {
-            space_.shared.calls->reply(*each.unanswered, inspection::enclose(answer->frame));
+            space_.shared.calls->reply(*each.unanswered, shard_inspection::enclose(answer->frame));
             each.unanswered.reset();
         }
     }
@@ -285,13 +283,13 @@ void shard_copy::send_in_envelopes(link_id link, const channel& to, const protoc
     const codec::limits bounds = lowered(node.frames, space_.shared.links.at(link).capabilities);
     const std::size_t filled = node.filled(bounds).frame_bytes_max;
     std::vector<codec::frame> frames;
-    std::size_t bytes = codec::placement_envelope::table_bytes;
+    std::size_t bytes = codec::keyspace_envelope::table_bytes;
     const auto flush = [&] {
         if (!frames.empty()) {
             space_.shared.out.send(link, codec::encode_envelope(to.address, frames, bounds));
         }
         frames.clear();
-        bytes = codec::placement_envelope::table_bytes;
+        bytes = codec::keyspace_envelope::table_bytes;
     };
     // The control lane goes first, since bulk frames must never overtake control frames.
     for (const codec::lane lane : {codec::lane::control, codec::lane::bulk}) {
@@ -309,4 +307,4 @@ void shard_copy::send_in_envelopes(link_id link, const channel& to, const protoc
     }
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -19,10 +19,7 @@
 #include <span>
 #include <vector>
 
-namespace phoenix::replication::placement::detail {
-
-using replication::detail::placed_shard;
-using replication::detail::shard_host;
+namespace phoenix::replication::detail {
 
 class shard_copy {
 public:
@@ -34,8 +31,8 @@ public:
         crdt::replica_id peer;
     };
 
-    /// `space` and `host` must outlive the copy.
-    shard_copy(space_state& space, std::unique_ptr<placed_shard> placed, shard_host& host);
+    /// `keyspace` and `host` must outlive the copy.
+    shard_copy(keyspace_state& space, std::unique_ptr<placed_shard> placed, shard_host& host);
 
     /// Runs the shard's tasks until drop() is called, and then frees the objects in steps.
     [[nodiscard]] static net::task<> run(std::shared_ptr<shard_copy> self);
@@ -50,7 +47,7 @@ public:
     /// Does nothing if the link has no channel.
     void close_channel(net::monotonic_time now, link_id link) noexcept;
     /// Handles the frames of an envelope, unless their channel has closed. Throws if the peer has violated the protocol.
-    void receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope);
+    void receive(net::monotonic_time now, link_id link, const codec::keyspace_envelope& envelope);
 
     [[nodiscard]] const std::map<link_id, channel>& channels() const noexcept { return channels_; }
 
@@ -105,7 +102,7 @@ private:
     void send_in_envelopes(link_id link, const channel& to, const protocol_output& produced) const;
     void answer_inspectors(const protocol_output& produced);
 
-    space_state& space_;
+    keyspace_state& space_;
     const std::uint32_t number_;
     const std::unique_ptr<placed_shard> placed_;
     net::event& work_ = placed_->work;
@@ -125,4 +122,4 @@ private:
     bool is_dropped_ = false;
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -1,7 +1,7 @@
 // A node's knowledge of the other copies of one shard.
 #pragma once
 
-#include <phoenix/codec/detail/placement_messages.hpp>
+#include <phoenix/codec/detail/keyspace_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/protocol.hpp>
 
@@ -10,13 +10,13 @@
 #include <optional>
 #include <utility>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 struct shard_peer {
     node_id node = 0;
     /// The last announcement in each direction.
-    codec::placement_copy theirs = {};
-    codec::placement_copy announced = {};
+    codec::announced_copy theirs = {};
+    codec::announced_copy announced = {};
     /// This node's offer of a channel (shard_copy.hpp); 0 for none. A peer without a copy answers by repeating it.
     std::uint64_t offer = 0;
     /// The incarnation and the listing of the peer among the copy's members when such an answer was asked for.
@@ -34,4 +34,4 @@ struct shard_peer {
 /// An entry for each link.
 using shard_peers = std::map<link_id, shard_peer>;
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

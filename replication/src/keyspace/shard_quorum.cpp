@@ -9,9 +9,9 @@
 #include <chrono>
 #include <iterator>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
-std::vector<node_id> find_holders(const space_state& space, std::uint32_t shard) {
+std::vector<node_id> find_holders(const keyspace_state& space, std::uint32_t shard) {
     return space.shared.node.placed->holders().of(space.id, shard);
 }
 
@@ -132,7 +132,7 @@ bool shard_quorum::has_census(const answers& heard) {
     // and any change in between restarts the census. A holder with a later list may have given data to a new holder.
     question_ = question_ != 0 ? question_ : space_.ask();
     return std::ranges::all_of(peers_, [&](const auto& each) {
-        const space_link& link = space_.links.at(each.first);
+        const keyspace_link& link = space_.links.at(each.first);
         return !nodes.contains(each.second.node) || link.view == 0 ||
                (link.answer >= question_ && link.list <= space_.shared.node.members->number());
     });
@@ -309,4 +309,4 @@ shard_quorum::tally shard_quorum::count_read(std::span<const node_id> acknowledg
     return found;
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

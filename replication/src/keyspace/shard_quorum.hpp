@@ -27,10 +27,10 @@
 #include <string>
 #include <vector>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 /// Returns the nodes that may store data of a shard, ascending.
-[[nodiscard]] std::vector<node_id> find_holders(const space_state& space, std::uint32_t shard);
+[[nodiscard]] std::vector<node_id> find_holders(const keyspace_state& space, std::uint32_t shard);
 
 /// Returns the end of an error message: it names these absent holders, and says what an operator can do.
 [[nodiscard]] std::string advice_on_holders(std::span<const node_id> absent);
@@ -45,7 +45,7 @@ public:
     };
 
     /// The arguments must outlive this object. `replicas` is ascending.
-    shard_quorum(space_state& space, std::uint32_t number, shard_copy& copy, const shard_peers& peers,
+    shard_quorum(keyspace_state& space, std::uint32_t number, shard_copy& copy, const shard_peers& peers,
                  const std::vector<node_id>& replicas) noexcept
         : space_(space), number_(number), copy_(copy), peers_(peers), replicas_(replicas) {}
 
@@ -95,7 +95,7 @@ public:
     /// unless a majority of its record is silent.
     [[nodiscard]] bool vouches() const;
 
-    // --- Levels. `copies` is as in codec::placement_request, and `acknowledged` is ascending.
+    // --- Levels. `copies` is as in codec::keyspace_request, and `acknowledged` is ascending.
 
     /// True if a request needs no acknowledgement of another node.
     [[nodiscard]] bool is_met_alone(std::size_t copies) const;
@@ -137,12 +137,12 @@ private:
     void end_first_round();
     [[nodiscard]] bool is_written_back() const;
 
-    space_state& space_;
+    keyspace_state& space_;
     const std::uint32_t number_;
     shard_copy& copy_;
     const shard_peers& peers_;
     const std::vector<node_id>& replicas_;
-    /// The results of holder_record::renew() and space_state::ask(); 0 until they are needed.
+    /// The results of holder_record::renew() and keyspace_state::ask(); 0 until they are needed.
     std::uint64_t claim_ = 0;
     std::uint64_t question_ = 0;
     std::optional<round> round_;
@@ -152,4 +152,4 @@ private:
     bool has_given_up_ = false;
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

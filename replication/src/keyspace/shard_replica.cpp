@@ -13,13 +13,13 @@
 #include <tuple>
 #include <utility>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 using codec::copy_stage;
 
 namespace {
 
-void add_counters(const shard_status& copy, space_counters& sum) noexcept {
+void add_counters(const shard_status& copy, keyspace_counters& sum) noexcept {
     sum.collected_objects += copy.gc.collected_objects;
     sum.expired_objects += copy.gc.expired_objects;
     sum.repaired_objects += copy.convergence.repaired;
@@ -55,7 +55,7 @@ void shard_replica::reassign(net::monotonic_time now) {
 }
 
 void shard_replica::link_up(link_id link) {
-    peers_[link] = {.node = space_.shared.links.at(link).replica.node, .announced = {.group = number_}};
+    peers_[link] = {.node = space_.shared.links.at(link).replica.node, .announced = {.shard = number_}};
     if (quorum_) {
         quorum_->restart();
     }
@@ -73,7 +73,7 @@ void shard_replica::link_down(net::monotonic_time now, link_id link) noexcept {
     servers_.erase(link);
 }
 
-void shard_replica::receive(net::monotonic_time now, link_id link, const codec::placement_copy& theirs) {
+void shard_replica::receive(net::monotonic_time now, link_id link, const codec::announced_copy& theirs) {
     const copy_stage before = std::exchange(peers_.at(link).theirs, theirs).stage;
     if (quorum_ && theirs.stage != before) {
         quorum_->restart();
@@ -94,8 +94,7 @@ void shard_replica::receive(net::monotonic_time now, link_id link, const codec::
     }
 }
 
-void shard_replica::receive(net::monotonic_time now, link_id link,
-                            const codec::placement_envelope& envelope) {
+void shard_replica::receive(net::monotonic_time now, link_id link, const codec::keyspace_envelope& envelope) {
     if (copy_ == nullptr) {
         return;
     }
@@ -584,7 +583,7 @@ void shard_replica::close_channels(net::monotonic_time now) noexcept {
 }
 
 void shard_replica::announce(announcements& outgoing) {
-    codec::placement_copy own = announced_;
+    codec::announced_copy own = announced_;
     for (auto& [link, peer] : peers_) {
         if (own.stage >= copy_stage::empty) {
             own.offer = peer.offer;
@@ -615,12 +614,12 @@ copy_stage shard_replica::stage() const noexcept {
     return copy_->data().progress().has_opened() ? copy_stage::loaded : copy_stage::loading;
 }
 
-codec::placement_copy shard_replica::describe() const noexcept {
+codec::announced_copy shard_replica::describe() const noexcept {
     if (stage() == copy_stage::absent) {
-        return {.group = number_, .stage = copy_ != nullptr ? copy_stage::incomplete : copy_stage::absent};
+        return {.shard = number_, .stage = copy_ != nullptr ? copy_stage::incomplete : copy_stage::absent};
     }
     const auto equal = std::ranges::count_if(replicas_, [this](node_id node) { return is_equal_to(node); });
-    return {.group = number_,
+    return {.shard = number_,
             .stage =
                 stage() == copy_stage::loaded && space_.shared.is_retiring ? copy_stage::stopping : stage(),
             .is_holder = is_replica_,
@@ -709,7 +708,7 @@ shard_status shard_replica::status() const {
     return now;
 }
 
-void shard_replica::add_status(space_status& sum) const {
+void shard_replica::add_status(keyspace_status& sum) const {
     sum.degraded += missing_copies().empty() ? 0 : 1;
     sum.unavailable += serves() || !servers_.empty() ? 0 : 1;
     if (!is_replica_ && copy_ == nullptr) {
@@ -827,4 +826,4 @@ void shard_replica::check() const noexcept {
                    "an empty copy is filled by a single peer", number_, copy_->channels().size());
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

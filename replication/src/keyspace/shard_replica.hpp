@@ -29,29 +29,27 @@
 #include <string>
 #include <vector>
 
-namespace phoenix::replication::placement::detail {
-
-using replication::detail::read_tracker;
+namespace phoenix::replication::detail {
 
 /// For each link, the announcements that have not been sent yet.
-using announcements = std::map<link_id, std::vector<codec::placement_copy>>;
+using announcements = std::map<link_id, std::vector<codec::announced_copy>>;
 
 class shard_replica final : private shard_host {
 public:
-    shard_replica(space_state& space, std::uint32_t number) noexcept : space_(space), number_(number) {}
+    shard_replica(keyspace_state& space, std::uint32_t number) noexcept : space_(space), number_(number) {}
 
     // --- Input. The shard needs a tick after each call.
 
-    /// Chooses the replicas among space_state::candidates.
+    /// Chooses the replicas among keyspace_state::candidates.
     void reassign(net::monotonic_time now);
 
-    /// Must be called when space_state::awaited or the links have changed.
+    /// Must be called when keyspace_state::awaited or the links have changed.
     void review() noexcept { needs_review_ = true; }
 
     void link_up(link_id link);
     void link_down(net::monotonic_time now, link_id link) noexcept;
-    void receive(net::monotonic_time now, link_id link, const codec::placement_copy& theirs);
-    void receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope);
+    void receive(net::monotonic_time now, link_id link, const codec::announced_copy& theirs);
+    void receive(net::monotonic_time now, link_id link, const codec::keyspace_envelope& envelope);
 
     /// Takes a copy from the node's disk. Call it before the first tick.
     void restore(net::monotonic_time now, std::unique_ptr<placed_shard> placed);
@@ -96,7 +94,7 @@ public:
     /// that has loaded.
     [[nodiscard]] bool serves() const noexcept;
 
-    /// See codec::placement_copy::has_disk_trouble.
+    /// See codec::announced_copy::has_disk_trouble.
     [[nodiscard]] bool has_disk_trouble() const noexcept;
 
     /// True if this node leaves writes to the other replicas, because its disk has trouble, and one of theirs has none.
@@ -119,7 +117,7 @@ public:
 
     [[nodiscard]] shard_status status() const;
     /// Adds this shard to the figures of its keyspace.
-    void add_status(space_status& sum) const;
+    void add_status(keyspace_status& sum) const;
     /// Adds this shard to the rows, objects and shards in the status of its node.
     void add_convergence(convergence_status& sum) const;
 
@@ -136,7 +134,7 @@ private:
 
     /// Returns the stage that is announced. An incomplete copy is hidden, so that no node relies on it.
     [[nodiscard]] codec::copy_stage stage() const noexcept;
-    [[nodiscard]] codec::placement_copy describe() const noexcept;
+    [[nodiscard]] codec::announced_copy describe() const noexcept;
 
     /// True if the latest copy of another member was equal to this node's copy at their last comparison.
     [[nodiscard]] bool is_equal_to(node_id node) const noexcept;
@@ -193,7 +191,7 @@ private:
     void log(net::log_level level, std::string_view key, std::string text) const;
     void check() const noexcept;
 
-    space_state& space_;
+    keyspace_state& space_;
     const std::uint32_t number_;
     std::vector<node_id> replicas_;
     /// True if this node is among `replicas_`, has started, and is not retiring.
@@ -201,7 +199,7 @@ private:
     shard_peers peers_;
     std::set<link_id> servers_;
     /// The result of describe() at the last announce().
-    codec::placement_copy announced_;
+    codec::announced_copy announced_;
     bool needs_review_ = true;
 
     /// Shared with its task, once `is_running_`.
@@ -236,4 +234,4 @@ private:
     bool is_removal_due_ = false;
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -11,7 +11,7 @@
 #include <algorithm>
 #include <chrono>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 shard_watch::shard_watch(const context& given, std::uint32_t shard)
     : context_(given), shared_(given.space.shared()), shard_(shard),
@@ -133,8 +133,8 @@ void shard_watch::poll(net::monotonic_time now, link_id link) {
     const std::uint64_t number = context_.client.next_number();
     const std::size_t room =
         std::min<std::size_t>(shared_.calls->limits_for(link).frame_bytes_max / 4, 16UL * 1024);
-    codec::placement_request request{
-        .space = context_.space.id(), .action = codec::placement_action::watch, .shard = shard_};
+    codec::keyspace_request request{
+        .keyspace = context_.space.id(), .action = codec::keyspace_action::watch, .shard = shard_};
     if (stream_ == 0) {
         stream_ = number;
         request.token = seen_.to_string();
@@ -174,11 +174,11 @@ void shard_watch::poll(net::monotonic_time now, link_id link) {
     request.argument = crdt::encode(changes);
     open_poll& sent = polls_.emplace_back(open_poll{number, net::later(now, shared_.options.watch_lease)});
     sent.call =
-        shared_.calls->start<codec::placement_reply>(link, watch_method, request, shared_.options.watch_lease,
-                                                     [this, &sent](result<codec::placement_reply> reply) {
-                                                         sent.reply = std::move(reply);
-                                                         context_.work.set();
-                                                     });
+        shared_.calls->start<codec::keyspace_reply>(link, watch_method, request, shared_.options.watch_lease,
+                                                    [this, &sent](result<codec::keyspace_reply> reply) {
+                                                        sent.reply = std::move(reply);
+                                                        context_.work.set();
+                                                    });
     if (!unsent_.empty() && polls_.size() == 1) {
         context_.work.set();
     }
@@ -199,7 +199,7 @@ void shard_watch::pass_barriers() {
 
 // --- Replies.
 
-bool shard_watch::receive(std::uint64_t number, result<codec::placement_reply> reply) {
+bool shard_watch::receive(std::uint64_t number, result<codec::keyspace_reply> reply) {
     if (!reply || reply.value.status != codec::reply_status::done) {
         if (reply ? reply.value.status != codec::reply_status::elsewhere : reply.error != errc::closed) {
             log_failure(reply ? reply.value.error : reply.reason);
@@ -265,4 +265,4 @@ void shard_watch::log_failure(const std::string& reason) const {
                                        shard_, context_.space.options().name, reason));
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

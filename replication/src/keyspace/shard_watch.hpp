@@ -24,7 +24,7 @@
 #include <variant>
 #include <vector>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 /// A wait until the watched objects of a shard contain the writes that a token names.
 struct watch_barrier {
@@ -37,7 +37,7 @@ class shard_watch {
 public:
     /// Everything here must outlive the watch.
     struct context {
-        const space_machine& space;
+        const keyspace_machine& space;
         request_client& client;
         /// The copies of the watched objects of all shards.
         object_store& objects;
@@ -80,7 +80,7 @@ private:
         std::uint64_t number;
         net::monotonic_time deadline;
         call_id call = {};
-        std::optional<result<codec::placement_reply>> reply = {};
+        std::optional<result<codec::keyspace_reply>> reply = {};
     };
 
     [[nodiscard]] bool should_leave(net::monotonic_time now, link_id link) const;
@@ -90,7 +90,7 @@ private:
     [[nodiscard]] bool can_send_barriers() const noexcept;
     void pass_barriers();
     /// Returns false if the stream has ended.
-    [[nodiscard]] bool receive(std::uint64_t number, result<codec::placement_reply> reply);
+    [[nodiscard]] bool receive(std::uint64_t number, result<codec::keyspace_reply> reply);
     void apply(std::uint64_t number, const codec::copy_entry& entry);
     /// Completes the topics for which polls up to this number have asked.
     void finish_loading(std::uint64_t number);
@@ -132,4 +132,4 @@ private:
     copy_reader reader_;
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

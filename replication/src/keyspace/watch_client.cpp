@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 /// The subscriptions, by their stages. They begin and end within callbacks, so the mirror handles that in a later step.
 struct watch_client::agenda {
@@ -234,7 +234,7 @@ private:
     std::uint32_t last_shard_ = 0;
 };
 
-watch_client::watch_client(const space_machine& space, request_client& client)
+watch_client::watch_client(const keyspace_machine& space, request_client& client)
     : space_(space), client_(client), agenda_(std::make_shared<agenda>()) {}
 
 subscription watch_client::follow(replication::detail::follow_request request,
@@ -256,7 +256,7 @@ subscription watch_client::keep(replication::detail::follow_request request) {
 
 object_store& watch_client::objects() {
     if (objects_ == nullptr) {
-        const domain_settings& node = space_.shared().node;
+        const shard_settings& node = space_.shared().node;
         objects_ =
             std::make_unique<object_store>(node.types, crdt::replica_id{node_id(codec::client_node), 1});
         objects_->set_wall_clock([&node] { return node.clocks->at(node.loop->now()); });
@@ -287,7 +287,7 @@ std::shared_ptr<watch_client::subscriber> watch_client::add(replication::detail:
     const codec::limits& frames = space_.shared().node.shard.delta.frames;
     expect(request.key.size(), std::min(frames.key_bytes_max, frames.frame_bytes_max / 4), "bytes in a key");
     expect(agenda_->added.size() + agenda_->active.size() + 1, space_.shared().options.watches_max,
-           "subscriptions (tuning.placement.watches_max)");
+           "subscriptions (tuning.keyspaces.watches_max)");
     const shard_range shards = shards_of(space_.options(), request.key, request.is_prefix);
     auto added = std::make_shared<subscriber>(agenda_, std::move(request), shards);
     added->position->owner = added;
@@ -304,4 +304,4 @@ net::task<> watch_client::run() {
     co_await net::when_all(copies.update(), copies.deliver());
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

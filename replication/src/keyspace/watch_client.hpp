@@ -15,12 +15,12 @@
 #include <memory>
 #include <string>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 class watch_client {
 public:
     /// Both arguments must outlive the client. The subscriptions may outlive it.
-    watch_client(const space_machine& space, request_client& client);
+    watch_client(const keyspace_machine& space, request_client& client);
 
     /// See keyspace::follow() and keyspace::watch_raw().
     [[nodiscard]] subscription follow(replication::detail::follow_request request,
@@ -51,7 +51,7 @@ private:
 
     [[nodiscard]] std::shared_ptr<subscriber> add(replication::detail::follow_request request);
 
-    const space_machine& space_;
+    const keyspace_machine& space_;
     request_client& client_;
     const std::shared_ptr<agenda> agenda_;
     /// Null until it is needed, since the node may not be known at first.
@@ -60,4 +60,4 @@ private:
     mirror* mirror_ = nullptr;
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -7,7 +7,7 @@
 #include <limits>
 #include <utility>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 namespace {
 
@@ -17,7 +17,7 @@ constexpr std::size_t no_window = std::numeric_limits<std::size_t>::max();
 } // namespace
 
 void watch_server::accept(net::monotonic_time now, const rpc_call& call,
-                          const codec::placement_request& request) {
+                          const codec::keyspace_request& request) {
     const auto changes = crdt::decode<topic_changes>(request.argument);
     if (const auto previous = watchers_.find(call.id.link); previous != watchers_.end()) {
         answer(now, previous->second, {});
@@ -42,7 +42,7 @@ void watch_server::accept(net::monotonic_time now, const rpc_call& call,
         return send_reply(
             shared_, call.id,
             {.status = codec::reply_status::refused,
-             .error = "expected no more keys and prefixes than the replica's tuning.placement.watches_max"});
+             .error = "expected no more keys and prefixes than the replica's tuning.keyspaces.watches_max"});
     }
     if (!request.key.empty()) {
         caller.barrier = causal_token::parse(request.key);
@@ -53,7 +53,7 @@ void watch_server::accept(net::monotonic_time now, const rpc_call& call,
     shared_.calls->on_cancel(call.id, [flag = caller.is_cancelled] { *flag = true; });
 }
 
-void watch_server::open(net::monotonic_time now, link_id link, const codec::placement_request& request) {
+void watch_server::open(net::monotonic_time now, link_id link, const codec::keyspace_request& request) {
     std::shared_ptr<copy_source> source = source_.lock();
     if (source == nullptr) {
         source_ = source = std::make_shared<copy_source>(data_.objects(), shared_.options.log_bytes_max);
@@ -71,9 +71,9 @@ net::monotonic_time watch_server::serve(net::monotonic_time now, bool serves) {
     net::monotonic_time due = net::no_deadline;
     for (auto next = watchers_.begin(); next != watchers_.end();) {
         watcher& each = next->second;
-        std::optional<codec::placement_reply> end;
+        std::optional<codec::keyspace_reply> end;
         if (!serves || each.source != data_.self() || *each.is_cancelled || (!each.poll && each.due <= now)) {
-            end = codec::placement_reply{.status = codec::reply_status::elsewhere};
+            end = codec::keyspace_reply{.status = codec::reply_status::elsewhere};
         } else {
             try {
                 due = std::min(due, advance(now, each));
@@ -103,7 +103,7 @@ net::monotonic_time watch_server::advance(net::monotonic_time now, watcher& each
         each.barrier_changes = data_.objects().changes();
     }
     const auto frame = each.awaited ? std::nullopt : each.stream.next(no_window);
-    codec::placement_reply reply;
+    codec::keyspace_reply reply;
     if (each.barrier_changes && each.stream.covers(*each.barrier_changes)) {
         each.barrier_changes.reset();
         reply.nodes.push_back(shared_.self.node);
@@ -124,7 +124,7 @@ net::monotonic_time watch_server::advance(net::monotonic_time now, watcher& each
     return each.due;
 }
 
-void watch_server::answer(net::monotonic_time now, watcher& each, codec::placement_reply reply) {
+void watch_server::answer(net::monotonic_time now, watcher& each, codec::keyspace_reply reply) {
     if (const std::optional<call_id> poll = std::exchange(each.poll, std::nullopt)) {
         each.due = net::later(now, shared_.options.watch_lease);
         send_reply(shared_, *poll, std::move(reply));
@@ -141,4 +141,4 @@ std::string watch_server::token_for(link_id link) {
     }
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -16,7 +16,7 @@
 #include <tuple>
 #include <vector>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 /// The argument of a poll. Each element has the fields of a copy_topic, and whether the topic is added or removed.
 using topic_changes = std::vector<std::tuple<std::uint64_t, std::string, bool, bool>>;
@@ -32,7 +32,7 @@ public:
         : shared_(shared), data_(data) {}
 
     /// Answers the caller's previous poll, and keeps this one for serve(). Throws if the request is malformed.
-    void accept(net::monotonic_time now, const rpc_call& call, const codec::placement_request& request);
+    void accept(net::monotonic_time now, const rpc_call& call, const codec::keyspace_request& request);
 
     /// Must be called after the objects have changed. Ends all streams unless the copy `serves`. Returns the latest time
     /// for the next call.
@@ -62,10 +62,10 @@ private:
         std::shared_ptr<bool> is_cancelled = std::make_shared<bool>(false);
     };
 
-    void open(net::monotonic_time now, link_id link, const codec::placement_request& request);
+    void open(net::monotonic_time now, link_id link, const codec::keyspace_request& request);
     /// Answers the poll if there is a frame, or if its time is up. Returns the time for the next call.
     [[nodiscard]] net::monotonic_time advance(net::monotonic_time now, watcher& each);
-    void answer(net::monotonic_time now, watcher& each, codec::placement_reply reply);
+    void answer(net::monotonic_time now, watcher& each, codec::keyspace_reply reply);
     [[nodiscard]] std::string token_for(link_id link);
 
     const service_state& shared_;
@@ -75,4 +75,4 @@ private:
     std::map<link_id, watcher> watchers_;
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

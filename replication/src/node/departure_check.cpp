@@ -228,7 +228,7 @@ inventory departure_check::take_inventory(const inventory_query& query) const {
 
 net::task<> departure_check::answer(call_id call, inventory_query query) {
     inventory found = take_inventory(query);
-    for (space_inventory& space : found.spaces) {
+    for (keyspace_inventory& space : found.spaces) {
         shard_id id{space.id, static_cast<std::uint32_t>(space.shards.size())};
         for (; query.measures && id.number < id.shards; ++id.number) {
             const std::uint64_t bytes = co_await measure(id);

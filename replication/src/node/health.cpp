@@ -72,7 +72,7 @@ bool readiness_probe::awaits_shards(const node_status& status) {
     bool is_loading = false;
     bool lacks_member = false;
     std::uint64_t progress = 0;
-    for (const placement::space_status& space : status.keyspaces) {
+    for (const keyspace_status& space : status.keyspaces) {
         if (!space.has_started || space.loading > 0) {
             is_loading = true;
             lacks_member = lacks_member || !space.awaited.empty() || !space.awaited_holders.empty();

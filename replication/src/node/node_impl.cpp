@@ -101,9 +101,9 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       shard_({owner, types_, members_, clocks_, work_, *this, log_.get()}, first_identity(owner, options),
              shard_options_of(options, std::make_shared<trace_hub>(trace_hub{options.tracing}))),
       placed_(
-          {owner, types_, list_, clocks_, shard_, work_, log_.get(), options.tuning.placement.log_bytes_max},
+          {owner, types_, list_, clocks_, shard_, work_, log_.get(), options.tuning.keyspaces.log_bytes_max},
           shard_options_of(options, shard_.tracing().hub())),
-      domains_(domain_settings_of(options)),
+      shard_defaults_(shard_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), session_options_of(options), *this),
       detector_(options.tuning.session.ping_interval),
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.tuning.delta.frames)),
@@ -298,7 +298,7 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     co_await self->stop_requested_.wait();
     self->shard_.begin_stop();
     const net::monotonic_time handover_due =
-        net::later(self->loop_.now(), self->domains_.shard.life.handover_max);
+        net::later(self->loop_.now(), self->shard_defaults_.shard.life.handover_max);
     if (self->parts_.rooms != nullptr) {
         self->parts_.rooms->stop();
     }
@@ -1028,7 +1028,7 @@ digest256 repair_key_of(const std::string& cluster, const std::string& secret) {
     return hmac_sha256(secret, "state index", std::as_bytes(std::span(cluster)));
 }
 
-placement::domain_settings node_impl::domain_settings_of(const node_options& options) {
+shard_settings node_impl::shard_settings_of(const node_options& options) {
     return {.loop = &loop_,
             .types = types_,
             .shard = shard_options_of(options, shard_.tracing().hub()),

@@ -14,7 +14,7 @@
 #include "cluster/failure_detector.hpp"
 #include "cluster/identity_watch.hpp"
 #include "cluster/member_source.hpp"
-#include "keyspace/domain_settings.hpp"
+#include "keyspace/shard_settings.hpp"
 #include "node/departure_check.hpp"
 #include "node/directory_stamp.hpp"
 #include "node/optional_parts.hpp"
@@ -142,8 +142,8 @@ private:
     /// Returns a random incarnation above `highest` and the present one.
     [[nodiscard]] std::uint64_t incarnation_above(std::uint64_t highest);
     void trace(const session& from, const codec::received_frame& frame);
-    /// Returns the settings for the shards of placement.
-    [[nodiscard]] placement::domain_settings domain_settings_of(const node_options& options);
+    /// Returns the settings for the shards of keyspaces.
+    [[nodiscard]] shard_settings shard_settings_of(const node_options& options);
     void members_changed();
     /// Returns mesh::targets(), which is too slow for each turn. Valid until a target or a session changes.
     [[nodiscard]] const std::vector<target_status>& targets() const;
@@ -295,13 +295,13 @@ private:
     const std::unique_ptr<shard_log> log_;
     shard shard_;
     placed_shards placed_;
-    const placement::domain_settings domains_;
+    const shard_settings shard_defaults_;
     /// Empty without recording_options::path.
     std::optional<frame_recorder> recorder_;
     mutable std::optional<std::vector<target_status>> targets_;
     mesh mesh_;
     failure_detector detector_;
-    const node_internals internals_{others(), detector_, domains_, *this};
+    const node_internals internals_{others(), detector_, shard_defaults_, *this};
     optional_parts parts_;
     rpc rpc_;
     rights_exchange rights_{loop_, shard_, *rpc_.service()};

@@ -16,8 +16,8 @@
 #include <optional>
 #include <vector>
 
-namespace phoenix::replication::placement {
-class placement_service;
+namespace phoenix::replication {
+class keyspace_service;
 }
 
 namespace phoenix::replication::detail {
@@ -51,7 +51,7 @@ public:
 
     /// The services of the libraries above this one. Each is null until its library has added it.
     agents::agent_service* agents = nullptr;
-    placement::placement_service* keyspaces = nullptr;
+    keyspace_service* keyspaces = nullptr;
     /// The results of node::open_kv().
     std::map<std::string, raft::kv> maps;
     backup_catalog backups;

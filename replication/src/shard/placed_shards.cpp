@@ -1,6 +1,6 @@
 #include "shard/placed_shards.hpp"
 
-#include <phoenix/codec/detail/placement_messages.hpp>
+#include <phoenix/codec/detail/keyspace_messages.hpp>
 
 #include "base/number_max.hpp"
 
@@ -11,7 +11,7 @@
 namespace phoenix::replication::detail {
 
 std::uint32_t inner_frame_bytes(std::uint32_t outer) noexcept {
-    return outer - std::min(outer, codec::placement_envelope::overhead_bytes);
+    return outer - std::min(outer, codec::keyspace_envelope::overhead_bytes);
 }
 
 delta_options placed_delta_options(delta_options node, std::size_t log_bytes_max) noexcept {
@@ -91,14 +91,14 @@ std::unique_ptr<placed_shard> placed_shards::create(const shard_id& id, std::str
 // --- Restored copies.
 
 void placed_shards::restore(const shard_id& id, std::string name) {
-    holders_.add(id.space, id.number);
+    holders_.add(id.keyspace, id.number);
     unclaimed_[id] = create(id, std::move(name), node_.log_bytes_max, 0);
 }
 
 std::vector<std::unique_ptr<placed_shard>> placed_shards::claim(std::uint64_t space, std::uint32_t shards) {
     std::vector<std::unique_ptr<placed_shard>> claimed;
     for (auto each = unclaimed_.lower_bound({space});
-         each != unclaimed_.end() && each->first.space == space;) {
+         each != unclaimed_.end() && each->first.keyspace == space;) {
         persistence& disk = *each->second->data.disk();
         if (each->first.shards == shards) {
             claimed.push_back(std::move(each->second));

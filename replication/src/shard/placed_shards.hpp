@@ -77,7 +77,7 @@ public:
         net::event& work;
         /// Null if the node has no directory.
         shard_log* log;
-        /// See placement_options::log_bytes_max.
+        /// See keyspace_tuning::log_bytes_max.
         std::size_t log_bytes_max;
     };
 

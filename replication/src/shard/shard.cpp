@@ -383,7 +383,7 @@ void shard::advance_reload() {
     if (!std::exchange(is_handing_over_, true)) {
         begin_handover(source->peer.node);
     }
-    // A process that was overtaken by a newer one with the same node id keeps its state: a new incarnation would
+    // A process that was fenced by a newer one with the same node id keeps its state: a new incarnation would
     // overtake the newer process in turn. A snapshot in progress delays the reload, since the snapshot must contain all
     // batches that the node had when writing began.
     if (delta_.hand_over(loop_.now()) && !is_fenced_ && !(disk_ && disk_->is_writing_snapshot())) {

@@ -49,7 +49,7 @@ std::string certified_name(std::string_view cluster, node_id node) {
     if (node == codec::client_node) {
         return name + "/client";
     }
-    return name + (node == codec::admin_node ? "/visitor" : fmt::format("/node/{}", node));
+    return name + (node == codec::admin_node ? "/admin" : fmt::format("/node/{}", node));
 }
 
 } // namespace phoenix::replication

@@ -452,7 +452,7 @@ BOOST_AUTO_TEST_CASE(a_new_member_takes_over_a_key_only_after_its_former_owner_h
     BOOST_TEST(lab.find(1, *moved) == "miss");
 }
 
-BOOST_AUTO_TEST_CASE(an_overtaken_process_stops_serving_before_its_successor_begins) {
+BOOST_AUTO_TEST_CASE(a_fenced_process_stops_serving_before_its_successor_begins) {
     cache_lab lab(3, {.lease = 20s});
     lab.world.run_for(20s);
     const std::string key = lab.lease_to_third();

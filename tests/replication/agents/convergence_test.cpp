@@ -94,8 +94,8 @@ struct counter_lab : testing::state_lab<worker> {
     }
 
     home where;
-    std::map<node_id, placement::keyspace*> spaces;
-    std::map<node_id, placement::operation<counter, int>> adders;
+    std::map<node_id, keyspace*> spaces;
+    std::map<node_id, keyspace_operation<counter, int>> adders;
     std::map<node_id, field<counter>*> fields;
     node_id first;
     node_id second;

@@ -527,7 +527,7 @@ field_conflict conflict_of(std::string agent, std::string value) {
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(a_visitor_lists_and_resolves_conflicts_without_becoming_a_member) {
+BOOST_AUTO_TEST_CASE(an_admin_client_lists_and_resolves_conflicts_without_becoming_a_member) {
     conflict_lab here;
     here.one.source.listed = {conflict_of("w1", "bob")};
     const conflict_list found = here.await(here.one, here.list());
@@ -548,7 +548,7 @@ BOOST_AUTO_TEST_CASE(a_visitor_lists_and_resolves_conflicts_without_becoming_a_m
     BOOST_TEST(here.one->schema.members() == ids{1});
 }
 
-BOOST_AUTO_TEST_CASE(a_long_list_is_cut_to_the_limit_of_the_visitor_and_counts_the_rest) {
+BOOST_AUTO_TEST_CASE(a_long_list_is_cut_to_the_limit_of_the_admin_client_and_counts_the_rest) {
     conflict_lab here;
     std::string long_value;
     for (int letter = 0; letter < 1000; ++letter) {
@@ -574,7 +574,7 @@ BOOST_AUTO_TEST_CASE(requests_are_served_one_at_a_time) {
     BOOST_TEST(here.one.source.most_at_once == 1);
 }
 
-BOOST_AUTO_TEST_CASE(the_server_outlasts_a_failing_source_and_visitors_that_leave_or_do_not_wait) {
+BOOST_AUTO_TEST_CASE(the_server_outlasts_a_failing_source_and_admin_clients_that_leave_or_do_not_wait) {
     conflict_lab here;
     here.one.source.is_broken = true;
     BOOST_TEST(here.await(here.one, here.resolve()) == "unknown: the source is broken");
@@ -585,7 +585,7 @@ BOOST_AUTO_TEST_CASE(the_server_outlasts_a_failing_source_and_visitors_that_leav
     here.one.source.delay = 1h;
     BOOST_TEST(here.await(here.one, here.resolve()).starts_with("unknown: the deadline passed"));
     BOOST_TEST(has_text(here.await(here.one, here.ask_twice()), "wait for a reply"));
-    // The server works for one visitor, so the next one leaves while its request is in the queue.
+    // The server works for one admin client, so the next one leaves while its request is in the queue.
     here.begin(here.one, here.resolve());
     here.all.run_for(1s);
     here.options.deadline = 1s;

@@ -355,7 +355,7 @@ BOOST_AUTO_TEST_CASE(a_member_truncates_neither_the_writes_nor_the_reads_of_a_cl
     type_registry wide;
     wide.add<list>("list");
     client_options options = testing::sim_client::lab_options();
-    options.space = client_options::agent_fields;
+    options.keyspace = client_options::agent_fields;
     options.keys = {"rollout.merged/7"};
     testing::sim_client guest(lab.world, wide, options);
     guest.catch_up();
@@ -393,10 +393,10 @@ struct feature_lists {
     explicit feature_lists(replication::node& self)
         : space(self.open_keyspace({.name = "lists", .shards = 8, .factor = 2})) {}
 
-    placement::keyspace& space;
-    placement::operation<list, Feature> assign =
+    keyspace& space;
+    keyspace_operation<list, Feature> assign =
         space.define<list, Feature>("assign", [](auto stored, const Feature& only) { stored.set({only}); });
-    placement::operation<list, bool> toggle = space.define<list, bool>("toggle", [](auto stored, bool) {
+    keyspace_operation<list, bool> toggle = space.define<list, bool>("toggle", [](auto stored, bool) {
         stored.update([](std::vector<Feature>& all) { all.front().on = !all.front().on; });
     });
 };
@@ -839,7 +839,7 @@ struct keyspace_lab : release_lab {
         return found.find("dark") != nullptr && *found.find("dark") == expected;
     }
 
-    std::map<node_id, placement::keyspace*> spaces;
+    std::map<node_id, keyspace*> spaces;
     std::map<node_id, std::function<std::string(const std::string&, int)>> write;
 };
 

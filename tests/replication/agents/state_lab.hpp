@@ -139,7 +139,7 @@ public:
     [[nodiscard]] std::size_t cells_on(node_id id) {
         const node_status status = node(id).status();
         std::size_t count = status.objects;
-        for (const placement::space_status& each : status.keyspaces) {
+        for (const keyspace_status& each : status.keyspaces) {
             count += each.objects;
         }
         return count;

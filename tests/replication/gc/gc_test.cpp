@@ -501,7 +501,7 @@ BOOST_AUTO_TEST_CASE(folds_wait_for_a_node_that_may_return_with_a_removal) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(increments_of_an_overtaken_process_still_count_after_its_share_was_folded) {
+BOOST_AUTO_TEST_CASE(increments_of_a_fenced_process_still_count_after_its_share_was_folded) {
     trio here;
     count(here[3], 1);
     here.all.run_for(100ms);

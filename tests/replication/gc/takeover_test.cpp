@@ -540,8 +540,8 @@ BOOST_AUTO_TEST_CASE(a_keyspace_passes_a_sale_to_the_replica_that_has_the_rights
         types.add<stock>("stock");
         kinds = agents::schema(types);
     });
-    std::vector<placement::keyspace*> spaces;
-    std::optional<placement::operation<stock, std::int64_t>> add;
+    std::vector<keyspace*> spaces;
+    std::optional<keyspace_operation<stock, std::int64_t>> add;
     for (node_id id = 1; id <= 3; ++id) {
         spaces.push_back(&lab.node(id).open_keyspace({.name = "stocks", .shards = 1, .factor = 2}));
         add = spaces.back()->define<stock, std::int64_t>("add", [](auto items, std::int64_t amount) {

@@ -46,7 +46,7 @@ public:
 
     virtual net::task<result<>> add_traced(std::string key, trace_context context) = 0;
     virtual void accept_clients(client_check check) = 0;
-    /// Returns client_options::space, and the text that clients put before a key.
+    /// Returns client_options::keyspace, and the text that clients put before a key.
     [[nodiscard]] virtual std::pair<std::string, std::string> client_names() const = 0;
 
     [[nodiscard]] virtual bool has_prefix_events() const { return true; }
@@ -147,12 +147,12 @@ private:
 
 class placed_adapter final : public state_adapter {
 public:
-    placed_adapter(node& self, const placement::space_options& layout)
+    placed_adapter(node& self, const keyspace_options& layout)
         : owner(self), space(self.open_keyspace(layout)) {}
 
     net::task<result<>> add(std::string key, std::string word, consistency_level level,
                             causal_token* token) override {
-        const placement::request_options extras{.token = token};
+        const request_options extras{.token = token};
         const result<> status = co_await space.update(add_word, key, word, level, patience, extras);
         co_return status;
     }
@@ -207,14 +207,14 @@ public:
     [[nodiscard]] bool is_settled() const override { return space.status().is_settled(); }
 
     [[nodiscard]] bool is_replica_of(const std::string& key) const override {
-        return space.status(space.shard_of(key)).role == placement::shard_role::holding;
+        return space.status(space.shard_of(key)).role == shard_role::holding;
     }
 
     [[nodiscard]] std::size_t objects() const override { return space.status().objects; }
 
     node& owner;
-    placement::keyspace& space;
-    const placement::operation<words, std::string> add_word = space.define<words, std::string>(
+    keyspace& space;
+    const keyspace_operation<words, std::string> add_word = space.define<words, std::string>(
         "add", [](auto editor, const std::string& word) { editor.add(word); });
 };
 
@@ -234,7 +234,7 @@ struct state_kind {
 [[nodiscard]] inline state_kind placed_kind(bool is_user_a_replica, std::uint32_t factor = 3) {
     return {is_user_a_replica ? "placed, on a replica" : "placed, on another node",
             [factor](node& self) {
-                return std::make_unique<placed_adapter>(self, placement::space_options{"lab", 4, factor});
+                return std::make_unique<placed_adapter>(self, keyspace_options{"lab", 4, factor});
             },
             is_user_a_replica};
 }

@@ -77,7 +77,7 @@ client_options admit_guests(behaviour_lab& lab) {
     client_options options = sim_client::lab_options({"10.0.0." + std::to_string(lab.user) + ":7000"});
     const auto names = lab.at(lab.user).client_names();
     if (!names.first.empty()) {
-        options.space = names.first;
+        options.keyspace = names.first;
         options.keys.push_back(names.second + lab.key);
     }
     return options;
@@ -430,7 +430,7 @@ BOOST_AUTO_TEST_CASE(a_member_bounds_the_placed_objects_and_writes_of_its_client
     behaviour_lab lab(placed_kind(false), limits);
     client_options options = admit_guests(lab);
     sim_client modest(lab.world, guest_types(), options);
-    options.space = "lab";
+    options.keyspace = "lab";
     options.prefixes = {"cart:"};
     sim_client greedy(lab.world, guest_types(), options);
     const std::string large(40'000, 'x');
@@ -465,7 +465,7 @@ BOOST_AUTO_TEST_CASE(a_client_uses_a_plain_field_as_a_value_once_the_member_allo
     behaviour_lab lab(field_kind(false));
     node& member = lab.node_at(lab.user);
     client_options options = admit_guests(lab);
-    options.space = client_options::agent_fields;
+    options.keyspace = client_options::agent_fields;
     options.keys = {"note.title/7", "note.text/7"};
     sim_client guest(lab.world, guest_types(), options);
     lab.pause();

@@ -64,9 +64,7 @@ struct holders_lab : removal_lab {
         return answers;
     }
 
-    [[nodiscard]] placement::space_status status(std::size_t at) {
-        return (*this)[at].placed->space.status();
-    }
+    [[nodiscard]] keyspace_status status(std::size_t at) { return (*this)[at].placed->space.status(); }
 };
 
 } // namespace
@@ -86,9 +84,9 @@ BOOST_AUTO_TEST_CASE(an_emptied_copy_stays_closed_while_the_other_one_is_down) {
         BOOST_TEST(here[4].has_logged("shard_closed"));
         BOOST_TEST(here.status(4).awaited_holders == ids{5});
         const auto metrics = testing::scrape(*here[1].self);
-        BOOST_TEST(metrics.value("phoenix_placement_unavailable_shards") > 0);
-        BOOST_TEST(metrics.value("phoenix_placement_degraded_shards") >
-                   metrics.value("phoenix_placement_unavailable_shards"));
+        BOOST_TEST(metrics.value("phoenix_keyspace_unavailable_shards") > 0);
+        BOOST_TEST(metrics.value("phoenix_keyspace_degraded_shards") >
+                   metrics.value("phoenix_keyspace_unavailable_shards"));
 
         here.restart(here[5]);
         here.all.run_for(10s);
@@ -167,7 +165,7 @@ BOOST_AUTO_TEST_CASE(with_raft_an_empty_copy_waits_only_for_the_holders_of_its_s
     BOOST_TEST(!here[1].has_logged("shard_lost"));
     BOOST_TEST(here.status(4).loading == 0U);
     for (std::uint32_t shard = 0; shard < 16; ++shard) {
-        const placement::shard_status status = here[1].placed->space.status(shard);
+        const shard_status status = here[1].placed->space.status(shard);
         BOOST_TEST(status.holders == status.replicas);
     }
 }
@@ -203,7 +201,7 @@ BOOST_AUTO_TEST_CASE(a_single_node_reads_at_a_majority_but_cannot_write_at_one) 
 }
 
 BOOST_AUTO_TEST_CASE(half_of_the_copies_replace_the_others_only_with_a_current_record) {
-    using namespace placement::detail;
+    using namespace detail;
     const witness newcomer{.node = 3, .heard = answer::closed, .is_holder = true};
     const witness survivor{1, standing::confirming, answer::open, true};
     const witness absent{2, standing::confirming, answer::none, true};

@@ -4,7 +4,7 @@
 
 #include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"
-#include "keyspace/placement_service.hpp"
+#include "keyspace/keyspace_service.hpp"
 #include "keyspace/rendezvous.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -15,7 +15,7 @@
 #include <optional>
 #include <stdexcept>
 
-namespace phoenix::replication::placement {
+namespace phoenix::replication {
 
 using namespace std::chrono_literals;
 
@@ -46,14 +46,14 @@ struct brittle_flag {
 };
 
 struct placed_program {
-    placed_program(const space_options& layout, const placement_options& limits)
-        : service(limits), space(service.add_space(layout)) {}
+    placed_program(const keyspace_options& layout, const keyspace_tuning& limits)
+        : service(limits), space(service.add_keyspace(layout)) {}
 
-    placement_service service;
+    keyspace_service service;
     keyspace& space;
-    operation<hit_counter, std::uint32_t> increment = space.define<hit_counter, std::uint32_t>(
+    keyspace_operation<hit_counter, std::uint32_t> increment = space.define<hit_counter, std::uint32_t>(
         "increment", [](auto counter, std::uint32_t amount) { counter.increment(amount); });
-    operation<word_set, std::string> add = space.define_change<word_set, std::string>(
+    keyspace_operation<word_set, std::string> add = space.define_change<word_set, std::string>(
         "add", [](word_set& set, const crdt::replica_id& self, const std::string& word) {
             return set.add(self, word);
         });
@@ -157,14 +157,14 @@ public:
     }
 
     [[nodiscard]] ids replicas(const std::string& key, const ids& members) const {
-        return assign_shards(space_id(layout.name), layout.shards, members,
+        return assign_shards(keyspace_id(layout.name), layout.shards, members,
                              layout.factor)[shard_of(key, layout.shards)];
     }
 
     /// Returns the replica that another node asks first.
     [[nodiscard]] node_id preferred(const std::string& key, const ids& among) const {
         return std::ranges::max(among, {}, [&](node_id node) {
-            return score_of(space_id(layout.name), shard_of(key, layout.shards), node);
+            return score_of(keyspace_id(layout.name), shard_of(key, layout.shards), node);
         });
     }
 
@@ -190,7 +190,7 @@ public:
         for (const testing::sim_peer* const each : peers_) {
             if (each->is_running()) {
                 sum += testing::scrape(**each).value("phoenix_protocol_bytes_total",
-                                                     {{"direction", "out"}, {"protocol", "placement"}});
+                                                     {{"direction", "out"}, {"protocol", "keyspace"}});
             }
         }
         return sum;
@@ -206,8 +206,8 @@ public:
     }
 
     /// The options for services that are made from now on.
-    space_options layout;
-    placement_options limits;
+    keyspace_options layout;
+    keyspace_tuning limits;
 
 private:
     template <class Result>
@@ -321,19 +321,19 @@ BOOST_AUTO_TEST_CASE(any_node_reads_and_writes_any_key_but_only_the_replicas_kee
     for (const node_id id : members) {
         const bool is_holder = std::ranges::binary_search(replicas, id);
         const testing::scrape metrics(*here.peer(id));
-        BOOST_TEST(metrics.value("phoenix_placement_objects", {{"space", "lab"}}) == (is_holder ? 1 : 0));
-        BOOST_TEST((metrics.value("phoenix_placement_forwarded_total") == 0) == is_holder);
-        BOOST_TEST(metrics.value("phoenix_placement_writes_total", {{"outcome", "applied"}}) == 1);
+        BOOST_TEST(metrics.value("phoenix_keyspace_objects", {{"keyspace", "lab"}}) == (is_holder ? 1 : 0));
+        BOOST_TEST((metrics.value("phoenix_keyspace_forwarded_total") == 0) == is_holder);
+        BOOST_TEST(metrics.value("phoenix_keyspace_writes_total", {{"outcome", "applied"}}) == 1);
         BOOST_TEST(unstable::objects(*here.peer(id)).size() == 0U);
         BOOST_TEST(here.peer(id).warnings == 0U);
     }
 }
 
-BOOST_AUTO_TEST_CASE(key_spaces_with_different_factors_share_a_node) {
+BOOST_AUTO_TEST_CASE(keyspaces_with_different_factors_share_a_node) {
     placement_lab here(3, 3);
     std::map<std::uint64_t, keyspace*> single;
     for (const node_id id : {1, 2, 3}) {
-        single[id] = &here[id].service.add_space({"single", 4, 1});
+        single[id] = &here[id].service.add_keyspace({"single", 4, 1});
     }
     here.settle();
     BOOST_TEST(static_cast<bool>(
@@ -514,9 +514,9 @@ BOOST_AUTO_TEST_CASE(a_moving_shard_is_sent_once_and_the_former_holder_frees_it)
     here.expect_placed({1, 2, 3, 4});
     const testing::scrape metrics(*here.peer(4));
     const double received =
-        metrics.value("phoenix_protocol_bytes_total", {{"direction", "in"}, {"protocol", "placement"}});
+        metrics.value("phoenix_protocol_bytes_total", {{"direction", "in"}, {"protocol", "keyspace"}});
     BOOST_TEST((received > 300'000 && received < 320'000), received);
-    BOOST_TEST(metrics.value("phoenix_placement_moved_bytes_total") > 300'000);
+    BOOST_TEST(metrics.value("phoenix_keyspace_moved_bytes_total") > 300'000);
 }
 
 BOOST_AUTO_TEST_CASE(a_replacement_node_restores_the_replication_factor) {
@@ -748,7 +748,7 @@ BOOST_AUTO_TEST_CASE(idle_shards_send_nothing_and_still_collect_and_repair) {
         here.world().run_for(time);
         here.expect_placed({1, 2, 3});
         const testing::scrape metrics(*here.peer(id));
-        BOOST_TEST(metrics.value("phoenix_placement_object_events_total", {{"event", "repaired"}}) >= count);
+        BOOST_TEST(metrics.value("phoenix_keyspace_object_events_total", {{"event", "repaired"}}) >= count);
     };
     damage(3, "key:0");
     expect_repairs(3, 30s, 1);
@@ -802,8 +802,7 @@ BOOST_AUTO_TEST_CASE(shards_sleep_while_a_replica_is_down_and_the_status_names_i
     here.world().isolate(here.machine(3));
     here.fill();
     here.expect_silence();
-    BOOST_TEST(testing::scrape(*here.peer(1)).value("phoenix_placement_blocked_shards", {{"peer", "3"}}) ==
-               2);
+    BOOST_TEST(testing::scrape(*here.peer(1)).value("phoenix_keyspace_blocked_shards", {{"peer", "3"}}) == 2);
     here.world().rejoin(here.machine(3));
     here.expect_silence();
     here.expect_placed({1, 2, 3});
@@ -820,7 +819,7 @@ BOOST_AUTO_TEST_CASE(moves_keep_to_their_rate_and_show_their_progress) {
     }
     here.limits = {.moves_max = 1, .move_bytes_per_second_max = 20'000};
     here.add();
-    space_status now;
+    keyspace_status now;
     here.run_until([&] {
         now = here[2].space.status();
         return !now.moves.empty() && now.moves.front().bytes > 0;
@@ -835,7 +834,7 @@ BOOST_AUTO_TEST_CASE(moves_keep_to_their_rate_and_show_their_progress) {
     BOOST_TEST(here[2].space.status().is_settled());
 }
 
-BOOST_AUTO_TEST_CASE(members_without_the_same_key_space_count_as_unreachable) {
+BOOST_AUTO_TEST_CASE(members_without_the_same_keyspace_count_as_unreachable) {
     placement_lab here(4, 3);
     here.settle();
     here.world().kill(here.machine(4));
@@ -875,8 +874,9 @@ BOOST_AUTO_TEST_CASE(a_request_that_no_holder_accepts_names_the_awaited_members)
 
 BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
     placement_lab here(2, 1);
-    BOOST_CHECK_EXCEPTION(here[1].service.add_space({"lab"}), std::system_error, is_invalid("unused name"));
-    BOOST_CHECK_EXCEPTION(here[1].service.add_space({"x", 0}), std::system_error, is_invalid("shards"));
+    BOOST_CHECK_EXCEPTION(here[1].service.add_keyspace({"lab"}), std::system_error,
+                          is_invalid("unused name"));
+    BOOST_CHECK_EXCEPTION(here[1].service.add_keyspace({"x", 0}), std::system_error, is_invalid("shards"));
     const auto fail = here[1].space.define<hit_counter, bool>("fail", [](auto counter, bool) {
         counter.increment();
         throw std::runtime_error("no more tea");
@@ -956,4 +956,4 @@ BOOST_AUTO_TEST_CASE(a_lagging_replica_slows_the_writers_down) {
 
 BOOST_AUTO_TEST_SUITE_END()
 
-} // namespace phoenix::replication::placement
+} // namespace phoenix::replication

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-namespace phoenix::replication::placement {
+namespace phoenix::replication {
 
 BOOST_AUTO_TEST_SUITE(rendezvous_test)
 
@@ -55,8 +55,8 @@ using zone_ids = std::vector<std::uint64_t>;
 
 BOOST_AUTO_TEST_CASE(the_assignment_is_that_of_the_specification) {
     BOOST_TEST(shard_of("cart:17", 64) == 14U);
-    BOOST_TEST(assign_shards(space_id("carts"), 64, first_members(5), 3)[14] == (member_ids{1, 2, 4}));
-    BOOST_TEST((assign_shards(space_id("carts"), 4, first_members(5), 2, zone_ids{7, 7, 7, 0, 0}) ==
+    BOOST_TEST(assign_shards(keyspace_id("carts"), 64, first_members(5), 3)[14] == (member_ids{1, 2, 4}));
+    BOOST_TEST((assign_shards(keyspace_id("carts"), 4, first_members(5), 2, zone_ids{7, 7, 7, 0, 0}) ==
                 shard_map{{1, 5}, {3, 5}, {3, 4}, {2, 5}}));
 }
 
@@ -69,7 +69,7 @@ BOOST_AUTO_TEST_CASE(shards_are_spread_evenly_and_few_move_when_a_member_comes_o
         double mean_ratio = 0;
         double fullest = 0;
         for (std::size_t number = 0; number < spaces; ++number) {
-            const std::uint64_t space = space_id("space " + std::to_string(number));
+            const std::uint64_t space = keyspace_id("space " + std::to_string(number));
             member_ids members;
             shard_map before;
             for (std::uint32_t count = 1; count <= 21; ++count) {
@@ -169,4 +169,4 @@ BOOST_AUTO_TEST_CASE(a_new_member_moves_nothing_in_other_zones_if_each_zone_has_
 
 BOOST_AUTO_TEST_SUITE_END()
 
-} // namespace phoenix::replication::placement
+} // namespace phoenix::replication

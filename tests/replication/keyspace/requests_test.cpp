@@ -70,7 +70,7 @@ BOOST_AUTO_TEST_CASE(a_subscriber_does_not_go_back_in_time_at_a_lagging_replica)
 
 BOOST_AUTO_TEST_CASE(a_subscriber_leaves_a_dead_replica_and_learns_that_a_write_died_with_it) {
     node_options options;
-    options.tuning.placement.watch_lease = 1s;
+    options.tuning.keyspaces.watch_lease = 1s;
     behaviour_lab lab(placed_kind(false, 2), options);
     const node_id first = preferred_replica(lab);
     const node_id second(lab.replicas[0] + lab.replicas[1] - first);
@@ -112,23 +112,23 @@ BOOST_AUTO_TEST_CASE(overlapping_subscriptions_begin_and_end_independently) {
 
 BOOST_AUTO_TEST_CASE(listings_and_subscriptions_cover_more_objects_than_one_turn_or_one_request) {
     behaviour_lab lab(placed_kind(false, 1));
-    placement::keyspace& space = placed_at(lab, lab.user).space;
+    keyspace& space = placed_at(lab, lab.user).space;
     const auto name = [](std::size_t number) {
         return "{t}" + std::to_string(number);
     };
     const std::uint64_t fill =
         unstable::raw(placed_at(lab, lab.replicas[0]).space)
-            .define_raw("fill", [&](const placement::operation_call& call) {
+            .define_raw("fill", [&](const operation_call& call) {
                 for (std::size_t number = 0; number < 4200; ++number) {
                     object<words>(call.objects, call.changes, name(number)).update([](auto all) {
                         all.add("tea");
                     });
                 }
-                return placement::operation_effect{.value = crdt::encode(call.objects.size())};
+                return operation_effect{.value = crdt::encode(call.objects.size())};
             });
     const auto filled =
-        lab.finish(lab.user, unstable::raw(space).call_raw(fill, placement::operation_kind::update, lab.key,
-                                                           {}, consistency_level::all, 1s, {}));
+        lab.finish(lab.user, unstable::raw(space).call_raw(fill, operation_kind::update, lab.key, {},
+                                                           consistency_level::all, 1s, {}));
     BOOST_TEST(crdt::decode<std::size_t>(filled.value_or_throw().value) == 4200U);
     BOOST_TEST(lab.finish(lab.user, lab.at(lab.user).list("", 0, 9999)).value.keys.size() == 4200U);
 
@@ -149,7 +149,7 @@ BOOST_AUTO_TEST_CASE(a_write_can_set_a_lifetime_and_tokens_of_several_shards_mer
     placed_adapter& user = placed_at(lab, lab.user);
     causal_token one;
     causal_token other;
-    const placement::request_options extras{.token = &one, .lifetime = 1s};
+    const request_options extras{.token = &one, .lifetime = 1s};
     BOOST_TEST(lab.finish(lab.user, user.space.update(user.add_word, lab.key, "tea", consistency_level::all,
                                                       1s, extras))
                    .is_ok());
@@ -168,8 +168,8 @@ BOOST_AUTO_TEST_CASE(a_write_can_set_a_lifetime_and_tokens_of_several_shards_mer
 
 BOOST_AUTO_TEST_CASE(large_bodies_and_subscriptions_are_bounded) {
     node_options options;
-    options.tuning.placement.large_bytes_max = 700'000;
-    options.tuning.placement.watches_max = 1;
+    options.tuning.keyspaces.large_bytes_max = 700'000;
+    options.tuning.keyspaces.watches_max = 1;
     behaviour_lab lab(placed_kind(false, 1), options);
     const result<> refused = lab.add(lab.user, lab.key, std::string(800'000, 'x'));
     BOOST_TEST((refused.outcome == outcome::rejected && refused.error == errc::limit_exceeded));

@@ -4,7 +4,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../node/sim_lab.hpp"
-#include "keyspace/placement_service.hpp"
+#include "keyspace/keyspace_service.hpp"
 #include "keyspace/rendezvous.hpp"
 #include "shard/shard.hpp"
 #include "storage/file_io.hpp"
@@ -28,14 +28,13 @@ using namespace std::chrono_literals;
 using text_set = crdt::or_set<std::string>;
 
 struct stored_program {
-    explicit stored_program(const placement::space_options& layout) : space(service.add_space(layout)) {}
+    explicit stored_program(const keyspace_options& layout) : space(service.add_keyspace(layout)) {}
 
-    stored_program(node& running, const placement::space_options& layout)
-        : space(running.open_keyspace(layout)) {}
+    stored_program(node& running, const keyspace_options& layout) : space(running.open_keyspace(layout)) {}
 
-    placement::placement_service service;
-    placement::keyspace& space;
-    placement::operation<text_set, std::string> assign =
+    keyspace_service service;
+    keyspace& space;
+    keyspace_operation<text_set, std::string> assign =
         space.define<text_set, std::string>("assign", [](auto set, const std::string& text) {
             set.clear();
             set.add(text);
@@ -66,7 +65,7 @@ public:
 
     [[nodiscard]] sim_peer& peer(node_id id) const { return *peers_.at(id - 1); }
 
-    [[nodiscard]] placement::keyspace& space(node_id id) const { return latest_.at(id)->space; }
+    [[nodiscard]] keyspace& space(node_id id) const { return latest_.at(id)->space; }
 
     [[nodiscard]] durability_status disk(node_id id) const { return peer(id)->status().durability.value(); }
 
@@ -196,7 +195,7 @@ public:
         return names;
     }
 
-    placement::space_options layout;
+    keyspace_options layout;
     std::map<std::string, std::string> written;
 
 private:
@@ -226,7 +225,7 @@ private:
     co_return true;
 }
 
-[[nodiscard]] net::task<> receive_shard(placement::keyspace* space, node_id from) {
+[[nodiscard]] net::task<> receive_shard(keyspace* space, node_id from) {
     [[maybe_unused]] const auto synced =
         co_await unstable::raw(*space).serving_copy(0)->request_full_sync(from);
 }
@@ -640,7 +639,7 @@ BOOST_AUTO_TEST_CASE(a_repair_rebuilds_the_manifest_and_keeps_the_intact_shards)
     BOOST_TEST(lab.await(1, inspect_directory("/copy", [](const record&) {})).is_intact());
     lab.peer(1).options.directory = "/copy";
     lab.restart_all();
-    std::erase_if(lab.written, [](const auto& each) { return placement::shard_of(each.first, 4) < 2; });
+    std::erase_if(lab.written, [](const auto& each) { return replication::shard_of(each.first, 4) < 2; });
     BOOST_TEST((!lab.written.empty() && lab.held(1) == lab.written.size()));
 }
 

@@ -31,8 +31,7 @@ constexpr std::size_t pinned_max = 20'000;
 [[nodiscard]] state_kind cache_kind(std::uint32_t factor, std::uint32_t shards, durability kept) {
     return {"cache",
             [factor, shards](node& self) {
-                return std::make_unique<placed_adapter>(self,
-                                                        placement::space_options{"lab", shards, factor});
+                return std::make_unique<placed_adapter>(self, keyspace_options{"lab", shards, factor});
             },
             true,
             [kept](net::loop& loop, const node_options& options) {

@@ -74,7 +74,7 @@ public:
         }
         pass(100ms);
         for (sim_peer* const each : peers_) {
-            placement::keyspace& space = (*each)->open_keyspace({.name = "carts", .shards = 8, .factor = 2});
+            keyspace& space = (*each)->open_keyspace({.name = "carts", .shards = 8, .factor = 2});
             spaces_.push_back(&space);
             add_ = space.define<counter, std::int64_t>(
                 "add", [](auto editor, std::int64_t amount) { editor.increment(amount); });
@@ -113,7 +113,7 @@ public:
         pass(10s);
     }
 
-    [[nodiscard]] placement::keyspace& carts() const { return *spaces_.front(); }
+    [[nodiscard]] keyspace& carts() const { return *spaces_.front(); }
 
     /// Returns the shards of which a node is a replica, as errors list them.
     [[nodiscard]] std::string shards_on(node_id id) const {
@@ -223,8 +223,8 @@ private:
     std::deque<running_restore> restores_;
     sim_lab lab_;
     std::vector<sim_peer*> peers_;
-    std::vector<placement::keyspace*> spaces_;
-    std::optional<placement::operation<counter, std::int64_t>> add_;
+    std::vector<keyspace*> spaces_;
+    std::optional<keyspace_operation<counter, std::int64_t>> add_;
 };
 
 /// Returns a predicate for an exception whose text contains all parts.
@@ -451,8 +451,8 @@ BOOST_AUTO_TEST_CASE(a_replica_refuses_a_late_write_of_an_earlier_restore) {
     late.write_varint(17); // its ticket
     const std::uint64_t operation = crdt::bytes_hash(std::string("phoenix.restore carts"));
     const auto written = lab.await(unstable::raw(lab.carts())
-                                       .call_raw(operation, placement::operation_kind::update, "cart:1",
-                                                 late.take(), consistency_level::local, 1s, {}));
+                                       .call_raw(operation, operation_kind::update, "cart:1", late.take(),
+                                                 consistency_level::local, 1s, {}));
     BOOST_TEST((written.error == errc::conflict));
 }
 

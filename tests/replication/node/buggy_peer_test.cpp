@@ -205,7 +205,7 @@ BOOST_AUTO_TEST_CASE(a_node_outlives_any_incarnation_that_a_peer_makes_up) {
     }
 }
 
-BOOST_FIXTURE_TEST_CASE(a_process_is_overtaken_only_while_the_later_one_runs, buggy_trio) {
+BOOST_FIXTURE_TEST_CASE(a_process_is_fenced_only_while_the_later_one_runs, buggy_trio) {
     const sim_peer& later = lab.add(options(1));
     lab.all.run_for(40s);
     BOOST_TEST((one->admin().is_fenced() && !later->admin().is_fenced()));

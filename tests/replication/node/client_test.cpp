@@ -158,7 +158,7 @@ net::task<result<>> visit_twice(const sim_client* guest) {
     co_return result;
 }
 
-net::task<> write_as_visitor(net::loop* loop) {
+net::task<> write_as_admin_client(net::loop* loop) {
     admin_client guest(*loop, {.cluster = "lab", .secret = sim_lab::options(1).secret});
     const net::endpoint address = net::endpoint::parse("10.0.0.1:7000");
     co_await guest.connect(address);
@@ -548,14 +548,14 @@ BOOST_AUTO_TEST_CASE(a_client_may_have_an_earlier_or_later_version_of_a_type) {
     BOOST_TEST(hits->value() == 8U);
 }
 
-BOOST_AUTO_TEST_CASE(a_member_bounds_its_clients_and_lets_no_visitor_write) {
+BOOST_AUTO_TEST_CASE(a_member_bounds_its_clients_and_lets_no_admin_client_write) {
     client_lab lab([](node_options& options) { options.clients.clients_max = 1; });
     lab.put(1, "kept");
     sim_client first(lab.all, client_types());
     first.catch_up();
     sim_client second(lab.all, client_types());
     const net::sim::node& guest =
-        lab.all.add_node([](net::sim::node& on) { return write_as_visitor(&on.here()); });
+        lab.all.add_node([](net::sim::node& on) { return write_as_admin_client(&on.here()); });
     lab.all.run_for(1s);
     BOOST_TEST(second->status().last_failure.find("clients_max") != std::string::npos);
     BOOST_TEST(guest.failure().find("only from a client") != std::string::npos, guest.failure());

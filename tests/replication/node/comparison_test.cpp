@@ -1,10 +1,10 @@
-// A visitor (a program that is not a member) finds out which objects differ between two running nodes. The visit does
-// not disturb the nodes.
+// An admin client (a program that is not a member) finds out which objects differ between two running nodes. The visit
+// does not disturb the nodes.
 #include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/unstable.hpp>
 
 #include "../delta/lab.hpp"
-#include "keyspace/placement_service.hpp"
+#include "keyspace/keyspace_service.hpp"
 #include "shard/shard.hpp"
 #include "sim_lab.hpp"
 
@@ -26,11 +26,11 @@ namespace {
 using namespace std::chrono_literals;
 using lag = differing_object::lag;
 
-/// Linked nodes with automatic repair turned off, and a machine for the visitor, which compares the first two.
+/// Linked nodes with automatic repair turned off, and a machine for the admin client, which compares the first two.
 class comparison_lab {
 public:
     /// There is a node for each service, or two nodes without keyspaces.
-    explicit comparison_lab(std::span<placement::placement_service> services = {}) {
+    explicit comparison_lab(std::span<keyspace_service> services = {}) {
         const std::vector<std::string> addresses{"10.0.0.1:7000", "10.0.0.2:7000"};
         for (std::size_t id = 1; id <= std::max<std::size_t>(services.size(), 2); ++id) {
             node_options options = sim_lab::options(node_id(id), addresses);
@@ -125,12 +125,12 @@ BOOST_AUTO_TEST_CASE(each_difference_names_the_node_that_is_behind) {
 
 BOOST_AUTO_TEST_CASE(the_shards_that_both_nodes_hold_are_compared) {
     constexpr std::uint32_t shards = 8;
-    std::array<placement::placement_service, 3> services;
-    std::array<std::vector<placement::keyspace*>, 3> spaces;
+    std::array<keyspace_service, 3> services;
+    std::array<std::vector<keyspace*>, 3> spaces;
     for (std::size_t index = 0; index < services.size(); ++index) {
         for (const char* const name : {"carts", "wishes"}) {
             spaces[index].push_back(
-                &services[index].add_space({.name = name, .shards = shards, .factor = 2}));
+                &services[index].add_keyspace({.name = name, .shards = shards, .factor = 2}));
         }
     }
     comparison_lab here(services);
@@ -168,7 +168,7 @@ BOOST_AUTO_TEST_CASE(the_shards_that_both_nodes_hold_are_compared) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_visitor_does_not_join_the_cluster) {
+BOOST_AUTO_TEST_CASE(an_admin_client_does_not_join_the_cluster) {
     comparison_lab here;
     here.add(0, "basket", "tea");
     static_cast<void>(here.compare());
@@ -179,7 +179,7 @@ BOOST_AUTO_TEST_CASE(a_visitor_does_not_join_the_cluster) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_visitor_needs_the_secret) {
+BOOST_AUTO_TEST_CASE(an_admin_client_needs_the_secret) {
     comparison_lab here;
     BOOST_CHECK_THROW(static_cast<void>(here.compare("another secret of some length")), std::system_error);
 }

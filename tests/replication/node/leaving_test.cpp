@@ -344,7 +344,7 @@ BOOST_AUTO_TEST_CASE(a_member_that_lacks_a_type_cannot_take_over_the_objects_of_
     BOOST_TEST(staying.hits()->value() == 1);
 }
 
-BOOST_AUTO_TEST_CASE(nodes_that_leave_under_load_hand_over_their_key_groups) {
+BOOST_AUTO_TEST_CASE(nodes_that_leave_under_load_hand_over_their_shards) {
     for (const std::uint32_t factor : {1U, 2U, 3U}) {
         BOOST_TEST_INFO_SCOPE("factor " << factor);
         lab here;
@@ -433,7 +433,7 @@ BOOST_AUTO_TEST_CASE(key_groups_do_not_move_back_while_a_member_saves_the_list_w
     const host& slow = here[3];
     // The moves need the slow disk, so it stalls only after them.
     const auto has_handed_over = [&] {
-        const placement::space_status now = here[4].placed->space.status();
+        const keyspace_status now = here[4].placed->space.status();
         return now.holding + now.leaving == 0;
     };
     std::optional<result<std::uint64_t>> left;
@@ -494,7 +494,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_keeps_its_key_groups_while_a_new_holder_is_d
     BOOST_TEST(load.total >= load.acknowledged);
 }
 
-BOOST_AUTO_TEST_CASE(if_all_nodes_leave_at_once_the_one_that_must_stay_gets_all_key_groups) {
+BOOST_AUTO_TEST_CASE(if_all_nodes_leave_at_once_the_one_that_must_stay_gets_all_shards) {
     lab here;
     here.factor = 1;
     here.bootstrap({disk});

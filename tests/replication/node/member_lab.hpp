@@ -33,11 +33,11 @@ struct placed_counters {
         : space(
               host.open_keyspace({.name = "placed", .shards = 16, .factor = factor, .is_cache = is_cache})) {}
 
-    placement::keyspace& space;
-    placement::operation<crdt::folding_counter, std::uint32_t> increment =
+    keyspace& space;
+    keyspace_operation<crdt::folding_counter, std::uint32_t> increment =
         space.define<crdt::folding_counter, std::uint32_t>(
             "increment", [](auto counter, std::uint32_t amount) { counter.increment(amount); });
-    placement::operation<names, std::string> add =
+    keyspace_operation<names, std::string> add =
         space.define<names, std::string>("add", [](auto set, const std::string& name) { set.add(name); });
 };
 

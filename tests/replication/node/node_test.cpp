@@ -236,8 +236,7 @@ net::task<> one_id_twice(node_lab& here, node_log& log) {
     here.expect("linked", [&] { return a.counted() == 1; });
     co_await here.expected();
     test_node& late = here.start(options);
-    here.expect("the earlier process knows that it was overtaken",
-                [&] { return early->admin().is_fenced(); });
+    here.expect("the earlier process knows that it was fenced", [&] { return early->admin().is_fenced(); });
     co_await here.expected();
     BOOST_CHECK_EXCEPTION(early.count(1), std::system_error,
                           [](const auto& e) { return e.code() == errc::fenced; });

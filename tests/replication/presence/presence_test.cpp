@@ -210,14 +210,14 @@ BOOST_FIXTURE_TEST_CASE(a_room_that_outlives_its_node_is_empty, line_of_three) {
     BOOST_TEST(room.size() == 0U);
 }
 
-BOOST_FIXTURE_TEST_CASE(an_overtaken_process_refuses_its_first_entry, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_fenced_process_refuses_its_first_entry, line_of_three) {
     all.run_for(5s);
     add(options(1, {"10.0.0.2:7000"}));
     all.run_for(1s);
     BOOST_TEST(join_error(lobby(one), "Ann").starts_with("presence: a later process runs as node 1"));
 }
 
-BOOST_FIXTURE_TEST_CASE(an_overtaken_process_loses_its_entries, line_of_three) {
+BOOST_FIXTURE_TEST_CASE(a_fenced_process_loses_its_entries, line_of_three) {
     lobby_log here(one);
     lobby_log far(three);
     const user ann = lobby(one).join("Ann");

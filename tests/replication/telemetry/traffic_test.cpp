@@ -1,7 +1,7 @@
 // Recordings of simulated nodes, and the printing of frames.
 #include <phoenix/codec/detail/client_messages.hpp>
+#include <phoenix/codec/detail/keyspace_messages.hpp>
 #include <phoenix/codec/detail/messages.hpp>
-#include <phoenix/codec/detail/placement_messages.hpp>
 #include <phoenix/codec/detail/reflection.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/net/file.hpp>

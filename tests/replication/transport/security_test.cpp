@@ -468,11 +468,11 @@ BOOST_AUTO_TEST_CASE(a_relay_with_the_certificates_of_both_nodes_cannot_pass_on_
     BOOST_TEST(one->status().sessions.sessions == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(a_dialer_checks_the_certificate_of_its_acceptor_and_a_visitor_is_no_node) {
+BOOST_AUTO_TEST_CASE(a_dialer_checks_the_certificate_of_its_acceptor_and_an_admin_client_is_no_node) {
     shaking_side dialer(1);
     shaking_side acceptor(2);
     dialer.channel = {{"phoenix://lab/node/20"}};
-    acceptor.channel = {{"phoenix://lab/node/1", "phoenix://lab/visitor"}};
+    acceptor.channel = {{"phoenix://lab/node/1", "phoenix://lab/admin"}};
     BOOST_TEST((meet(dialer, acceptor) == close_reason::wrong_certificate));
     BOOST_TEST(dialer.answers.empty(), "the dialer sends no proof");
 
@@ -482,7 +482,7 @@ BOOST_AUTO_TEST_CASE(a_dialer_checks_the_certificate_of_its_acceptor_and_a_visit
     dialer.options.self.node = node_id(codec::admin_node);
     BOOST_TEST(!meet(dialer, acceptor));
 
-    // A node would take the visitor for the peer at the address that it has dialled.
+    // A node would take the admin client for the peer at the address that it has dialled.
     std::swap(dialer.options, acceptor.options);
     std::swap(dialer.channel, acceptor.channel);
     BOOST_TEST((meet(dialer, acceptor) == close_reason::protocol_violation));
@@ -490,7 +490,7 @@ BOOST_AUTO_TEST_CASE(a_dialer_checks_the_certificate_of_its_acceptor_and_a_visit
     BOOST_TEST(certified_name("a/node/1 ü", 2) == "phoenix://a%2Fnode%2F1%20%C3%BC/node/2");
 }
 
-BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_in_the_handshake_that_it_is_overtaken) {
+BOOST_AUTO_TEST_CASE(an_admin_client_cannot_tell_a_node_in_the_handshake_that_it_is_fenced) {
     shaking_side guest(1);
     shaking_side acceptor(2);
     guest.options.self.node = node_id(codec::admin_node);
@@ -502,7 +502,7 @@ BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_in_the_handshake_that_it_is_ov
                           [](const handshake_refused& told) { return told.highest_incarnation() == 0; });
 }
 
-BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_that_it_is_overtaken_or_no_member) {
+BOOST_AUTO_TEST_CASE(an_admin_client_cannot_tell_a_node_that_it_is_fenced_or_no_member) {
     for (const close_reason reason : {close_reason::fenced, close_reason::not_member}) {
         tls_lab here;
         sim_peer& one = here.add(here.certified(1));
@@ -627,7 +627,7 @@ BOOST_AUTO_TEST_CASE(a_client_links_with_a_certificate_that_is_useless_for_a_nod
                         "another identity"));
 }
 
-BOOST_AUTO_TEST_CASE(a_node_serves_a_limited_number_of_visitors) {
+BOOST_AUTO_TEST_CASE(a_node_serves_a_limited_number_of_admin_clients) {
     tls_lab here;
     const sim_peer& one = here.add(here.options(1));
     const sim_peer& two = here.add(here.options(2, {"10.0.0.1:7000"}));
@@ -684,7 +684,7 @@ BOOST_AUTO_TEST_CASE(a_certificate_proves_only_its_own_cluster_and_node_id) {
     BOOST_TEST(contains(answer_to("URI:phoenix://shop/node/2", "lab", 2), "found phoenix://shop/node/2"));
     BOOST_TEST(contains(answer_to("URI:phoenix://shop/node/2", "shop", 2), "another cluster"));
     BOOST_TEST(contains(answer_to("DNS:client.test", "lab", 2), "found no URI"));
-    BOOST_TEST(contains(answer_to("URI:phoenix://lab/visitor", "lab", 2), "another identity"));
+    BOOST_TEST(contains(answer_to("URI:phoenix://lab/admin", "lab", 2), "another identity"));
     BOOST_TEST(one->status().sessions.sessions == 0U);
 
     const net::tls_credentials guests = here.root.credentials_for(order_for(node_id(codec::admin_node)));

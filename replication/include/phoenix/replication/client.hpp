@@ -75,10 +75,10 @@ class service_host;
 
 /// The parts of a node that the functions below and those of backup.hpp need.
 struct client_access {
-    using placed_writer = void (*)(const placement::operation_call&, const codec::client_write&);
+    using placed_writer = void (*)(const operation_call&, const codec::client_write&);
 
-    static void accept(node& member, const placement::keyspace& space, const object_type& type,
-                       placed_writer body, client_check check);
+    static void accept(node& member, const keyspace& space, const object_type& type, placed_writer body,
+                       client_check check);
     static void offer(node& member, const std::string& name, client_field field);
     [[nodiscard]] static service_host& services(node& member) noexcept;
     [[nodiscard]] static change_feed& changes(node& member) noexcept;
@@ -306,9 +306,9 @@ void accept_client_writes(node& member) {
 
 /// Like the function above, for the objects of a keyspace. Call it on all members, since a replica makes the write.
 template <crdt::delta_crdt T, class PreviousOperation = void>
-void accept_client_writes(node& member, const placement::keyspace& space, client_check check = {}) {
+void accept_client_writes(node& member, const keyspace& space, client_check check = {}) {
     type_registry::declare_opened<T>();
-    const auto body = [](const placement::operation_call& input, const codec::client_write& write) {
+    const auto body = [](const operation_call& input, const codec::client_write& write) {
         detail::apply_client_action<T, PreviousOperation>(
             input.objects, object<T>(input.objects, input.changes, write.key), write);
     };
@@ -354,7 +354,7 @@ class client_impl;
 } // namespace detail
 
 struct client_options {
-    /// The `space` with the fields of agents. Their keys have the form "worker.region/7".
+    /// The `keyspace` with the fields of agents. Their keys have the form "worker.region/7".
     static constexpr const char* agent_fields = codec::client_subscribe::agent_fields;
 
     /// Name and secret of the cluster. The secret may be empty if `security` requires TLS.
@@ -363,9 +363,9 @@ struct client_options {
     /// At least one address, as in node_options::peers. The client tries them in turn, from a random one on.
     std::vector<std::string> members = {};
     /// The name of a keyspace, or `agent_fields`. The client then reads and writes there, instead of the ordinary objects.
-    std::string space = {};
-    /// The objects of `space` that the copy has: up to 1,024 keys, and in a keyspace up to 16 prefixes. The client can
-    /// also write to other keys.
+    std::string keyspace = {};
+    /// The objects of `keyspace` that the copy has: up to 1,024 keys, and in a keyspace up to 16 prefixes. The client
+    /// can also write to other keys.
     std::vector<std::string> keys = {};
     std::vector<std::string> prefixes = {};
     /// The average time between two comparisons of the copy with the member's objects; 0 for none.
@@ -454,7 +454,7 @@ public:
     [[nodiscard]] std::uint64_t cluster_time() const noexcept;
 
     /// Compares the copy with the member's objects as soon as it is current, and replaces those that differ. Does nothing
-    /// with client_options::space.
+    /// with client_options::keyspace.
     void repair_now() noexcept;
 
     /// Uses other TLS credentials for later links. Throws like the constructor, and then changes nothing.

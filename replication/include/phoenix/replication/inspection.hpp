@@ -68,7 +68,7 @@ struct admin_options {
     codec::limits frames = {};
     /// Timeout for connecting, and for each answer.
     net::nanoseconds deadline = std::chrono::seconds(20);
-    /// With TLS, the certificate needs the URI phoenix://CLUSTER/visitor. An admin client watches no files.
+    /// With TLS, the certificate needs the URI phoenix://CLUSTER/admin. An admin client watches no files.
     security_options security = {};
 };
 
@@ -349,7 +349,7 @@ private:
 /// A frame is printed if it passes all filters. An empty filter passes everything.
 struct print_options {
     bool is_json = false;
-    /// Also selects frames inside `placement_frames`, and the bodies of calls.
+    /// Also selects frames inside `keyspace_frames`, and the bodies of calls.
     std::set<codec::frame_kind> kinds = {};
     /// Selects the frames that contain one of these keys, and hides their other objects.
     std::set<std::string, std::less<>> keys = {};

@@ -1,7 +1,7 @@
 // A set of objects that are spread over the nodes by their keys. Any node can read, write, list and watch any key.
 //
 //   using cart = set<std::string>;
-//   placement::keyspace& carts = node.open_keyspace({.name = "carts", .shards = 64, .factor = 3});
+//   keyspace& carts = node.open_keyspace({.name = "carts", .shards = 64, .factor = 3});
 //   const auto add = carts.define<cart, std::string>("add", [](auto set, const auto& item) { set.add(item); });
 //   const auto written = co_await carts.update(add, "cart:17", "tea", consistency_level::majority, 1s);
 //   written.throw_if_failed();
@@ -41,11 +41,11 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::placement {
+namespace phoenix::replication {
 
 /// The layout of a keyspace.
 /// All fields but `is_cache` must be equal on all nodes. To change `shards` or `factor`, add a keyspace with a new name.
-struct space_options {
+struct keyspace_options {
     /// 1 to 200 bytes.
     std::string name = {};
     /// The number of shards, 1 to 4096. With about ten shards for each node, the nodes get similar amounts of data.
@@ -58,14 +58,14 @@ struct space_options {
     std::string_view (*tag_of)(std::string_view key) = nullptr;
     /// If true, misses are preferred to errors. A shard whose holders cannot be reached then opens after
     /// 3 s with the data that it has, and a majority read may miss a confirmed write. Data
-    /// that was removed meanwhile can return with those holders. See space_counters::opened_without_evidence.
+    /// that was removed meanwhile can return with those holders. See keyspace_counters::opened_without_evidence.
     bool is_cache = false;
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;
 };
 
-/// Numbers of shards, each below space_options::shards.
+/// Numbers of shards, each below keyspace_options::shards.
 using shard_list = std::vector<std::uint32_t>;
 
 struct request_options {
@@ -78,7 +78,7 @@ struct request_options {
     /// The replica that gets the first attempt, unless it is unreachable, is suspected or has disk trouble; 0 for the
     /// usual choice.
     node_id preferred = 0;
-    /// Makes a listing or an untyped operation use this shard, whatever the key. It must be below space_options::shards.
+    /// Makes a listing or an untyped operation use this shard, whatever the key. It must be below keyspace_options::shards.
     std::optional<std::uint32_t> shard = {};
     /// The context under which a write is traced. By default, that of the node::traced() in which its task is created.
     const trace_context* trace = nullptr;
@@ -105,10 +105,10 @@ using deadline_setter = std::optional<bool> (*)(const operation_call&, const obj
 
 /// A named change of objects of type T, which every node can carry out. Made by keyspace::define().
 template <class T, class Argument>
-class operation {
+class keyspace_operation {
     friend class keyspace;
 
-    explicit operation(std::uint64_t id) noexcept : id_(id) {}
+    explicit keyspace_operation(std::uint64_t id) noexcept : id_(id) {}
 
     std::uint64_t id_;
 };
@@ -121,8 +121,8 @@ public:
     template <class T>
     using value_of = replication::detail::visible_type<T>;
 
-    /// Called only by placement_service::add_space().
-    keyspace(detail::service_state& shared, detail::space_machine& space, detail::request_client& client,
+    /// Called only by keyspace_service::add_keyspace().
+    keyspace(detail::service_state& shared, detail::keyspace_machine& space, detail::request_client& client,
              detail::watch_client& watches) noexcept
         : raw_keyspace(shared, space, client, watches) {}
 
@@ -142,7 +142,7 @@ public:
     /// replicas are asked. If they all refuse, the write is rejected with crdt::errc::unknown_members. The same holds for
     /// crdt::errc::insufficient_rights, so a step of a bounded_counter goes to a replica that has the rights for it.
     template <replication::detail::checked_crdt T, crdt::byte_value Argument, class Edit>
-    [[nodiscard]] operation<T, Argument> define(const std::string& name, Edit edit) {
+    [[nodiscard]] keyspace_operation<T, Argument> define(const std::string& name, Edit edit) {
         return add_operation<T, Argument>(name, [edit](object_store& objects, value_of<T>& state,
                                                        value_of<T>& delta, const Argument& argument) {
             replication::detail::edit_with_clock(objects, state, objects.self(), delta,
@@ -153,7 +153,7 @@ public:
     /// Like define(), for types without an editor: `change(state, self, argument)` changes the state, and returns the
     /// delta. It must not throw after it has changed the state.
     template <replication::detail::checked_crdt T, crdt::byte_value Argument, class Change>
-    [[nodiscard]] operation<T, Argument> define_change(const std::string& name, Change change) {
+    [[nodiscard]] keyspace_operation<T, Argument> define_change(const std::string& name, Change change) {
         return add_operation<T, Argument>(name, [change](object_store& objects, value_of<T>& state,
                                                          value_of<T>& delta, const Argument& argument) {
             delta = call(change, objects, state, objects.self(), argument);
@@ -162,14 +162,15 @@ public:
 
     /// Applies an operation to the object of type T with this key, on one node. Waits until the write meets a level, or
     /// until `timeout` has passed. If the task is cancelled, the outcome is unknown. The task throws
-    /// errc::invalid_options if the level needs more nodes than space_options::factor.
+    /// errc::invalid_options if the level needs more nodes than keyspace_options::factor.
     ///
     /// The value names the replicas that have acknowledged the write. The errors are those of object::update(), and
     /// errc::unavailable or `invalid_request` (rejected), and `interrupted` (unknown).
     template <class T, class Argument>
     [[nodiscard]] net::task<result<acknowledgements>>
-    update(operation<T, Argument> what, std::string key, const std::type_identity_t<Argument>& argument,
-           consistency_level wanted, net::nanoseconds timeout, request_options extras = {}) {
+    update(keyspace_operation<T, Argument> what, std::string key,
+           const std::type_identity_t<Argument>& argument, consistency_level wanted, net::nanoseconds timeout,
+           request_options extras = {}) {
         return acknowledgements_of(call_raw(what.id_, operation_kind::update, std::move(key),
                                             crdt::detail::encode_message(argument), wanted, timeout, extras));
     }
@@ -177,8 +178,9 @@ public:
     /// Like update(), for an operation that only removes data. It is never rejected with errc::memory_full.
     template <class T, class Argument>
     [[nodiscard]] net::task<result<acknowledgements>>
-    shrink(operation<T, Argument> what, std::string key, const std::type_identity_t<Argument>& argument,
-           consistency_level wanted, net::nanoseconds timeout, request_options extras = {}) {
+    shrink(keyspace_operation<T, Argument> what, std::string key,
+           const std::type_identity_t<Argument>& argument, consistency_level wanted, net::nanoseconds timeout,
+           request_options extras = {}) {
         return acknowledgements_of(call_raw(what.id_, operation_kind::shrink, std::move(key),
                                             crdt::detail::encode_message(argument), wanted, timeout, extras));
     }
@@ -276,7 +278,7 @@ public:
                                                               net::nanoseconds timeout, causal_token* token);
 
     // --- Events. A subscription makes this node keep a copy of the objects, which follows one replica of each shard.
-    // Subscribing throws errc::limit_exceeded beyond tuning.placement.watches_max, or if the key is too long.
+    // Subscribing throws errc::limit_exceeded beyond tuning.keyspaces.watches_max, or if the key is too long.
 
     /// Like object::on_change(), but first reports the present value, if there is one, with change_kind::added. Then
     /// calls `on_loaded`, if given.
@@ -300,7 +302,7 @@ public:
 
     // --- The layout.
 
-    [[nodiscard]] const space_options& options() const noexcept;
+    [[nodiscard]] const keyspace_options& options() const noexcept;
 
     [[nodiscard]] std::uint32_t shard_of(std::string_view key) const noexcept;
 
@@ -310,9 +312,9 @@ public:
     /// Like node_admin::repair_now(), for this node's copies of this keyspace alone.
     void repair_now();
 
-    [[nodiscard]] space_status status() const;
+    [[nodiscard]] keyspace_status status() const;
 
-    /// Throws std::out_of_range unless `shard` is below space_options::shards.
+    /// Throws std::out_of_range unless `shard` is below keyspace_options::shards.
     [[nodiscard]] shard_status status(std::uint32_t shard) const;
 
 private:
@@ -384,13 +386,13 @@ private:
     }
 
     template <class T, class Argument, class Body>
-    [[nodiscard]] operation<T, Argument> add_operation(const std::string& name, Body body) {
+    [[nodiscard]] keyspace_operation<T, Argument> add_operation(const std::string& name, Body body) {
         using stored = stored_type<T>;
         declare_if_default<T>();
         if constexpr (expirable<stored>) {
             add_deadline_setter(&set_deadline<T>);
         }
-        return operation<T, Argument>(define_raw(name, [body](const operation_call& input) {
+        return keyspace_operation<T, Argument>(define_raw(name, [body](const operation_call& input) {
             if (input.lifetime && !expirable<stored>) {
                 throw_error(errc::invalid_request,
                             "a lifetime needs a counter, set, map, value or crdt::expiring");
@@ -456,4 +458,4 @@ private:
                   net::nanoseconds timeout, request_options extras);
 };
 
-} // namespace phoenix::replication::placement
+} // namespace phoenix::replication

@@ -192,7 +192,7 @@ public:
     /// Opens a keyspace, before or during run(). It lives as long as the node. Open it on all members, with equal layouts.
     /// Until then, a node keeps the keyspace's data, but counts as a member that is down. Throws errc::invalid_options if
     /// an option is invalid, if the name is in use, or if the node has restored objects with another number of shards.
-    [[nodiscard]] placement::keyspace& open_keyspace(const placement::space_options& layout);
+    [[nodiscard]] keyspace& open_keyspace(const keyspace_options& layout);
 
     /// Opens the causal broadcast (causal.hpp), which lives as long as the node. Call this once, before
     /// run(), on all members. Throws errc::invalid_options otherwise, or if node_options::tuning.causal is invalid.

@@ -203,16 +203,16 @@ public:
     /// Like the functions above, for objects of a keyspace of this node, whether it is their replica or not. Such a view
     /// follows the replicas like keyspace::on_change(), and flush() does not wait for that. Throws errc::unavailable if
     /// a shard has no replica within `timeout`.
-    template <detail::checked_crdt T, std::same_as<placement::keyspace> Space>
-    [[nodiscard]] view<T> view_of(Space& space, std::string key,
+    template <detail::checked_crdt T, std::same_as<keyspace> Keyspace>
+    [[nodiscard]] view<T> view_of(Keyspace& space, std::string key,
                                   net::nanoseconds timeout = std::chrono::seconds(30)) {
         return view<T>(open_placed<T>(space, {.key = std::move(key)}, timeout, [] {
             return std::make_unique<detail::object_copy<stored_type<T>>>(stored_type<T>());
         }));
     }
 
-    template <detail::checked_crdt T, std::same_as<placement::keyspace> Space>
-    [[nodiscard]] prefix_view<T> view_of_prefix(Space& space, std::string prefix,
+    template <detail::checked_crdt T, std::same_as<keyspace> Keyspace>
+    [[nodiscard]] prefix_view<T> view_of_prefix(Keyspace& space, std::string prefix,
                                                 net::nanoseconds timeout = std::chrono::seconds(30)) {
         return prefix_view<T>(
             open_placed<T>(space, {.key = std::move(prefix), .is_prefix = true}, timeout,
@@ -288,9 +288,9 @@ private:
                               [&sink](const detail::shared_patch& patch) { sink.add(patch); });
     }
 
-    template <class T, class Space, class MakeCopy>
+    template <class T, class Keyspace, class MakeCopy>
     [[nodiscard]] std::shared_ptr<const detail::view_state>
-    open_placed(Space& space, const detail::follow_request& topic, net::nanoseconds timeout,
+    open_placed(Keyspace& space, const detail::follow_request& topic, net::nanoseconds timeout,
                 MakeCopy make_copy) {
         type_registry::declare_opened<T>();
         wait_until_caught_up();
@@ -303,7 +303,7 @@ private:
                 sink.complete();
             };
             sink.begin(make_copy());
-            return placement::raw_keyspace::of(space).follow(
+            return raw_keyspace::of(space).follow(
                 std::move(request), [&sink](const detail::shared_patch& patch) { sink.add(patch); });
         });
     }

@@ -125,7 +125,7 @@ struct security_options {
     void validate(const char* owner = "node_options") const;
 };
 
-/// Returns the URI that the certificate of a node needs: "phoenix://CLUSTER/node/ID", or "phoenix://CLUSTER/visitor"
+/// Returns the URI that the certificate of a node needs: "phoenix://CLUSTER/node/ID", or "phoenix://CLUSTER/admin"
 /// for codec::admin_node, or "phoenix://CLUSTER/client" for codec::client_node. All bytes of the cluster's name but
 /// letters, digits and "-._~" are percent-encoded.
 [[nodiscard]] std::string certified_name(std::string_view cluster, node_id node);

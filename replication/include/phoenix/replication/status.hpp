@@ -140,13 +140,9 @@ struct convergence_status {
     }
 };
 
-} // namespace phoenix::replication
-
-namespace phoenix::replication::placement {
-
 // The condition of a keyspace on one node.
 //
-//   const placement::space_status now = carts.status();
+//   const keyspace_status now = carts.status();
 //   if (now.is_settled()) { ... }                   // the next node may be restarted
 
 /// A node's relation to a shard.
@@ -186,7 +182,7 @@ struct shard_status {
 };
 
 /// Numbers of events since the keyspace was added.
-struct space_counters {
+struct keyspace_counters {
     /// The outcomes of this node's calls.
     std::uint64_t writes_applied = 0;
     std::uint64_t writes_rejected = 0;
@@ -205,11 +201,11 @@ struct space_counters {
     std::uint64_t expired_objects = 0;
     std::uint64_t repaired_objects = 0;
     std::uint64_t reloads = 0;
-    /// Copies of a cache (space_options::is_cache) that have opened although an absent holder may have more data.
+    /// Copies of a cache (keyspace_options::is_cache) that have opened although an absent holder may have more data.
     std::uint64_t opened_without_evidence = 0;
 };
 
-struct space_status {
+struct keyspace_status {
     std::string name;
     /// False until the node has caught up with its peers, and thus knows the members.
     bool has_started = false;
@@ -221,7 +217,7 @@ struct space_status {
     std::size_t objects = 0;
     /// Ids of the members that are not linked, lack this keyspace, or have a different member list; ascending.
     std::vector<node_id> awaited;
-    space_counters counters;
+    keyspace_counters counters;
     /// The loading shards that are receiving data. The others wait for their turn, or for other members.
     std::vector<shard_move> moves = {};
     /// The number of idle copies, and of those that differed from another copy at their last comparison.
@@ -245,10 +241,6 @@ struct space_status {
         return has_started && loading == 0 && leaving == 0 && degraded == 0 && awaited.empty();
     }
 };
-
-} // namespace phoenix::replication::placement
-
-namespace phoenix::replication {
 
 // How far a peer is behind this node, and why.
 
@@ -583,7 +575,7 @@ struct node_status {
     /// The conversions of this release that the cluster still needs, by name (node_admin::finalize_upgrade).
     std::vector<upgrade_status> upgrades;
     /// The keyspaces of this node, by name. Of the fields above, only `memory` and `convergence` cover them.
-    std::vector<placement::space_status> keyspaces;
+    std::vector<keyspace_status> keyspaces;
 };
 
 // How far each member is behind a node, in changes and in seconds.

@@ -38,7 +38,7 @@ struct restore_target {
     object_store& objects;
     change_feed& changes;
     /// Null unless the store is a shard with a companion.
-    placement::shard_companion* companion = nullptr;
+    shard_companion* companion = nullptr;
 };
 
 struct object_restorer {
@@ -59,9 +59,7 @@ struct unstable {
     [[nodiscard]] static const object_store& objects(const client& reader) noexcept;
 
     /// The keyspace without C++ types.
-    [[nodiscard]] static placement::raw_keyspace& raw(placement::keyspace& space) noexcept {
-        return placement::raw_keyspace::of(space);
-    }
+    [[nodiscard]] static raw_keyspace& raw(keyspace& space) noexcept { return raw_keyspace::of(space); }
 
     /// The presence entries of all rooms, with their values as bytes.
     [[nodiscard]] static std::shared_ptr<presence_registry> rooms(node& owner) { return owner.rooms(); }

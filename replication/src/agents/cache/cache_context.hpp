@@ -55,7 +55,7 @@ struct cache_context {
         const std::uint64_t hash = crdt::hash_bytes(key_bytes_of(key));
         std::pair<std::uint64_t, std::uint64_t> best;
         for (const node_id node : members) {
-            best = std::max(best, {placement::score_of(hash, 0, node), node});
+            best = std::max(best, {replication::score_of(hash, 0, node), node});
         }
         return node_id(best.second);
     }

@@ -14,8 +14,6 @@
 
 namespace phoenix::replication::agents::detail {
 
-using placement::operation_kind;
-
 namespace {
 
 constexpr std::chrono::milliseconds token_poll(1);
@@ -53,7 +51,7 @@ constexpr std::size_t concurrent_scans = 8;
 } // namespace
 
 cell_home cell_home::of(field_context& context, const field_definition& field, std::string_view key) {
-    placement::keyspace* const space = context.spaces[field.index];
+    keyspace* const space = context.spaces[field.index];
     return {context, space, space != nullptr ? space->shard_of(key) : 0};
 }
 
@@ -61,7 +59,7 @@ std::vector<cell_home> cell_home::all_of(field_context& context,
                                          std::span<const field_definition* const> fields) {
     std::vector<cell_home> homes;
     for (const field_definition* const field : fields) {
-        placement::keyspace* const space = context.spaces[field->index];
+        keyspace* const space = context.spaces[field->index];
         if (field->has_cells() && std::ranges::find(homes, space, &cell_home::space) == homes.end()) {
             for (std::uint32_t shard = 0; shard < (space != nullptr ? space->options().shards : 1); ++shard) {
                 homes.emplace_back(context, space, shard);
@@ -90,7 +88,7 @@ void cell_home::trace(const trace_context& context, const std::function<void()>&
 }
 
 bool cell_home::is_in_transit() const {
-    return store() == nullptr && space_->status(shard_).role != placement::shard_role::none;
+    return store() == nullptr && space_->status(shard_).role != shard_role::none;
 }
 
 std::vector<node_id> cell_home::replicas() const {
@@ -155,7 +153,7 @@ net::task<result<>> cell_home::read_barrier(consistency_level wanted, net::monot
     }
     // Usually this node answers. If another replica does, this node must catch up with it.
     causal_token seen;
-    const placement::request_options extras{.token = &seen};
+    const request_options extras{.token = &seen};
     const encoded_state argument = crdt::encode(cell_barrier());
     const std::string no_key;
     const auto met = co_await call(context_->server.operations().barrier, operation_kind::query, no_key,
@@ -178,7 +176,7 @@ net::task<result<>> cell_home::acknowledge(const object_type& type, write_receip
         co_return result<>::unconfirmed(errc::level_not_met, "the replica has a change that it cannot send");
     }
     // With the token, another replica can take over if the shard moves meanwhile.
-    const placement::request_options extras{.token = &*written.token, .preferred = written.replica};
+    const request_options extras{.token = &*written.token, .preferred = written.replica};
     const bool is_own_disk = wanted.which() == consistency_level::kind::local;
     const consistency_level counted = is_own_disk ? consistency_level::local : wanted;
     const encoded_state argument = crdt::encode(cell_barrier{has_own_delta, is_own_disk});
@@ -191,7 +189,7 @@ net::task<result<>> cell_home::acknowledge(const object_type& type, write_receip
 net::task<result<cell_page>> cell_home::scan(const cell_scan& cells, consistency_level wanted,
                                              net::monotonic_time deadline) const {
     if (space_ != nullptr) {
-        const placement::request_options extras{.preferred = cells.copy.node};
+        const request_options extras{.preferred = cells.copy.node};
         const encoded_state argument = crdt::encode(cells);
         const std::string no_key;
         const auto reply = co_await call(context_->server.operations().scan, operation_kind::query, no_key,
@@ -208,11 +206,10 @@ net::task<result<cell_page>> cell_home::scan(const cell_scan& cells, consistency
     co_return result<cell_page>(fresh, context_->server.scan(context_->store, cells));
 }
 
-net::task<result<placement::operation_reply>> cell_home::call(std::uint64_t operation, operation_kind kind,
-                                                              std::string key, encoded_state argument,
-                                                              consistency_level wanted,
-                                                              net::monotonic_time deadline,
-                                                              placement::request_options extras) const {
+net::task<result<operation_reply>> cell_home::call(std::uint64_t operation, operation_kind kind,
+                                                   std::string key, encoded_state argument,
+                                                   consistency_level wanted, net::monotonic_time deadline,
+                                                   request_options extras) const {
     const std::size_t factor = space_->options().factor;
     if (!wanted.is_met_by(true, factor - 1, factor)) {
         co_return result<>::rejected(
@@ -235,14 +232,14 @@ net::task<result<placement::operation_reply>> cell_home::call(std::uint64_t oper
 
 net::task<> cell_search::run(field_context& context) {
     const std::vector<cell_home> homes = cell_home::all_of(context, fields);
-    std::vector<net::task<result<placement::shard_list>>> barriers;
+    std::vector<net::task<result<shard_list>>> barriers;
     for (const cell_home& home : homes) {
         if (home.space() != nullptr && home.shard() == 0 &&
             wanted.which() == consistency_level::kind::majority) {
             barriers.push_back(home.space()->read_barrier(home.space()->shards_with({}), wanted, timeout));
         }
     }
-    const std::vector<result<placement::shard_list>> answers = co_await net::when_all(std::move(barriers));
+    const std::vector<result<shard_list>> answers = co_await net::when_all(std::move(barriers));
     result<> all;
     for (const result<>& each : answers) {
         if (!each) {

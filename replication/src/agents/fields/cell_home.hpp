@@ -26,7 +26,7 @@ struct write_receipt {
 class cell_home {
 public:
     /// `space` is null for the ordinary objects.
-    cell_home(field_context& context, placement::keyspace* space, std::uint32_t shard) noexcept
+    cell_home(field_context& context, keyspace* space, std::uint32_t shard) noexcept
         : context_(&context), space_(space), shard_(shard) {}
 
     [[nodiscard]] static cell_home of(field_context& context, const field_definition& field,
@@ -35,7 +35,7 @@ public:
     [[nodiscard]] static std::vector<cell_home> all_of(field_context& context,
                                                        std::span<const field_definition* const> fields);
 
-    [[nodiscard]] placement::keyspace* space() const noexcept { return space_; }
+    [[nodiscard]] keyspace* space() const noexcept { return space_; }
 
     [[nodiscard]] std::uint32_t shard() const noexcept { return shard_; }
 
@@ -81,26 +81,24 @@ public:
                                                     net::monotonic_time deadline) const;
 
     /// Like keyspace::call_raw(), but `majority` and `all` count the replicas that exist. Precondition: space() is set.
-    [[nodiscard]] net::task<result<placement::operation_reply>>
-    call(std::uint64_t operation, placement::operation_kind kind, std::string key, encoded_state argument,
-         consistency_level wanted, net::monotonic_time deadline, placement::request_options extras) const;
+    [[nodiscard]] net::task<result<operation_reply>>
+    call(std::uint64_t operation, operation_kind kind, std::string key, encoded_state argument,
+         consistency_level wanted, net::monotonic_time deadline, request_options extras) const;
 
 private:
     /// Precondition: space() is set.
-    [[nodiscard]] placement::raw_keyspace& raw() const noexcept {
-        return placement::raw_keyspace::of(*space_);
-    }
+    [[nodiscard]] raw_keyspace& raw() const noexcept { return raw_keyspace::of(*space_); }
 
     [[nodiscard]] object_store* placed_store() const;
 
     field_context* context_;
-    placement::keyspace* space_;
+    keyspace* space_;
     std::uint32_t shard_;
 };
 
 /// Returns the result of an operation. If that is malformed, the outcome is `unknown`.
 template <class Reply>
-[[nodiscard]] result<Reply> decode_reply(const result<placement::operation_reply>& reply) {
+[[nodiscard]] result<Reply> decode_reply(const result<operation_reply>& reply) {
     try {
         const bool has_value = reply || reply.outcome == outcome::unconfirmed;
         return {reply, has_value ? crdt::decode<Reply>(reply.value.value) : Reply()};

@@ -91,7 +91,7 @@ struct cell_commit {
     std::uint64_t fence = 0;
 };
 
-/// An operation without an effect, whose caller wants its level. See placement::operation_effect.
+/// An operation without an effect, whose caller wants its level. See operation_effect.
 struct cell_barrier {
     static constexpr bool is_memberwise = true;
 

@@ -68,13 +68,11 @@ encoded_state in_latest_version(const object_type& type, std::uint64_t version, 
     return type.conversion()->from_previous(bytes);
 }
 
-void cell_server::serve(placement::keyspace& space) {
-    using placement::operation_call;
-    using placement::operation_effect;
+void cell_server::serve(keyspace& space) {
     if (operations_.fetch != 0) {
         return;
     }
-    placement::raw_keyspace& raw = placement::raw_keyspace::of(space);
+    raw_keyspace& raw = raw_keyspace::of(space);
     operations_.fetch = raw.define_raw("phoenix.cell.fetch", [this](const operation_call& call) {
         const auto request = crdt::decode<cell_request>(call.argument);
         return operation_effect{.value = crdt::encode(fetch(call.objects, call.key, request))};

@@ -36,7 +36,7 @@ public:
         : loop_(loop), schema_(fields), has_disk_(has_disk) {}
 
     /// Defines the operations for all keyspaces of the node. Does nothing after the first call.
-    void serve(placement::keyspace& space);
+    void serve(keyspace& space);
 
     /// Makes the server refuse a delta if `fence` has changed since its loan. A restore changes that number, so that a
     /// late write of an earlier restore cannot add to its own. It must be valid while the node runs.

@@ -27,7 +27,7 @@ namespace phoenix::replication::detail {
 class write_tracing;
 }
 
-namespace phoenix::replication::placement {
+namespace phoenix::replication {
 class keyspace;
 }
 
@@ -83,7 +83,7 @@ struct field_context {
     /// Owns the work that several calls share, or that no call awaits. Null unless the service is running.
     net::scope* tasks = nullptr;
     /// By field_definition::index: the keyspace of the field's cells; null if they are ordinary objects, or absent.
-    std::vector<placement::keyspace*> spaces = {};
+    std::vector<keyspace*> spaces = {};
 
     /// Awaited when an update has left a shared field empty.
     std::function<net::task<>(field_slot*, net::monotonic_time deadline)> on_emptied = {};

@@ -16,7 +16,7 @@
 #include "agents/fields/value_register.hpp"
 #include "base/format_rules.hpp"
 #include "cluster/member_source.hpp"
-#include "keyspace/domain_settings.hpp"
+#include "keyspace/shard_settings.hpp"
 
 #include <fmt/format.h>
 
@@ -51,7 +51,7 @@ constexpr std::size_t agent_id_bytes_max = 256;
 }
 
 /// Returns the shape of the field's placement format. `space` is null unless the field has a keyspace.
-[[nodiscard]] std::string placement_of(const field_definition& field, const placement::keyspace* space) {
+[[nodiscard]] std::string placement_of(const field_definition& field, const keyspace* space) {
 
     std::string where = fmt::format("tier={}", to_string(field.declared.consistency()));
     if (field.values.is_merged) {
@@ -94,16 +94,15 @@ field_service::~field_service() {
                    context_.slots.size());
 }
 
-void field_service::place_fields(
-    std::uint32_t shards,
-    const std::function<placement::keyspace&(const placement::space_options&)>& open_keyspace) {
+void field_service::place_fields(std::uint32_t shards,
+                                 const std::function<keyspace&(const keyspace_options&)>& open_keyspace) {
     context_.spaces.resize(schema_.fields().size());
     for (const auto& field : schema_.fields()) {
         const policy& rules = field->declared;
         if (rules.is_on_all_nodes() || !field->has_cells()) {
             continue;
         }
-        placement::keyspace*& space = spaces_[rules.factor()];
+        keyspace*& space = spaces_[rules.factor()];
         if (space == nullptr) {
             // Fields never ask these keyspaces for a prefix, in which an id would be incomplete.
             space = &open_keyspace({.name = fmt::format("phoenix.fields/{}", rules.factor()),
@@ -118,7 +117,7 @@ void field_service::place_fields(
 
 void field_service::attach(const node_context& node) {
     conflict_server_.serve(node.calls);
-    census_ = node.internals.domains.census;
+    census_ = node.internals.shard_defaults.census;
     context_.formats = &node.internals.host.formats();
     converter_.declare(schema_, node.internals.host.formats());
     conflicts_.declare(schema_);

@@ -32,9 +32,8 @@ public:
 
 protected:
     /// Opens a keyspace for each replication factor. Call this once, before any field is opened.
-    void
-    place_fields(std::uint32_t shards,
-                 const std::function<placement::keyspace&(const placement::space_options&)>& open_keyspace);
+    void place_fields(std::uint32_t shards,
+                      const std::function<keyspace&(const keyspace_options&)>& open_keyspace);
 
     [[nodiscard]] field_context& context() noexcept { return context_; }
 
@@ -98,7 +97,7 @@ private:
 
     const schema schema_;
     /// By replication factor.
-    std::map<std::size_t, placement::keyspace*> spaces_;
+    std::map<std::size_t, keyspace*> spaces_;
     /// For each shard of these keyspaces, the incarnation of the copy that this node serves, or 0.
     std::vector<std::uint64_t> copies_;
     memory_census* census_ = nullptr;

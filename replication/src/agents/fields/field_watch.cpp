@@ -133,7 +133,7 @@ void field_watch::subscribe() {
     } else if (!remote_changes_.is_active()) {
         // The reported state may be older than this node's own updates, so it only causes a fetch.
         remote_changes_ =
-            placement::raw_keyspace::of(*home.space()).watch_raw(type, slot_->key(), [this](const change&) {
+            raw_keyspace::of(*home.space()).watch_raw(type, slot_->key(), [this](const change&) {
                 is_outdated_ = true;
                 schedule();
             });
@@ -162,8 +162,7 @@ net::task<> field_watch::fetch(std::shared_ptr<field_watch> self) {
     }
     if (failure.empty()) {
         // The replica that answers may lag behind the one that has reported the change.
-        const causal_token reported =
-            placement::raw_keyspace::of(*cell.home().space()).watched_token(cell.key());
+        const causal_token reported = raw_keyspace::of(*cell.home().space()).watched_token(cell.key());
         const consistency_level any = consistency_level::local;
         failure = co_await failure_of(or_throw(cell.fetch(any, reported, deadline)));
     }

@@ -39,10 +39,10 @@ net::task<result<cell_report>> remote_cell::ask(cell_request request, consistenc
     for (;; request.known = cell_version()) {
         request.type = context_.store.version_of(*field_.stored);
         const encoded_state argument = crdt::encode(request);
-        const placement::request_options extras{.token = &awaited, .preferred = version_.copy.node};
+        const request_options extras{.token = &awaited, .preferred = version_.copy.node};
         const auto reply =
-            co_await cell_.home().call(context_.server.operations().fetch, placement::operation_kind::query,
-                                       cell_.key(), argument, wanted, deadline, extras);
+            co_await cell_.home().call(context_.server.operations().fetch, operation_kind::query, cell_.key(),
+                                       argument, wanted, deadline, extras);
         result<cell_report> found = decode_reply<cell_report>(reply);
         const cell_report& report = found.value;
         if (!found) {
@@ -198,13 +198,13 @@ net::task<> remote_cell::borrow_and_commit(net::monotonic_time deadline) {
         }
     }
     const encoded_state argument = crdt::encode(commit);
-    const placement::request_options extras{
+    const request_options extras{
         .token = &written, .preferred = seen.replica, .trace = commit.delta.empty() ? nullptr : trace.get()};
     const net::monotonic_time end = std::max(deadline, net::later(context_.loop.now(), turn));
     // The draft has refused to grow if the replica's memory is full.
     const auto reply =
-        co_await cell_.home().call(context_.server.operations().commit, placement::operation_kind::shrink,
-                                   cell_.key(), argument, consistency_level::local, end, extras);
+        co_await cell_.home().call(context_.server.operations().commit, operation_kind::shrink, cell_.key(),
+                                   argument, consistency_level::local, end, extras);
     if (commit.delta.empty()) {
         co_return;
     }

@@ -49,13 +49,12 @@ public:
         : field_service(owner, detail::node_access::objects(host), changes, groups, declared,
                         host.admin().options().cache, !host.admin().options().directory.empty()),
           node_(host), tracing_(traces) {
-        place_fields(host.admin().options().field_shards,
-                     std::bind_front(&node::open_keyspace, &host));
+        place_fields(host.admin().options().field_shards, std::bind_front(&node::open_keyspace, &host));
     }
 
     void take_part_in(detail::backup_catalog& backups) {
         server().set_fence(backups.lock.ticket());
-        backups.spaces[detail::fields_space] = std::make_unique<agents::detail::field_backup>(
+        backups.spaces[detail::fields_section] = std::make_unique<agents::detail::field_backup>(
             context(), declared(), [this](std::string_view key) { return open_key(key); });
         for (const auto& field : declared().fields()) {
             backups.delegated_types.insert(field->stored->id());
@@ -98,8 +97,8 @@ private:
     }
 
     detail::shard* copy_of(std::string_view key) override {
-        placement::keyspace& space = *context().spaces[field_of(key)->index];
-        return placement::raw_keyspace::of(space).serving_copy(space.shard_of(key));
+        keyspace& space = *context().spaces[field_of(key)->index];
+        return raw_keyspace::of(space).serving_copy(space.shard_of(key));
     }
 
     net::task<result<>> read_all(std::string key, net::monotonic_time deadline) override {

@@ -17,7 +17,7 @@
 
 namespace phoenix::replication::agents::detail {
 
-class field_backup final : public replication::detail::backup_space {
+class field_backup final : public replication::detail::backup_section {
 public:
     /// Returns null if the schema has no field for a key.
     using slot_opener = std::function<std::shared_ptr<field_slot>(std::string_view key)>;

@@ -46,7 +46,6 @@ const member_list& detail::client_access::members(node& member) noexcept {
 namespace {
 
 using detail::backup_item;
-using placement::shard_list;
 
 /// The time for which a backup or a restore waits for nodes that it can do without.
 constexpr net::nanoseconds straggler_timeout = std::chrono::seconds(2);
@@ -314,7 +313,7 @@ void omit_shards(detail::backup_run& run, std::string_view data, const std::stri
     raft::raft_service& groups = detail::client_access::services(source).groups();
     const std::vector<std::string> names = groups.group_names();
     for (const std::string& name : names) {
-        if (name != detail::list_keeper::group_name && name != detail::fields_space) {
+        if (name != detail::list_keeper::group_name && name != detail::fields_section) {
             co_await save_raft_group(groups, name, members, out, run);
         }
     }
@@ -341,7 +340,7 @@ using format_obstacles = std::map<std::string, std::string>;
 }
 
 [[nodiscard]] std::string format_of(const detail::backup_reader& in, const detail::saved_object& saved) {
-    return in.section() == detail::fields_space
+    return in.section() == detail::fields_section
                ? fmt::format("field {}", saved.key.substr(0, saved.key.find('/')))
                : format_catalog::name_of_type(in.type_name(saved.type));
 }

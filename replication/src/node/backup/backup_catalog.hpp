@@ -29,8 +29,8 @@ struct saved_object;
 /// The timeout of each request to a shard or a Raft group.
 inline constexpr net::nanoseconds backup_timeout = std::chrono::seconds(10);
 
-/// The name of the backup_space of all fields of agents, and that of their Raft group, which is not saved as such.
-inline constexpr const char* fields_space = codec::client_subscribe::agent_fields;
+/// The name of the backup_section of all fields of agents, and that of their Raft group, which is not saved as such.
+inline constexpr const char* fields_section = codec::client_subscribe::agent_fields;
 
 inline constexpr const char* not_replaceable = "it cannot be overwritten, since its type cannot be removed";
 
@@ -69,9 +69,9 @@ struct restore_run {
 };
 
 /// A keyspace, or the fields of all agents. This interface keeps the node's library independent of theirs.
-class backup_space {
+class backup_section {
 public:
-    virtual ~backup_space() = default;
+    virtual ~backup_section() = default;
 
     /// Adds items of objects.
     [[nodiscard]] virtual net::task<> save(backup_writer& out, backup_run& run) = 0;
@@ -83,11 +83,9 @@ public:
     [[nodiscard]] virtual net::task<> restore(std::span<const std::byte> objects, restore_run& run) = 0;
 };
 
-/// The shards of a placement::keyspace, which documents the barriers.
+/// The shards of a keyspace, which documents the barriers.
 class shard_access {
 public:
-    using shard_list = placement::shard_list;
-
     virtual ~shard_access() = default;
 
     [[nodiscard]] virtual shard_list all() const = 0;
@@ -114,10 +112,10 @@ struct backup_catalog {
 
     /// The node's types.
     const type_registry* types = nullptr;
-    std::map<std::string, std::unique_ptr<backup_space>> spaces;
+    std::map<std::string, std::unique_ptr<backup_section>> spaces;
     /// All keyspaces, including those of fields.
     std::map<std::string, std::unique_ptr<shard_access>> keyspaces;
-    /// The ordinary objects of the types with these ids are saved by a backup_space.
+    /// The ordinary objects of the types with these ids are saved by a backup_section.
     std::set<std::uint64_t> delegated_types;
     /// By the id of the type.
     std::map<std::uint64_t, object_restorer> object_restorers;

@@ -143,16 +143,16 @@ void backup_reader::take(backup_item kind) {
     case backup_item::keyspace:
         section_ = in.read_string();
         is_in_group_ = false;
-        if (section_ != fields_space) {
+        if (section_ != fields_section) {
             summary_.keyspaces[section_] = 0;
         }
         return;
     case backup_item::objects:
         while (in.remaining() > 0) {
             static_cast<void>(saved_object::read(in));
-            ++(section_.empty()           ? summary_.objects
-               : section_ == fields_space ? summary_.fields
-                                          : summary_.keyspaces[section_]);
+            ++(section_.empty()             ? summary_.objects
+               : section_ == fields_section ? summary_.fields
+                                            : summary_.keyspaces[section_]);
         }
         return;
     case backup_item::group:

@@ -18,11 +18,11 @@ void client_options::validate() const {
     }
     expect(repair_interval >= net::nanoseconds(0), "repair_interval", "0 or more");
     using limits = codec::client_subscribe;
-    expect(space.size() <= limits::space_bytes_max, "space", "at most 200 bytes long");
-    expect(keys.size() <= (space.empty() ? 0 : limits::keys_max), "keys",
-           "at most 1,024 keys, and none without `space`");
-    expect(prefixes.size() <= (space.empty() || space == agent_fields ? 0 : limits::prefixes_max), "prefixes",
-           "at most 16 prefixes, and none unless `space` is a keyspace");
+    expect(keyspace.size() <= limits::keyspace_bytes_max, "keyspace", "at most 200 bytes long");
+    expect(keys.size() <= (keyspace.empty() ? 0 : limits::keys_max), "keys",
+           "at most 1,024 keys, and none without `keyspace`");
+    expect(prefixes.size() <= (keyspace.empty() || keyspace == agent_fields ? 0 : limits::prefixes_max),
+           "prefixes", "at most 16 prefixes, and none without `keyspace` or with `agent_fields`");
     detail::client_session_options(*this).validate("client_options");
     naming_option("client_options::tuning.frames", [this] { tuning.frames.validate(); });
     detail::handshake_of(*this, type_registry()).validate("client_options");

@@ -178,7 +178,7 @@ net::task<> client_impl::run_link(net::endpoint address) {
     frames_ = lowered(options_.tuning.frames, link.peer().capabilities);
     received_frames_ = 0;
     link.set_windows(0, codec::client_write::in_flight_max * frames_.frame_bytes_max);
-    const codec::client_subscribe wanted{options_.whole_states, options_.space, options_.keys,
+    const codec::client_subscribe wanted{options_.whole_states, options_.keyspace, options_.keys,
                                          options_.prefixes};
     link.send(codec::encode(wanted, frames_));
     co_await net::with_scope(&client_impl::serve, this);
@@ -186,7 +186,7 @@ net::task<> client_impl::run_link(net::endpoint address) {
 
 net::task<> client_impl::serve(net::scope& children, client_impl* self) {
     children.spawn(self->expect_objects());
-    if (self->options_.space.empty()) {
+    if (self->options_.keyspace.empty()) {
         children.spawn(self->repair_at_intervals());
     }
     co_await self->link_->run(*self);
@@ -311,7 +311,7 @@ void client_impl::expect_followed(const object_type& type, const std::string& ke
     const auto is_prefix = [&](const std::string& each) {
         return key.starts_with(each);
     };
-    if (!options_.space.empty() && std::ranges::find(options_.keys, key) == options_.keys.end() &&
+    if (!options_.keyspace.empty() && std::ranges::find(options_.keys, key) == options_.keys.end() &&
         std::ranges::none_of(options_.prefixes, is_prefix)) {
         throw_error(
             errc::invalid_request,

@@ -15,7 +15,7 @@ namespace phoenix::replication::detail {
 namespace {
 
 /// Offers fields to the clients of a node. It uses them like any program, so it need not know their tiers or replicas.
-class field_clients final : public client_space {
+class field_clients final : public client_keyspace {
 public:
     /// The arguments belong to the node's ordinary objects.
     field_clients(const object_store& ordinary, change_feed& changes)
@@ -115,12 +115,12 @@ private:
 
 void client_access::offer(node& member, const std::string& name, client_field field) {
     client_server& server = clients_of(*member.impl_);
-    const std::string space = codec::client_subscribe::agent_fields;
-    auto* fields = dynamic_cast<field_clients*>(server.find_space(space));
+    const std::string keyspace = codec::client_subscribe::agent_fields;
+    auto* fields = dynamic_cast<field_clients*>(server.find_keyspace(keyspace));
     if (fields == nullptr) {
         auto added = std::make_unique<field_clients>(member.objects_, member.changes_);
         fields = added.get();
-        server.add_space(space, std::move(added));
+        server.add_keyspace(keyspace, std::move(added));
     }
     fields->offer(name, std::move(field));
 }

@@ -6,11 +6,9 @@
 
 #include <map>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 namespace {
-
-using replication::detail::backup_timeout;
 
 /// The argument is a sequence of keys. The result is the number of keys that were handled, followed by their objects.
 [[nodiscard]] operation_effect fetch_for_backup(const operation_call& input) {
@@ -52,9 +50,9 @@ using replication::detail::backup_timeout;
 } // namespace
 
 keyspace_backup::keyspace_backup(keyspace& space, replication::detail::backup_catalog& catalog)
-    : catalog_(catalog), space_(space), fetch_(placement::raw_keyspace::of(space).define_raw(
-                                            "phoenix.backup " + space.options().name, &fetch_for_backup)),
-      restore_(placement::raw_keyspace::of(space).define_raw(
+    : catalog_(catalog), space_(space),
+      fetch_(raw_keyspace::of(space).define_raw("phoenix.backup " + space.options().name, &fetch_for_backup)),
+      restore_(raw_keyspace::of(space).define_raw(
           "phoenix.restore " + space.options().name,
           [&catalog](const operation_call& input) { return restore_from_backup(catalog, input); })) {}
 
@@ -82,7 +80,7 @@ net::task<> keyspace_backup::save_shard(std::uint32_t shard, consistency_level l
     const request_options extras{.token = seen, .shard = shard};
     std::uint64_t cursor = 0;
     do {
-        const result<key_page> page = co_await placement::raw_keyspace::of(space_).list_raw(
+        const result<key_page> page = co_await raw_keyspace::of(space_).list_raw(
             nullptr, all, cursor, page_keys, level, backup_timeout, extras);
         page.throw_if_failed();
         for (std::span<const std::string> rest = page.value.keys; !rest.empty();) {
@@ -103,7 +101,7 @@ net::task<std::size_t> keyspace_backup::save_some(std::span<const std::string> k
         argument.write_string(keys[asked++]);
     }
     const request_options extras{.token = seen, .shard = shard};
-    net::task<result<operation_reply>> request = placement::raw_keyspace::of(space_).call_raw(
+    net::task<result<operation_reply>> request = raw_keyspace::of(space_).call_raw(
         fetch_, operation_kind::query, {}, argument.take(), level, backup_timeout, extras);
     const result<operation_reply> fetched = co_await std::move(request);
     expect_answer(fetched, shard);
@@ -149,8 +147,8 @@ net::task<> keyspace_backup::restore_shard(std::uint32_t shard, std::span<const 
     argument.write_varint(run.rules.ticket);
     argument.write_raw(objects);
     net::task<result<operation_reply>> request =
-        placement::raw_keyspace::of(space_).call_raw(restore_, operation_kind::update, {}, argument.take(),
-                                                     consistency_level::local, backup_timeout, extras);
+        raw_keyspace::of(space_).call_raw(restore_, operation_kind::update, {}, argument.take(),
+                                          consistency_level::local, backup_timeout, extras);
     const result<operation_reply> written = co_await std::move(request);
     expect_answer(written, shard);
     restore_result& counts = run.counts;
@@ -163,4 +161,4 @@ net::task<> keyspace_backup::restore_shard(std::uint32_t shard, std::span<const 
     }
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 class keyspace_shards final : public replication::detail::shard_access {
 public:
@@ -38,7 +38,7 @@ private:
     keyspace& space_;
 };
 
-class keyspace_backup final : public replication::detail::backup_space {
+class keyspace_backup final : public replication::detail::backup_section {
 public:
     /// Defines the operations of the replicas. Both arguments must outlive the node's run().
     keyspace_backup(keyspace& space, replication::detail::backup_catalog& catalog);
@@ -67,4 +67,4 @@ private:
     const std::uint64_t restore_;
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

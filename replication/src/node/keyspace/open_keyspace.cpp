@@ -3,7 +3,7 @@
 #include <phoenix/replication/node.hpp>
 
 #include "keyspace/keyspace_clients.hpp"
-#include "keyspace/placement_service.hpp"
+#include "keyspace/keyspace_service.hpp"
 #include "node/keyspace/keyspace_backup.hpp"
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
@@ -13,29 +13,29 @@
 
 namespace phoenix::replication {
 
-placement::keyspace& node::open_keyspace(const placement::space_options& layout) {
+keyspace& node::open_keyspace(const keyspace_options& layout) {
     if (services_->keyspaces == nullptr) {
-        const auto added = std::make_shared<placement::placement_service>(services_->options().tuning.placement);
+        const auto added = std::make_shared<keyspace_service>(services_->options().tuning.keyspaces);
         services_->keep(added);
         services_->add_at_any_time(*added);
         services_->keyspaces = added.get();
     }
-    placement::keyspace& opened = services_->keyspaces->add_space(layout);
-    services_->backups.keyspaces[layout.name] = std::make_unique<placement::detail::keyspace_shards>(opened);
+    keyspace& opened = services_->keyspaces->add_keyspace(layout);
+    services_->backups.keyspaces[layout.name] = std::make_unique<detail::keyspace_shards>(opened);
     // Clients and backups reach the cells of fields only through the fields.
     if (!layout.name.starts_with(codec::client_subscribe::agent_fields)) {
         services_->backups.spaces[layout.name] =
-            std::make_unique<placement::detail::keyspace_backup>(opened, services_->backups);
-        detail::clients_of(*impl_).add_space(layout.name,
-                                             std::make_unique<placement::detail::keyspace_clients>(opened));
+            std::make_unique<detail::keyspace_backup>(opened, services_->backups);
+        detail::clients_of(*impl_).add_keyspace(layout.name,
+                                                std::make_unique<detail::keyspace_clients>(opened));
     }
     return opened;
 }
 
-void detail::client_access::accept(node& member, const placement::keyspace& space, const object_type& type,
+void detail::client_access::accept(node& member, const keyspace& space, const object_type& type,
                                    placed_writer body, client_check check) {
-    auto* const clients = dynamic_cast<placement::detail::keyspace_clients*>(
-        clients_of(*member.impl_).find_space(space.options().name));
+    auto* const clients = dynamic_cast<detail::keyspace_clients*>(
+        clients_of(*member.impl_).find_keyspace(space.options().name));
     if (clients == nullptr) {
         throw_error(errc::invalid_options, "accepting writes of clients: expected a keyspace of this node");
     }

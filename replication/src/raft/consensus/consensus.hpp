@@ -91,7 +91,7 @@ public:
     void resign(net::monotonic_time now);
 
     /// Makes this member the only one, and commits its whole log. That log may lack entries that other members had
-    /// committed, so call this only if the majority is lost for good. `founding` is the group's new
+    /// committed, so call this only if the majority is lost for good. `cluster_id` is the group's new
     /// configuration::bootstrapping; changing that id keeps former members from disturbing the group.
     void recover(net::monotonic_time now, std::uint64_t cluster_id,
                  election_cause cause = election_cause::recovery);

@@ -147,7 +147,8 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
         }
     }
     if (group_.promised.has_quorum([&](const member_id& id) { return !first.has(id); })) {
-        return "most of the disks that began to found the group are gone, and may have committed commands. "
+        return "most of the disks that began to bootstrap the group are gone, and may have committed "
+               "commands. "
                "Bring them back, or empty this node's Raft directory to begin anew";
     }
     const auto is_damaged = [&](const member_id& id) {

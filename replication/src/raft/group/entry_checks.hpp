@@ -21,7 +21,7 @@ namespace phoenix::replication::raft {
 /// Checks a forwarded proposal that would become the entry `index`, except for the user's command.
 void check_proposal(const proposal& offered, const member_id& from, log_index index);
 
-/// Checks the entries of a leader. `founding` and `kind_max` are the values that the leader has announced.
+/// Checks the entries of a leader. `cluster_id` and `kind_max` are the values that the leader has announced.
 void check_entries(const append_request& request, const state_machine& machine, std::uint64_t cluster_id,
                    entry_kind kind_max);
 

@@ -60,7 +60,7 @@ void group_driver::receive(const message& received, std::uint64_t cluster_id) {
                 "deletes their data of all groups, so first check that each has a majority without them",
                 group_.name(), received.from.node),
             {{"group", group_.name()}, {"peer", received.from.node}});
-    } else if (foundings_ == 0 || own != 0) {
+    } else if (bootstraps_ == 0 || own != 0) {
         // An initial member votes only once it has started the group. The candidate may have a group whose promise was
         // replaced.
         const bool takes_part = group_.has_data() || group_.promised.cluster_id == 0 ||
@@ -284,14 +284,14 @@ void group_driver::send(std::vector<message>& messages) {
 // --- Bootstrapping.
 
 void group_driver::found(std::shared_ptr<bootstrap_request> request) {
-    ++foundings_;
+    ++bootstraps_;
     ++group_.claims; // the bootstrap goes on even if its caller is cancelled
     work_.spawn(run_bootstrap(std::move(request)));
 }
 
 net::task<> group_driver::run_bootstrap(std::shared_ptr<bootstrap_request> request) {
     const scope_exit guard([this] {
-        --foundings_;
+        --bootstraps_;
         --group_.claims;
     });
     try {

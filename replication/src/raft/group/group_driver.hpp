@@ -31,7 +31,7 @@ public:
 
     [[nodiscard]] hosted_group& group() const noexcept { return group_; }
 
-    /// Handles a message. `founding` is the sender's `configuration::founding`. Throws std::system_error if no
+    /// Handles a message. `cluster_id` is the sender's `configuration::cluster_id`. Throws std::system_error if no
     /// correct node can have sent the message.
     void receive(const message& received, std::uint64_t cluster_id);
 
@@ -97,8 +97,8 @@ private:
     bootstrap bootstrap_;
     /// Writes that are not durable yet, oldest first.
     std::deque<pending_write> writes_;
-    /// Number of foundings in progress. Meanwhile, messages are ignored: they could make this node join another group.
-    unsigned foundings_ = 0;
+    /// Number of bootstraps in progress. Meanwhile, messages are ignored: they could make this node join another group.
+    unsigned bootstraps_ = 0;
     net::monotonic_time replacement_due_;
     /// Each write records the commit index. If no write follows a commit, record_commit() is called at `record_due_`.
     log_index recorded_commit_;

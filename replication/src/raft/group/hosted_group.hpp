@@ -37,7 +37,7 @@ namespace phoenix::replication::raft {
 
 class survey;
 
-/// A request to found a group. The caller and the host share ownership, since either may finish first.
+/// A request to bootstrap a group. The caller and the host share ownership, since either may finish first.
 struct bootstrap_request {
     bool is_done = false;
     std::exception_ptr failure;
@@ -113,7 +113,7 @@ public:
 
     /// The surveys that await answers.
     std::vector<survey*> surveys;
-    /// The number of calls that are about to found the group on this node. Other nodes found none meanwhile.
+    /// The number of calls that are about to bootstrap the group on this node. Other nodes bootstrap none meanwhile.
     std::size_t claims = 0;
     /// The configuration that this node has promised (bootstrap.hpp); empty if there is none.
     configuration promised;

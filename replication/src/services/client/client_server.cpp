@@ -38,8 +38,8 @@ constexpr std::uint32_t forwarded_timeout_ms_max = 60'000;
     return task_bytes + write.key.size() + write.operation.size();
 }
 
-[[nodiscard]] bool uses_space(const std::optional<codec::client_subscribe>& subscribed) noexcept {
-    return subscribed && !subscribed->space.empty();
+[[nodiscard]] bool uses_keyspace(const std::optional<codec::client_subscribe>& subscribed) noexcept {
+    return subscribed && !subscribed->keyspace.empty();
 }
 
 /// Returns the pause between two announcements of changes. It grows with their cost, which is a frame for each client.
@@ -83,15 +83,15 @@ void client_server::set_handler(const object_type& type, write_handler handler) 
     handlers_[type.id()] = std::move(handler);
 }
 
-void client_server::add_space(const std::string& name, std::unique_ptr<client_space> space) {
-    if (!spaces_.try_emplace(name, offered_space{std::move(space)}).second) {
+void client_server::add_keyspace(const std::string& name, std::unique_ptr<client_keyspace> keyspace) {
+    if (!keyspaces_.try_emplace(name, offered_keyspace{std::move(keyspace)}).second) {
         throw_error(errc::invalid_options, "offering '" + name + "' to clients: expected an unused name");
     }
 }
 
-client_space* client_server::find_space(const std::string& name) const {
-    const auto found = spaces_.find(name);
-    return found != spaces_.end() ? found->second.space.get() : nullptr;
+client_keyspace* client_server::find_keyspace(const std::string& name) const {
+    const auto found = keyspaces_.find(name);
+    return found != keyspaces_.end() ? found->second.keyspace.get() : nullptr;
 }
 
 void client_server::add_status(node_status& status) const {
@@ -136,8 +136,9 @@ void client_server::receive(net::monotonic_time now, link_id link, const codec::
         receive_write(now, link, sender, codec::decode<codec::client_write>(frame, frames_));
     } else if (frame.kind() == codec::frame_kind::client_subscribe && !sender.subscribed) {
         sender.subscribed = codec::decode<codec::client_subscribe>(frame, frames_);
-        if (uses_space(sender.subscribed) && sender.last_write != 0) {
-            throw_error(errc::protocol_violation, "expected the subscription to a space before all writes");
+        if (uses_keyspace(sender.subscribed) && sender.last_write != 0) {
+            throw_error(errc::protocol_violation,
+                        "expected the subscription to a keyspace before all writes");
         }
     } else if (frame.kind() == codec::frame_kind::client_ack && sender.stream) {
         sender.stream->acknowledge(codec::decode<codec::client_ack>(frame, frames_).frames);
@@ -166,7 +167,7 @@ void client_server::receive_write(net::monotonic_time now, link_id id, client_li
     link.last_write = write.number;
     unsent_result& added = link.results.emplace_back(unsent_result{admit_write(link, write)});
     if (added.result.outcome == codec::client_outcome::applied) {
-        if (uses_space(link.subscribed)) {
+        if (uses_keyspace(link.subscribed)) {
             added.is_forwarded = true;
             added.deadline = net::later(
                 now, std::chrono::milliseconds(std::min(timeout_ms_of(write), forwarded_timeout_ms_max)));
@@ -211,7 +212,7 @@ codec::client_result client_server::admit_write(client_link& link, const codec::
         }
     }
     link.formats.erase(written.begin(), written.end());
-    if (uses_space(link.subscribed)) {
+    if (uses_keyspace(link.subscribed)) {
         if (!link.stream || objects_.is_frozen()) {
             return {write.number, unavailable, "this member is loading the client's objects, or is stopping"};
         }
@@ -256,8 +257,8 @@ net::task<> client_server::forward(std::unique_ptr<forwarded_write> write) {
         co_return;
     }
     const codec::client_write& message = write->message;
-    const space_selection& selection = *link->second.selection;
-    client_space& space = selection.copy().space();
+    const client_selection& selection = *link->second.selection;
+    client_keyspace& keyspace = selection.copy().keyspace();
     const bool is_followed =
         selection.topics().covers(objects_.types().find(message.type)->id(), message.key);
     const consistency_level wanted = requested_level(message);
@@ -266,7 +267,7 @@ net::task<> client_server::forward(std::unique_ptr<forwarded_write> write) {
         result<>::rejected(errc::unavailable, "earlier writes of the key have used up the time");
     try {
         if (timeout.count() > 0) {
-            status = co_await space.write(message, wanted, timeout, is_followed);
+            status = co_await keyspace.write(message, wanted, timeout, is_followed);
         }
     } catch (const std::system_error& e) {
         rethrow_if_canceled(e);
@@ -336,7 +337,7 @@ void client_server::send_results(net::monotonic_time now, link_id id, client_lin
 void client_server::begin_stream(net::monotonic_time now, client_link& link) {
     const codec::client_subscribe& wanted = link.subscribed.value();
     link.acknowledged = now;
-    if (wanted.space.empty()) {
+    if (wanted.keyspace.empty()) {
         std::shared_ptr<copy_source> source = source_.lock();
         if (source == nullptr) {
             source_ = source = std::make_shared<copy_source>(objects_, bytes_max_ / 2);
@@ -345,21 +346,21 @@ void client_server::begin_stream(net::monotonic_time now, client_link& link) {
         return;
     }
     if (link.selection == nullptr) {
-        const auto offered = spaces_.find(wanted.space);
-        if (offered == spaces_.end()) {
+        const auto offered = keyspaces_.find(wanted.keyspace);
+        if (offered == keyspaces_.end()) {
             throw_error(errc::invalid_request,
-                        "this member has no space " + quote_key(wanted.space) +
+                        "this member has no keyspace " + quote_key(wanted.keyspace) +
                             ": open the keyspace there, or call accept_client_reads() for a field");
         }
-        std::shared_ptr<space_copy> copy = offered->second.copy.lock();
+        std::shared_ptr<followed_copy> copy = offered->second.copy.lock();
         if (copy == nullptr) {
             offered->second.copy = copy =
-                std::make_shared<space_copy>(*offered->second.space, bytes_max_, [this] {
-                    ++space_changes_;
+                std::make_shared<followed_copy>(*offered->second.keyspace, bytes_max_, [this] {
+                    ++keyspace_changes_;
                     request_tick();
                 });
         }
-        link.selection = std::make_unique<space_selection>(std::move(copy), wanted, link.capabilities);
+        link.selection = std::make_unique<client_selection>(std::move(copy), wanted, link.capabilities);
     }
     if (link.selection->has_loaded()) {
         link.stream.emplace(link.selection->copy().source(), link.capabilities, wanted.whole_states,
@@ -367,9 +368,9 @@ void client_server::begin_stream(net::monotonic_time now, client_link& link) {
     }
 }
 
-void client_server::limit_spaces(net::monotonic_time now, protocol_output& out) {
-    for (const auto& offered : spaces_) {
-        const std::shared_ptr<space_copy> copy = offered.second.copy.lock();
+void client_server::limit_keyspaces(net::monotonic_time now, protocol_output& out) {
+    for (const auto& offered : keyspaces_) {
+        const std::shared_ptr<followed_copy> copy = offered.second.copy.lock();
         const stored_object* const grown = copy != nullptr ? copy->take_excess() : nullptr;
         if (grown == nullptr) {
             continue;
@@ -460,7 +461,7 @@ void client_server::tick(net::monotonic_time now, protocol_output& out) {
     if (links_.empty()) {
         return;
     }
-    limit_spaces(now, out);
+    limit_keyspaces(now, out);
     schedule_due(now);
     // A link that has more to send has used up the work for a whole frame. Most others need very little.
     constexpr std::size_t full_frame = 8;

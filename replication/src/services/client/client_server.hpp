@@ -17,7 +17,7 @@
 #include "base/state_budget.hpp"
 #include "services/client/client_host.hpp"
 #include "services/client/copy_stream.hpp"
-#include "services/client/space_copy.hpp"
+#include "services/client/followed_copy.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -45,11 +45,11 @@ public:
 
     void set_handler(const object_type& type, write_handler handler);
 
-    /// Offers a space to clients. Throws errc::invalid_options if the name is in use.
-    void add_space(const std::string& name, std::unique_ptr<client_space> space);
+    /// Offers a keyspace to clients. Throws errc::invalid_options if the name is in use.
+    void add_keyspace(const std::string& name, std::unique_ptr<client_keyspace> keyspace);
 
-    /// Returns null if no space has this name.
-    [[nodiscard]] client_space* find_space(const std::string& name) const;
+    /// Returns null if no keyspace has this name.
+    [[nodiscard]] client_keyspace* find_keyspace(const std::string& name) const;
 
     // --- protocol
     [[nodiscard]] std::string_view name() const noexcept override { return "clients"; }
@@ -74,17 +74,17 @@ private:
         /// Empty once the outcome is known.
         client_host::level_check check = {};
         net::monotonic_time deadline = net::no_deadline;
-        /// True until a client_space has told the outcome.
+        /// True until a client_keyspace has told the outcome.
         bool is_forwarded = false;
     };
 
-    struct offered_space {
-        std::unique_ptr<client_space> space;
+    struct offered_keyspace {
+        std::unique_ptr<client_keyspace> keyspace;
         /// Owned by the selections.
-        std::weak_ptr<space_copy> copy = {};
+        std::weak_ptr<followed_copy> copy = {};
     };
 
-    /// A write to a client_space. It begins when the client's previous write of the same key has ended.
+    /// A write to a client_keyspace. It begins when the client's previous write of the same key has ended.
     struct forwarded_write {
         link_id link;
         /// Valid while the link is up.
@@ -99,8 +99,8 @@ private:
         /// The formats of the types that the client has not written yet.
         std::vector<codec::data_format> formats;
         std::optional<codec::client_subscribe> subscribed = {};
-        /// Null unless the client has subscribed to a space, and the node can serve it.
-        std::unique_ptr<space_selection> selection = {};
+        /// Null unless the client has subscribed to a keyspace, and the node can serve it.
+        std::unique_ptr<client_selection> selection = {};
         /// The end of the last write of each key that has forwarded writes.
         std::map<std::string, std::shared_ptr<net::event>> last_ends = {};
         /// Begins once the client has subscribed and the node can serve it.
@@ -122,11 +122,11 @@ private:
     void finish(const forwarded_write& write, const result<>& status);
     /// Begins the link's stream, unless its objects have yet to arrive.
     void begin_stream(net::monotonic_time now, client_link& link);
-    /// For each space_copy that exceeds its limit, closes the links that have made it grow.
-    void limit_spaces(net::monotonic_time now, protocol_output& out);
+    /// For each followed_copy that exceeds its limit, closes the links that have made it grow.
+    void limit_keyspaces(net::monotonic_time now, protocol_output& out);
 
     /// A number that grows with each change that may concern a client.
-    [[nodiscard]] std::uint64_t changes() const noexcept { return objects_.changes() + space_changes_; }
+    [[nodiscard]] std::uint64_t changes() const noexcept { return objects_.changes() + keyspace_changes_; }
 
     [[nodiscard]] const object_store& objects_of(const client_link& link) const;
     void schedule(link_id id, client_link& link);
@@ -148,8 +148,8 @@ private:
     std::map<std::uint64_t, write_handler> handlers_;
     /// Owned by the streams.
     std::weak_ptr<copy_source> source_;
-    std::map<std::string, offered_space> spaces_;
-    std::uint64_t space_changes_ = 0;
+    std::map<std::string, offered_keyspace> keyspaces_;
+    std::uint64_t keyspace_changes_ = 0;
     /// The memory of the writes that forward() has not finished.
     std::size_t forwarded_bytes_ = 0;
     std::map<link_id, client_link> links_;

@@ -272,7 +272,7 @@ private:
         if (const shard_id& id = each.second.tag.shard; id.is_placed()) {
             report = &found.shards.emplace_back();
             found.shards.back().name =
-                fmt::format("shard {} of {}", id.number, stored.describe_space(id.space));
+                fmt::format("shard {} of {}", id.number, stored.describe_keyspace(id.keyspace));
         }
         co_await inspect_snapshot(directory, each.second, *report);
     }
@@ -317,7 +317,7 @@ std::string describe(const record& each) {
     record content = each;
     const copy_tag tag = take_tag(content);
     return tag.shard.is_placed() ? fmt::format("shard {} of {:016x}, copy {}: {}", tag.shard.number,
-                                               tag.shard.space, tag.copy, describe_content(content))
+                                               tag.shard.keyspace, tag.copy, describe_content(content))
                                  : describe_content(content);
 }
 

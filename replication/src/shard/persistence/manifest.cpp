@@ -42,7 +42,7 @@ constexpr std::size_t manifest_block_bytes = 4096;
         rest.remove_prefix(rest.find('-') + 1);
     };
     copy_tag tag;
-    parse(tag.shard.space, 16);
+    parse(tag.shard.keyspace, 16);
     parse(tag.shard.shards, 10);
     parse(tag.shard.number, 10);
     parse(tag.copy, 10);
@@ -109,7 +109,7 @@ std::string snapshot_path(const std::string& directory, const copy_tag& tag, std
     if (!tag.shard.is_placed()) {
         return snapshot_path(directory, id);
     }
-    return fmt::format("{}/{}{:016x}-{}-{}-{}", directory, shard_file_prefix, tag.shard.space,
+    return fmt::format("{}/{}{:016x}-{}-{}-{}", directory, shard_file_prefix, tag.shard.keyspace,
                        tag.shard.shards, tag.shard.number, tag.copy);
 }
 
@@ -145,7 +145,7 @@ std::uint64_t manifest::end_of_snapshots() const noexcept {
     return end;
 }
 
-std::string manifest::describe_space(std::uint64_t space) const {
+std::string manifest::describe_keyspace(std::uint64_t space) const {
     const auto found = names.find(space);
     return found != names.end() && !found->second.empty() ? fmt::format("'{}'", found->second)
                                                           : fmt::format("{:016x}", space);

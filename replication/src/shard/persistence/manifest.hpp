@@ -30,7 +30,7 @@ namespace phoenix::replication {
 
 /// A shard of a keyspace. The default value stands for the ordinary objects.
 struct shard_id {
-    std::uint64_t space = 0;
+    std::uint64_t keyspace = 0;
     /// The number of shards in the keyspace.
     std::uint32_t shards = 0;
     std::uint32_t number = 0;
@@ -111,7 +111,7 @@ struct manifest {
     /// Returns the first record that is later than all snapshots.
     [[nodiscard]] std::uint64_t end_of_snapshots() const noexcept;
     /// Returns the keyspace's name in quotes, or else its id.
-    [[nodiscard]] std::string describe_space(std::uint64_t space) const;
+    [[nodiscard]] std::string describe_keyspace(std::uint64_t keyspace) const;
 
     [[nodiscard]] std::vector<std::byte> encode() const;
     /// Throws errc::unsupported_format, and std::system_error if the bytes are malformed.

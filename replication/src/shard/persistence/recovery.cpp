@@ -18,7 +18,7 @@
 namespace phoenix::replication {
 
 recovery::recovery(net::loop& owner, clock_exchange& clocks, std::string directory, const journal_owner& self,
-                   std::map<std::uint64_t, logged_space>& spaces, shard_opener open_shard, bool has_peers)
+                   std::map<std::uint64_t, logged_keyspace>& spaces, shard_opener open_shard, bool has_peers)
     : loop_(owner), clocks_(clocks), directory_(std::move(directory)), self_(self), spaces_(spaces),
       open_shard_(std::move(open_shard)), has_peers_(has_peers) {}
 
@@ -69,7 +69,7 @@ recovery::restored_copy& recovery::open(const stored_copy& stored) {
         return known->second;
     }
     const shard_id& id = stored.tag.shard;
-    const std::string name = fmt::format("shard {} of {}", id.number, stored_.describe_space(id.space));
+    const std::string name = fmt::format("shard {} of {}", id.number, stored_.describe_keyspace(id.keyspace));
     if (found_.shards.contains(id) || (id.is_placed() && id.number >= id.shards)) {
         throw_error(
             errc::unreadable_data,
@@ -79,8 +79,9 @@ recovery::restored_copy& recovery::open(const stored_copy& stored) {
     }
     bool has_peers = has_peers_;
     if (id.is_placed()) {
-        const logged_space unopened{stored_.names[id.space], 0, !stored_.unreplicated.contains(id.space)};
-        const logged_space& space = spaces_.try_emplace(id.space, unopened).first->second;
+        const logged_keyspace unopened{stored_.names[id.keyspace], 0,
+                                       !stored_.unreplicated.contains(id.keyspace)};
+        const logged_keyspace& space = spaces_.try_emplace(id.keyspace, unopened).first->second;
         has_peers = has_peers && space.is_replicated;
     }
     recovered_shard& found = found_.shards[id];

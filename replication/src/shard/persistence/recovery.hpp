@@ -86,7 +86,7 @@ public:
     /// All references must outlive the object. The keyspaces of the restored copies are added to `spaces`. If
     /// `self.cluster` is 0, the data may be that of any cluster.
     recovery(net::loop& owner, clock_exchange& clocks, std::string directory, const journal_owner& self,
-             std::map<std::uint64_t, logged_space>& spaces, shard_opener open_shard, bool has_peers);
+             std::map<std::uint64_t, logged_keyspace>& spaces, shard_opener open_shard, bool has_peers);
 
     /// Throws errc::unreadable_data if the data is damaged and there are no peers, and errc::unknown_type if it contains
     /// objects of a type that is not registered. Throws errc::invalid_options if it belongs to another cluster. Throws
@@ -128,7 +128,7 @@ private:
     clock_exchange& clocks_;
     const std::string directory_;
     const journal_owner self_;
-    std::map<std::uint64_t, logged_space>& spaces_;
+    std::map<std::uint64_t, logged_keyspace>& spaces_;
     const shard_opener open_shard_;
     const bool has_peers_;
     manifest stored_;

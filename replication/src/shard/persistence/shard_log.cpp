@@ -64,7 +64,7 @@ journal_owner shard_log::owner() const noexcept {
 
 // --- Keyspaces.
 
-void shard_log::add_space(std::uint64_t id, logged_space space) {
+void shard_log::add_keyspace(std::uint64_t id, logged_keyspace space) {
     if (journal_) {
         expect_layout(id, space);
         has_manifest_ = is_manifest_due_ = true;
@@ -73,10 +73,10 @@ void shard_log::add_space(std::uint64_t id, logged_space space) {
     spaces_[id] = std::move(space);
 }
 
-void shard_log::expect_layout(std::uint64_t id, const logged_space& space) const {
+void shard_log::expect_layout(std::uint64_t id, const logged_keyspace& space) const {
     for (const auto& [stored, shard] : shards_) {
-        if (stored.is_placed() && stored.space == id && space.shards != 0 && stored.shards != space.shards &&
-            (shard->parts().objects.size() > 0 || shard->is_damaged())) {
+        if (stored.is_placed() && stored.keyspace == id && space.shards != 0 &&
+            stored.shards != space.shards && (shard->parts().objects.size() > 0 || shard->is_damaged())) {
             throw_error(
                 errc::invalid_options,
                 fmt::format("reading {}: it contains objects of the keyspace '{}' with {} shards, which "
@@ -91,7 +91,7 @@ void shard_log::expect_layout(std::uint64_t id, const logged_space& space) const
 
 void shard_log::add(persistence& shard) {
     const shard_id& id = shard.tag().shard;
-    PHOENIX_ASSERT(!shards_.contains(id), "a node has one copy of a shard", id.space, id.number);
+    PHOENIX_ASSERT(!shards_.contains(id), "a node has one copy of a shard", id.keyspace, id.number);
     if (journal_) {
         shard.begin(*journal_, next_copy_++);
     }
@@ -234,7 +234,7 @@ net::task<result<>> shard_log::until_durable() {
     const std::shared_ptr<commit_group> first = ordinary().join_commit();
     std::vector<std::shared_ptr<commit_group>> others;
     for (auto each = std::next(shards_.begin()); each != shards_.end(); ++each) {
-        if (spaces_.at(each->first.space).shards != each->first.shards) {
+        if (spaces_.at(each->first.keyspace).shards != each->first.shards) {
             continue; // an unclaimed copy has no changes, and gets no ticks
         }
         if (auto group = each->second->join_commit()) {

@@ -46,7 +46,7 @@ class persistence;
 inline constexpr std::string_view disk_component = "replication.durability";
 
 /// A keyspace that the program has opened, or of which the disk has copies.
-struct logged_space {
+struct logged_keyspace {
     std::string name;
     /// 0 until the keyspace is opened.
     std::uint32_t shards = 0;
@@ -71,7 +71,7 @@ public:
 
     /// Must be called when a keyspace is opened. Throws errc::invalid_options if it has objects with another number of
     /// shards. If that is not known yet, recover() throws instead.
-    void add_space(std::uint64_t id, logged_space space);
+    void add_keyspace(std::uint64_t id, logged_keyspace space);
 
     /// Lets recover() accept files that name another cluster.
     void accept_any_cluster() noexcept { accepts_any_cluster_ = true; }
@@ -158,7 +158,7 @@ private:
 
     [[nodiscard]] persistence& ordinary() const noexcept { return *shards_.begin()->second; }
 
-    void expect_layout(std::uint64_t id, const logged_space& space) const;
+    void expect_layout(std::uint64_t id, const logged_keyspace& space) const;
     void journal_progressed();
     /// Tells all shards if has_room() has changed, or if the journal has begun or ceased to be slow.
     void publish_condition();
@@ -192,7 +192,7 @@ private:
     std::optional<net::file> lock_;
     std::optional<journal> journal_;
 
-    std::map<std::uint64_t, logged_space> spaces_;
+    std::map<std::uint64_t, logged_keyspace> spaces_;
     /// The first element is the shard of the ordinary objects.
     std::map<shard_id, persistence*> shards_;
     std::vector<persistence*> waiting_;

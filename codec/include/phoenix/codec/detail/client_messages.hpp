@@ -17,17 +17,17 @@ namespace phoenix::codec {
 /// Asks for objects of the sender's types, and for their changes.
 struct client_subscribe {
     static constexpr frame_kind kind = frame_kind::client_subscribe;
-    static constexpr std::size_t space_bytes_max = 200;
+    static constexpr std::size_t keyspace_bytes_max = 200;
     static constexpr std::size_t keys_max = 1024;
     static constexpr std::size_t prefixes_max = 16;
-    /// The space with the fields of agents.
+    /// The keyspace with the fields of agents.
     static constexpr const char* agent_fields = "phoenix.fields";
 
     /// True if the client cannot join deltas.
     bool whole_states = false;
-    /// The space of the copy and of all later writes: a keyspace or `agent_fields`. Empty for the ordinary objects.
-    std::string space = {};
-    /// The objects of `space` that the copy is to have.
+    /// The keyspace of the copy and of all later writes, or `agent_fields`. Empty for the ordinary objects.
+    std::string keyspace = {};
+    /// The objects of `keyspace` that the copy is to have.
     std::vector<std::string> keys = {};
     std::vector<std::string> prefixes = {};
 

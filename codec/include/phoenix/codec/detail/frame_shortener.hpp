@@ -7,14 +7,14 @@
 //   handle(in.expand(received));                                      // the same bytes that encode() returned
 //
 // Batches become `short_batch` (short_frames.hpp), acks `short_ack` or `compact_ack` (compact_ack.hpp), and the
-// envelopes of placement `short_envelope`. All other frames pass unchanged. A short form refers to earlier frames of
+// envelopes of keyspaces `short_envelope`. All other frames pass unchanged. A short form refers to earlier frames of
 // its lane, so the expander must get every frame of each lane, in order. docs/reference/wire.md specifies the formats.
 // Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/compact_ack.hpp>
 #include <phoenix/codec/detail/frame_reader.hpp>
-#include <phoenix/codec/detail/placement_messages.hpp>
+#include <phoenix/codec/detail/keyspace_messages.hpp>
 #include <phoenix/codec/detail/short_frames.hpp>
 #include <phoenix/codec/frame.hpp>
 
@@ -39,7 +39,7 @@ public:
 
     /// The last batch of a channel. Channels may share a slot, which costs only bytes.
     [[nodiscard]] batch_reference& batch(const channel_address& channel) {
-        return batches_[(channel.space + channel.group) % slots];
+        return batches_[(channel.keyspace + channel.shard) % slots];
     }
 
 private:

@@ -13,10 +13,10 @@
 #include <phoenix/codec/detail/client_messages.hpp>
 #include <phoenix/codec/detail/clock_messages.hpp>
 #include <phoenix/codec/detail/delta_messages.hpp>
+#include <phoenix/codec/detail/keyspace_messages.hpp>
 #include <phoenix/codec/detail/list_messages.hpp>
 #include <phoenix/codec/detail/member_messages.hpp>
 #include <phoenix/codec/detail/object_part.hpp>
-#include <phoenix/codec/detail/placement_messages.hpp>
 #include <phoenix/codec/detail/presence_messages.hpp>
 #include <phoenix/codec/detail/pubsub_messages.hpp>
 #include <phoenix/codec/detail/raft_messages.hpp>

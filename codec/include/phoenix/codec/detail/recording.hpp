@@ -61,7 +61,7 @@ struct recording_note {
 
 /// True for the kinds that contain other frames.
 [[nodiscard]] constexpr bool is_envelope(frame_kind kind) noexcept {
-    return kind == frame_kind::placement_frames || kind == frame_kind::rpc_request ||
+    return kind == frame_kind::keyspace_frames || kind == frame_kind::rpc_request ||
            kind == frame_kind::rpc_reply;
 }
 

@@ -15,16 +15,14 @@ class failure_detector;
 class member_host;
 class membership;
 
-namespace placement {
-struct domain_settings;
-}
+struct shard_settings;
 
 /// See node_context.
 struct detail::node_internals {
     const membership& members;
     const failure_detector& detector;
-    /// The settings for further replication domains.
-    const placement::domain_settings& domains;
+    /// The settings for the shards of keyspaces.
+    const shard_settings& shard_defaults;
     /// Control over the links and the members.
     member_host& host;
 };

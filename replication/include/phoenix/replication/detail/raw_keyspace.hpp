@@ -26,7 +26,7 @@ namespace phoenix::replication::detail {
 class shard;
 }
 
-namespace phoenix::replication::placement {
+namespace phoenix::replication {
 
 class keyspace;
 struct request_options;
@@ -34,7 +34,7 @@ struct request_options;
 namespace detail {
 class keyspace_clients;
 class request_client;
-class space_machine;
+class keyspace_machine;
 class watch_client;
 struct service_state;
 } // namespace detail
@@ -149,8 +149,8 @@ private:
     friend class keyspace;
     friend class detail::keyspace_clients;
 
-    raw_keyspace(detail::service_state& shared, detail::space_machine& space, detail::request_client& client,
-                 detail::watch_client& watches) noexcept
+    raw_keyspace(detail::service_state& shared, detail::keyspace_machine& space,
+                 detail::request_client& client, detail::watch_client& watches) noexcept
         : shared_(shared), space_(space), client_(client), watches_(watches) {}
 
     ~raw_keyspace() = default;
@@ -159,9 +159,9 @@ private:
     acknowledgements_of(net::task<result<operation_reply>> write);
 
     detail::service_state& shared_;
-    detail::space_machine& space_;
+    detail::keyspace_machine& space_;
     detail::request_client& client_;
     detail::watch_client& watches_;
 };
 
-} // namespace phoenix::replication::placement
+} // namespace phoenix::replication

@@ -285,11 +285,9 @@ struct service_tuning {
 
 } // namespace raft
 
-namespace placement {
-
-struct placement_options {
+struct keyspace_tuning {
     /// The time for which a restarted copy with an intact disk waits for absent members before it opens. An empty copy
-    /// waits without a limit, except in a cache (space_options::is_cache).
+    /// waits without a limit, except in a cache (keyspace_options::is_cache).
     net::nanoseconds load_timeout = std::chrono::seconds(3);
 
     /// Maximum number of shards of one keyspace that this node receives at the same time.
@@ -321,8 +319,6 @@ struct placement_options {
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;
 };
-
-} // namespace placement
 
 namespace causal {
 
@@ -373,7 +369,7 @@ struct node_tuning {
     raft::service_tuning raft = {};
     raft::group_tuning raft_group = {};
     /// The next two are validated only by a node that uses them.
-    placement::placement_options placement = {};
+    keyspace_tuning keyspaces = {};
     causal::causal_options causal = {};
 
     /// Memory for recorded frames that wait for the disk; at least 4 KiB. One half is filled while the other is written.

@@ -463,7 +463,7 @@ public:
     /// keep their data, but restart, which ends their pending requests. Refused if the service has no directory.
     [[nodiscard]] net::task<> discard(net::nanoseconds timeout = default_timeout);
 
-    /// Names the valid one among the groups of this name, by its `configuration::founding`; 0 names none. If this node
+    /// Names the valid one of the groups of this name by its `configuration::cluster_id`; 0 names none. If this node
     /// belongs to another group, it does a discard() as soon as the leader of the valid one adds it. Not kept on disk.
     void prefer_cluster_id(std::uint64_t cluster_id) noexcept;
 

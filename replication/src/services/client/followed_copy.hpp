@@ -1,7 +1,7 @@
-// The part of a client_space that the clients of one member follow, and the memory that it takes.
+// The part of a client_keyspace that the clients of one member follow, and the memory that it takes.
 //
-//   const auto copy = std::make_shared<space_copy>(space, bytes_max, wake);      // shared by the clients
-//   space_selection selection(copy, subscribed, capabilities);                   // one for each client
+//   const auto copy = std::make_shared<followed_copy>(keyspace, bytes_max, wake);      // shared by the clients
+//   client_selection selection(copy, subscribed, capabilities);                   // one for each client
 //   if (selection.has_loaded()) { stream.emplace(copy->source(), capabilities, false, selection.topics()); }
 //
 // Not thread-safe.
@@ -9,7 +9,7 @@
 
 #include <phoenix/codec/detail/member_messages.hpp>
 
-#include "services/client/client_space.hpp"
+#include "services/client/client_keyspace.hpp"
 #include "services/client/copy_source.hpp"
 
 #include <cstddef>
@@ -21,19 +21,19 @@
 
 namespace phoenix::replication {
 
-class space_copy final : private change_observer, private erasure_observer {
+class followed_copy final : private change_observer, private erasure_observer {
 public:
-    /// `space` must outlive the copy. `wake` is called when an object has changed, or a topic has loaded.
-    space_copy(client_space& space, std::size_t bytes_max, std::function<void()> wake);
-    space_copy(const space_copy&) = delete;
-    space_copy& operator=(const space_copy&) = delete;
-    ~space_copy() override;
+    /// `keyspace` must outlive the copy. `wake` is called when an object has changed, or a topic has loaded.
+    followed_copy(client_keyspace& keyspace, std::size_t bytes_max, std::function<void()> wake);
+    followed_copy(const followed_copy&) = delete;
+    followed_copy& operator=(const followed_copy&) = delete;
+    ~followed_copy() override;
 
-    [[nodiscard]] client_space& space() const noexcept { return space_; }
+    [[nodiscard]] client_keyspace& keyspace() const noexcept { return keyspace_; }
 
     [[nodiscard]] const std::shared_ptr<copy_source>& source() const noexcept { return source_; }
 
-    /// Adds a follower of a topic. Throws errc::limit_exceeded, or like client_space::follow().
+    /// Adds a follower of a topic. Throws errc::limit_exceeded, or like client_keyspace::follow().
     void add(const copy_topic& topic);
     void remove(const copy_topic& topic) noexcept;
 
@@ -57,7 +57,7 @@ private:
     void erasing(const stored_object& object) noexcept override;
     void set_size(std::size_t index, std::size_t bytes) noexcept;
 
-    client_space& space_;
+    client_keyspace& keyspace_;
     object_store& objects_;
     const std::size_t bytes_max_;
     const std::function<void()> wake_;
@@ -75,17 +75,17 @@ private:
 };
 
 /// The topics of one client: each of its keys and prefixes, for each of its types.
-class space_selection {
+class client_selection {
 public:
-    /// Throws like space_copy::add().
-    space_selection(std::shared_ptr<space_copy> copy, const codec::client_subscribe& wanted,
-                    const codec::member& capabilities);
-    space_selection(const space_selection&) = delete;
-    space_selection& operator=(const space_selection&) = delete;
+    /// Throws like followed_copy::add().
+    client_selection(std::shared_ptr<followed_copy> copy, const codec::client_subscribe& wanted,
+                     const codec::member& capabilities);
+    client_selection(const client_selection&) = delete;
+    client_selection& operator=(const client_selection&) = delete;
 
-    ~space_selection() { release(); }
+    ~client_selection() { release(); }
 
-    [[nodiscard]] space_copy& copy() const noexcept { return *copy_; }
+    [[nodiscard]] followed_copy& copy() const noexcept { return *copy_; }
 
     [[nodiscard]] const topic_set& topics() const noexcept { return topics_; }
 
@@ -95,7 +95,7 @@ private:
     void add(copy_topic topic);
     void release() noexcept;
 
-    const std::shared_ptr<space_copy> copy_;
+    const std::shared_ptr<followed_copy> copy_;
     topic_set topics_;
     /// The first `loaded_` of them have loaded.
     std::vector<copy_topic> added_;

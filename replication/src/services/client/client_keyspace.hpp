@@ -18,11 +18,11 @@
 
 namespace phoenix::replication {
 
-class client_space {
+class client_keyspace {
 public:
-    virtual ~client_space() = default;
+    virtual ~client_keyspace() = default;
 
-    /// Returns the store with the copies, which has the node's types and lives as long as the space.
+    /// Returns the store with the copies, which has the node's types and lives as long as the keyspace.
     [[nodiscard]] virtual object_store& objects() = 0;
 
     /// Keeps the objects of a topic in that store. Calls `on_loaded`, perhaps at once, when they have arrived. A topic

@@ -5,9 +5,9 @@
 
 #include <functional>
 
-namespace phoenix::replication::placement {
+namespace phoenix::replication {
 
-struct domain_settings {
+struct shard_settings {
     net::loop* loop = nullptr;
     type_registry types = {};
     /// The options of the shard with the ordinary objects.
@@ -29,4 +29,4 @@ struct domain_settings {
     std::function<void(net::task<>)> spawn = {};
 };
 
-} // namespace phoenix::replication::placement
+} // namespace phoenix::replication

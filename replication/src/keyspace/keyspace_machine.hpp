@@ -19,15 +19,15 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
-class space_machine {
+class keyspace_machine {
 public:
     /// `shared` must outlive the machine.
-    space_machine(service_state& shared, const space_options& options);
+    keyspace_machine(service_state& shared, const keyspace_options& options);
 
-    space_machine(const space_machine&) = delete;
-    space_machine& operator=(const space_machine&) = delete;
+    keyspace_machine(const keyspace_machine&) = delete;
+    keyspace_machine& operator=(const keyspace_machine&) = delete;
 
     /// Must be called when the node's condition in service_state has changed.
     void reassign(net::monotonic_time now);
@@ -38,13 +38,13 @@ public:
 
     void link_up(link_id link);
     void link_down(net::monotonic_time now, link_id link) noexcept;
-    void receive(net::monotonic_time now, link_id link, const codec::placement_copies& message);
-    void receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope);
-    void accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request);
+    void receive(net::monotonic_time now, link_id link, const codec::keyspace_copies& message);
+    void receive(net::monotonic_time now, link_id link, const codec::keyspace_envelope& envelope);
+    void accept(net::monotonic_time now, const rpc_call& call, codec::keyspace_request request);
 
     /// Destroys the copies, since their node is about to be destroyed.
     void detach() noexcept;
-    /// Calls shard_log::add_space(). Does nothing without a node, or if the node has no directory.
+    /// Calls shard_log::add_keyspace(). Does nothing without a node, or if the node has no directory.
     void attach_disk();
 
     /// Appends announcements to `out`. All other output goes to service_state::out.
@@ -59,7 +59,7 @@ public:
     [[nodiscard]] std::string leaving_obstacle() const;
 
     /// Describes the shards, except for their sizes.
-    [[nodiscard]] space_inventory take_inventory(const inventory_query& query) const;
+    [[nodiscard]] keyspace_inventory take_inventory(const inventory_query& query) const;
 
     /// Throws errc::invalid_options unless the service was added to a node.
     void expect_node() const;
@@ -69,19 +69,19 @@ public:
 
     [[nodiscard]] const service_state& shared() const noexcept { return space_.shared; }
 
-    [[nodiscard]] const space_options& options() const noexcept { return space_.options; }
+    [[nodiscard]] const keyspace_options& options() const noexcept { return space_.options; }
 
     [[nodiscard]] std::uint64_t id() const noexcept { return space_.id; }
 
-    [[nodiscard]] space_counters& counters() noexcept { return space_.counters; }
+    [[nodiscard]] keyspace_counters& counters() noexcept { return space_.counters; }
 
     [[nodiscard]] const shard_replica& shard(std::uint32_t number) const { return slots_.at(number).shard; }
 
-    [[nodiscard]] space_status status() const;
+    [[nodiscard]] keyspace_status status() const;
 
 private:
     struct slot {
-        slot(space_state& space, std::uint32_t number)
+        slot(keyspace_state& space, std::uint32_t number)
             : shard(space, number), requests(space.shared, shard) {}
 
         shard_replica shard;
@@ -106,11 +106,11 @@ private:
     void tick_shard(net::monotonic_time now, std::uint32_t shard);
     void send_announcements(protocol_output& out);
 
-    space_state space_;
+    keyspace_state space_;
     std::deque<slot> slots_;
     /// An entry for each slot whose `due` is not net::no_deadline.
     std::set<std::pair<net::monotonic_time, std::uint32_t>> timers_;
-    std::map<link_id, space_link>& links_ = space_.links;
+    std::map<link_id, keyspace_link>& links_ = space_.links;
     /// Leaving members whose link has closed after they had freed all copies, and the time until which they do not
     /// count as candidates. Such a node closes its links a moment before this node adopts the list without it.
     std::map<node_id, net::monotonic_time> departed_;
@@ -126,4 +126,4 @@ private:
     bool is_answer_due_ = false;
 };
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail

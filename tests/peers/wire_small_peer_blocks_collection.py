@@ -2,7 +2,7 @@
 """The smallest node of docs/reference/wire.md stays linked to one of three peers, while keys are deleted and expire. The peers
 free these keys all the same.
 
-  wire_small_peer_blocks_forgetting.py PHOENIX_PEER [--short]
+  wire_small_peer_blocks_collection.py PHOENIX_PEER [--short]
 """
 
 import judge

@@ -1,10 +1,10 @@
-// The messages of placement: which node has which shard, the frames of a shard, and forwarded reads and writes.
+// The messages of keyspaces: which node has which shard, the frames of a shard, and forwarded reads and writes.
 //
-//   const frame sent = encode(placement_copies{.space = id, .groups = 64, .factor = 3, .view = view});
+//   const frame sent = encode(keyspace_copies{.keyspace = id, .shards = 64, .factor = 3, .view = view});
 //   const frame wrapped = encode_envelope(address, frames_of_one_lane, bounds);
-//   const placement_envelope opened = read_envelope(received.payload(), bounds);
+//   const keyspace_envelope opened = read_envelope(received.payload(), bounds);
 //
-// Except for placement_copies, send these messages only to a peer that has announced a replica of the shard.
+// Except for keyspace_copies, send these messages only to a peer that has announced a replica of the shard.
 #pragma once
 
 #include <phoenix/codec/detail/message.hpp>
@@ -29,8 +29,8 @@ enum class copy_stage : std::uint8_t {
 };
 
 /// One node's replica of one shard.
-struct placement_copy {
-    std::uint32_t group = 0;
+struct announced_copy {
+    std::uint32_t shard = 0;
     copy_stage stage = copy_stage::absent;
     /// True if the sender's member list assigns the shard to the sender, and the sender intends to keep it.
     bool is_holder = false;
@@ -48,22 +48,22 @@ struct placement_copy {
     /// True if the copy serves, but is linked to too few others for a majority.
     bool is_cut_off = false;
 
-    friend bool operator==(const placement_copy&, const placement_copy&) = default;
+    friend bool operator==(const announced_copy&, const announced_copy&) = default;
 };
 
 /// The sender's replicas in one keyspace that have changed since the previous message on this connection.
-struct placement_copies {
-    static constexpr frame_kind kind = frame_kind::placement_copies;
+struct keyspace_copies {
+    static constexpr frame_kind kind = frame_kind::keyspace_copies;
     /// The number of replicas that fit into a frame of the smallest permitted size.
     static constexpr std::size_t page_size = 32;
 
-    std::uint64_t space = 0;
-    std::uint32_t groups = 0;
+    std::uint64_t keyspace = 0;
+    std::uint32_t shards = 0;
     std::uint32_t factor = 0;
     /// A hash of the nodes among which the sender chooses the assigned replicas; 0 if further messages follow at once.
     std::uint64_t view = 0;
-    /// Each shard is below `groups`.
-    std::vector<placement_copy> copies = {};
+    /// Each shard is below `shards`.
+    std::vector<announced_copy> copies = {};
     /// True if the sender is about to leave the member list, and wants other members to hold its shards. Ignored if
     /// `view` is 0.
     bool is_leaving = false;
@@ -74,22 +74,22 @@ struct placement_copies {
     /// The number of the Raft-managed member list that the sender used when it answered; 0 for none.
     std::uint64_t list = 0;
 
-    [[nodiscard]] static placement_copies read(std::span<const std::byte> payload, const limits& bounds);
-    friend bool operator==(const placement_copies&, const placement_copies&) = default;
+    [[nodiscard]] static keyspace_copies read(std::span<const std::byte> payload, const limits& bounds);
+    friend bool operator==(const keyspace_copies&, const keyspace_copies&) = default;
 };
 
 /// Identifies a channel: the link between two replicas of a shard.
 struct channel_address {
-    std::uint64_t space = 0;
-    std::uint64_t group = 0;
+    std::uint64_t keyspace = 0;
+    std::uint64_t shard = 0;
     std::uint64_t sender_offer = 0;
     std::uint64_t receiver_offer = 0;
 
     friend bool operator==(const channel_address&, const channel_address&) = default;
 };
 
-/// A view of the payload of a `placement_frames` frame.
-struct placement_envelope {
+/// A view of the payload of a `keyspace_frames` frame.
+struct keyspace_envelope {
     /// An upper bound for the size of a payload without its frames.
     static constexpr std::uint32_t table_bytes = 72;
     /// An upper bound for the difference between the payload sizes of an envelope and of the only frame in it.
@@ -100,7 +100,7 @@ struct placement_envelope {
     std::span<const std::byte> frames;
 };
 
-enum class placement_action : std::uint8_t {
+enum class keyspace_action : std::uint8_t {
     read,
     operate,
     remove,
@@ -114,12 +114,12 @@ enum class placement_action : std::uint8_t {
     download, ///< asks for a piece of a large result
 };
 
-struct placement_request {
-    static constexpr frame_kind kind = frame_kind::placement_request;
+struct keyspace_request {
+    static constexpr frame_kind kind = frame_kind::keyspace_request;
     static constexpr std::uint64_t lifetime_us_max = std::uint64_t{1} << 62;
 
-    std::uint64_t space = 0;
-    placement_action action = placement_action::read;
+    std::uint64_t keyspace = 0;
+    keyspace_action action = keyspace_action::read;
     /// The id of the operation for `operate`, `shrink` and `query`, of the stream for `watch`, or else of a type.
     std::uint64_t target = 0;
     std::string key = {};
@@ -142,11 +142,11 @@ struct placement_request {
 
     /// True if the request changes nothing, and so may be repeated.
     [[nodiscard]] bool is_read() const noexcept {
-        return action == placement_action::read || action >= placement_action::deadline;
+        return action == keyspace_action::read || action >= keyspace_action::deadline;
     }
 
-    [[nodiscard]] static placement_request read(std::span<const std::byte> payload, const limits& bounds);
-    friend bool operator==(const placement_request&, const placement_request&) = default;
+    [[nodiscard]] static keyspace_request read(std::span<const std::byte> payload, const limits& bounds);
+    friend bool operator==(const keyspace_request&, const keyspace_request&) = default;
 };
 
 enum class reply_status : std::uint8_t {
@@ -157,8 +157,8 @@ enum class reply_status : std::uint8_t {
     full,      ///< nothing was done, because the memory is full
 };
 
-struct placement_reply {
-    static constexpr frame_kind kind = frame_kind::placement_reply;
+struct keyspace_reply {
+    static constexpr frame_kind kind = frame_kind::keyspace_reply;
 
     reply_status status = reply_status::done;
     /// Ids of the assigned replicas that have acknowledged the request, and of those that have not; both ascending.
@@ -175,20 +175,20 @@ struct placement_reply {
     /// True if the request has met its level. For a majority read, the size of `nodes` does not tell.
     bool is_met = false;
 
-    [[nodiscard]] static placement_reply read(std::span<const std::byte> payload, const limits& bounds);
-    friend bool operator==(const placement_reply&, const placement_reply&) = default;
+    [[nodiscard]] static keyspace_reply read(std::span<const std::byte> payload, const limits& bounds);
+    friend bool operator==(const keyspace_reply&, const keyspace_reply&) = default;
 };
 
-[[nodiscard]] frame encode(const placement_copies& message, const limits& bounds = {});
-[[nodiscard]] frame encode(const placement_request& message, const limits& bounds = {});
-[[nodiscard]] frame encode(const placement_reply& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const keyspace_copies& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const keyspace_request& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const keyspace_reply& message, const limits& bounds = {});
 
-/// Returns a `placement_frames` frame that contains `frames`, and travels in their lane. Throws errc::limit_exceeded.
+/// Returns a `keyspace_frames` frame that contains `frames`, and travels in their lane. Throws errc::limit_exceeded.
 /// Precondition: there is at least one frame, and all have the same lane.
 [[nodiscard]] frame encode_envelope(const channel_address& address, std::span<const frame> frames,
                                     const limits& bounds = {});
 
 /// The result refers to `payload`. Throws errc::malformed_message or errc::limit_exceeded.
-[[nodiscard]] placement_envelope read_envelope(std::span<const std::byte> payload, const limits& bounds = {});
+[[nodiscard]] keyspace_envelope read_envelope(std::span<const std::byte> payload, const limits& bounds = {});
 
 } // namespace phoenix::codec

@@ -1,4 +1,4 @@
-#include "keyspace/placement_service.hpp"
+#include "keyspace/keyspace_service.hpp"
 
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
@@ -9,10 +9,10 @@
 
 #include "base/options_check.hpp"
 #include "keyspace/inspection.hpp"
+#include "keyspace/keyspace_machine.hpp"
 #include "keyspace/rendezvous.hpp"
 #include "keyspace/request_actions.hpp"
 #include "keyspace/request_client.hpp"
-#include "keyspace/space_machine.hpp"
 #include "keyspace/watch_client.hpp"
 
 #include <fmt/format.h>
@@ -25,26 +25,26 @@
 #include <optional>
 #include <tuple>
 
-namespace phoenix::replication::placement {
+namespace phoenix::replication {
 
-struct placement_service::parts {
-    struct hosted_space {
-        hosted_space(parts& all, const space_options& options)
+struct keyspace_service::parts {
+    struct hosted_keyspace {
+        hosted_keyspace(parts& all, const keyspace_options& options)
             : machine(all.shared, options), watches(machine, all.client),
               handle(all.shared, machine, all.client, watches) {}
 
-        detail::space_machine machine;
+        detail::keyspace_machine machine;
         detail::watch_client watches;
         keyspace handle;
     };
 
-    [[nodiscard]] detail::space_machine* find(std::uint64_t space) {
+    [[nodiscard]] detail::keyspace_machine* find(std::uint64_t space) {
         const auto found = spaces.find(space);
         return found != spaces.end() ? &found->second.machine : nullptr;
     }
 
-    [[nodiscard]] detail::space_machine& announced(std::uint64_t id) {
-        detail::space_machine* const space = find(id);
+    [[nodiscard]] detail::keyspace_machine& announced(std::uint64_t id) {
+        detail::keyspace_machine* const space = find(id);
         if (space == nullptr) {
             throw_error(errc::protocol_violation,
                         fmt::format("expected a keyspace that this node has announced, found {}", id));
@@ -53,9 +53,9 @@ struct placement_service::parts {
     }
 
     [[nodiscard]] subscription serve(const wire_method& method) {
-        return shared.calls->serve<codec::placement_request>(
-            method, [this](const rpc_call& call, codec::placement_request request) {
-                detail::space_machine& space = announced(request.space);
+        return shared.calls->serve<codec::keyspace_request>(
+            method, [this](const rpc_call& call, codec::keyspace_request request) {
+                detail::keyspace_machine& space = announced(request.keyspace);
                 const net::monotonic_time now = shared.node.loop->now();
                 if (auto reply = shared.bodies.receive(now, call.id.link,
                                                        shared.calls->limits_for(call.id.link), request)) {
@@ -67,11 +67,11 @@ struct placement_service::parts {
     }
 
     void select_copy(const rpc_call& call, const codec::rpc_value& request) {
-        const auto from = crdt::decode<inspection::position>(request.value);
+        const auto from = crdt::decode<shard_inspection::position>(request.value);
         end_inspection(call.id.link);
-        inspection::position first;
+        shard_inspection::position first;
         for (const auto& [id, space] : spaces) {
-            const space_options& layout = space.machine.options();
+            const keyspace_options& layout = space.machine.options();
             if (layout.name < from.first || (!first.first.empty() && first.first < layout.name)) {
                 continue;
             }
@@ -92,8 +92,9 @@ struct placement_service::parts {
         if (found == inspected.end() || !found->second->counts_here()) {
             return shared.calls->fail(call.id, result<>::rejected(errc::unavailable, "it has moved"));
         }
-        found->second->copy()->inspect(shared.node.loop->now(), call.id,
-                                       inspection::enclosed_frame(request, shared.node.shard.delta.frames));
+        found->second->copy()->inspect(
+            shared.node.loop->now(), call.id,
+            shard_inspection::enclosed_frame(request, shared.node.shard.delta.frames));
     }
 
     void end_inspection(link_id link) noexcept {
@@ -113,7 +114,7 @@ struct placement_service::parts {
 
     detail::service_state shared;
     detail::request_client client{shared};
-    std::map<std::uint64_t, hosted_space> spaces;
+    std::map<std::uint64_t, hosted_keyspace> spaces;
     /// The shard that each admin client has selected.
     std::map<link_id, const detail::shard_replica*> inspected;
     subscription selecting;
@@ -130,7 +131,7 @@ struct placement_service::parts {
         observed;
 };
 
-placement_service::placement_service(const placement_options& options) : parts_(std::make_unique<parts>()) {
+keyspace_service::keyspace_service(const keyspace_tuning& options) : parts_(std::make_unique<parts>()) {
     options.validate();
     parts_->shared.options = options;
     parts_->shared.bodies.set_limit(options.large_bytes_max);
@@ -139,15 +140,15 @@ placement_service::placement_service(const placement_options& options) : parts_(
     };
 }
 
-placement_service::~placement_service() = default;
+keyspace_service::~keyspace_service() = default;
 
-keyspace& placement_service::add_space(const space_options& options) {
+keyspace& keyspace_service::add_keyspace(const keyspace_options& options) {
     options.validate();
-    const auto [added, is_new] = parts_->spaces.try_emplace(space_id(options.name), *parts_, options);
+    const auto [added, is_new] = parts_->spaces.try_emplace(keyspace_id(options.name), *parts_, options);
     if (!is_new) {
         throw_error(errc::invalid_options, "adding keyspace '" + options.name + "': expected an unused name");
     }
-    parts::hosted_space& space = added->second;
+    parts::hosted_keyspace& space = added->second;
     try {
         space.machine.attach_disk();
     } catch (...) {
@@ -170,20 +171,20 @@ keyspace& placement_service::add_space(const space_options& options) {
 
 // --- The node.
 
-std::span<const codec::frame_kind> placement_service::kinds() const noexcept {
+std::span<const codec::frame_kind> keyspace_service::kinds() const noexcept {
     using enum codec::frame_kind;
-    static constexpr std::array all{placement_copies, placement_frames};
+    static constexpr std::array all{keyspace_copies, keyspace_frames};
     return all;
 }
 
-void placement_service::attach(const node_context& node) {
+void keyspace_service::attach(const node_context& node) {
     if (others_ != nullptr) {
-        throw_error(errc::invalid_options, "adding a placement_service: expected one that no node has used");
+        throw_error(errc::invalid_options, "adding a keyspace_service: expected one that no node has used");
     }
-    replication::detail::placed_delta_options(node.internals.domains.shard.delta,
+    replication::detail::placed_delta_options(node.internals.shard_defaults.shard.delta,
                                               parts_->shared.options.log_bytes_max)
         .validate();
-    parts_->shared.node = node.internals.domains;
+    parts_->shared.node = node.internals.shard_defaults;
     for (auto& [id, space] : parts_->spaces) {
         space.machine.attach_disk();
     }
@@ -193,25 +194,25 @@ void placement_service::attach(const node_context& node) {
     parts_->shared.detector = &node.internals.detector;
     parts_->shared.calls = node.calls.service();
     parts_->selecting = parts_->shared.calls->serve<codec::rpc_value>(
-        inspection::select_method, std::bind_front(&parts::select_copy, parts_.get()));
+        shard_inspection::select_method, std::bind_front(&parts::select_copy, parts_.get()));
     parts_->inspecting = parts_->shared.calls->serve<codec::rpc_value>(
-        inspection::ask_method, std::bind_front(&parts::ask_copy, parts_.get()));
+        shard_inspection::ask_method, std::bind_front(&parts::ask_copy, parts_.get()));
     parts_->serving = parts_->serve(parts_->shared.method());
     parts_->serving_watches = parts_->serve(detail::watch_method);
 }
 
-net::task<> placement_service::run() {
+net::task<> keyspace_service::run() {
     return net::with_scope(&parts::run_watches, parts_.get());
 }
 
-void placement_service::detach() noexcept {
+void keyspace_service::detach() noexcept {
     parts_->shared.node.log = nullptr;
     for (auto& [id, space] : parts_->spaces) {
         space.machine.detach();
     }
 }
 
-void placement_service::observe_node(net::monotonic_time now) {
+void keyspace_service::observe_node(net::monotonic_time now) {
     detail::service_state& shared = parts_->shared;
     const member_list& list = others_->members();
     const std::tuple condition(list.changes().count() + list.formats().changes(), others_->known_nodes(),
@@ -251,14 +252,14 @@ void placement_service::observe_node(net::monotonic_time now) {
 
 // --- Links.
 
-void placement_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+void keyspace_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     parts_->shared.links.try_emplace(link, peer);
     for (auto& [id, space] : parts_->spaces) {
         space.machine.link_up(link);
     }
 }
 
-void placement_service::link_down(net::monotonic_time now, link_id link) noexcept {
+void keyspace_service::link_down(net::monotonic_time now, link_id link) noexcept {
     for (auto& [id, space] : parts_->spaces) {
         space.machine.link_down(now, link);
     }
@@ -267,23 +268,23 @@ void placement_service::link_down(net::monotonic_time now, link_id link) noexcep
     parts_->shared.links.erase(link);
 }
 
-void placement_service::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
+void keyspace_service::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
     const codec::limits& bounds = parts_->shared.node.shard.delta.frames;
-    if (frame.kind() == codec::frame_kind::placement_copies) {
-        const auto message = codec::decode<codec::placement_copies>(frame, bounds);
+    if (frame.kind() == codec::frame_kind::keyspace_copies) {
+        const auto message = codec::decode<codec::keyspace_copies>(frame, bounds);
         // During a rolling upgrade, a peer may announce a keyspace that this node lacks.
-        if (detail::space_machine* const space = parts_->find(message.space)) {
+        if (detail::keyspace_machine* const space = parts_->find(message.keyspace)) {
             space->receive(now, link, message);
         }
     } else {
-        const codec::placement_envelope envelope = codec::read_envelope(frame.payload(), bounds);
-        parts_->announced(envelope.address.space).receive(now, link, envelope);
+        const codec::keyspace_envelope envelope = codec::read_envelope(frame.payload(), bounds);
+        parts_->announced(envelope.address.keyspace).receive(now, link, envelope);
     }
 }
 
 // --- Ticks.
 
-void placement_service::tick(net::monotonic_time now, protocol_output& out) {
+void keyspace_service::tick(net::monotonic_time now, protocol_output& out) {
     detail::service_state& shared = parts_->shared;
     observe_node(now);
     shared.bodies.expire(now);
@@ -295,7 +296,7 @@ void placement_service::tick(net::monotonic_time now, protocol_output& out) {
     out.take_from(shared.out);
 }
 
-net::monotonic_time placement_service::next_tick() const noexcept {
+net::monotonic_time keyspace_service::next_tick() const noexcept {
     net::monotonic_time next = parts_->shared.bodies.next_expiry();
     for (const auto& [id, space] : parts_->spaces) {
         next = std::min(next, space.machine.next_tick());
@@ -303,7 +304,7 @@ net::monotonic_time placement_service::next_tick() const noexcept {
     return next;
 }
 
-std::uint64_t placement_service::bulk_window() const noexcept {
+std::uint64_t keyspace_service::bulk_window() const noexcept {
     const detail::service_state& shared = parts_->shared;
     const std::uint64_t channel =
         replication::detail::placed_delta_options(shared.node.shard.delta, shared.options.log_bytes_max)
@@ -319,22 +320,22 @@ std::uint64_t placement_service::bulk_window() const noexcept {
     return bytes;
 }
 
-bool placement_service::delays_stop() const noexcept {
+bool keyspace_service::delays_stop() const noexcept {
     const bool is_unaware = others_->phase() == codec::node_phase::stopping && !parts_->shared.is_stopping;
     return is_unaware || std::ranges::any_of(parts_->spaces, [](const auto& each) {
                return each.second.machine.delays_stop();
            });
 }
 
-bool placement_service::is_throttled() const noexcept {
+bool keyspace_service::is_throttled() const noexcept {
     return parts_->shared.throttled_shards > 0 && !parts_->shared.links.empty();
 }
 
-void placement_service::set_leaving(leaving_step step) {
+void keyspace_service::set_leaving(leaving_step step) {
     parts_->leaving = step;
 }
 
-std::string placement_service::leaving_obstacle() const {
+std::string keyspace_service::leaving_obstacle() const {
     for (const auto& [id, space] : parts_->spaces) {
         if (std::string found = space.machine.leaving_obstacle(); !found.empty()) {
             return found;
@@ -343,14 +344,14 @@ std::string placement_service::leaving_obstacle() const {
     return {};
 }
 
-void placement_service::for_each_copy(const std::function<void(replication::detail::shard&)>& visit) const {
+void keyspace_service::for_each_copy(const std::function<void(replication::detail::shard&)>& visit) const {
     for (const auto& [id, space] : parts_->spaces) {
         space.machine.for_each_copy(visit);
     }
 }
 
-void placement_service::add_full_syncs(node_id peer,
-                                       std::vector<net::task<result<transfer_status>>>& syncs) const {
+void keyspace_service::add_full_syncs(node_id peer,
+                                      std::vector<net::task<result<transfer_status>>>& syncs) const {
     for (const auto& [id, space] : parts_->spaces) {
         for (std::uint32_t number = 0; number < space.machine.options().shards; ++number) {
             syncs.push_back(space.machine.shard(number).request_full_sync(peer));
@@ -358,13 +359,13 @@ void placement_service::add_full_syncs(node_id peer,
     }
 }
 
-void placement_service::add_inventory(const inventory_query& query, inventory& found) const {
+void keyspace_service::add_inventory(const inventory_query& query, inventory& found) const {
     for (const auto& [id, space] : parts_->spaces) {
         found.spaces.push_back(space.machine.take_inventory(query));
     }
 }
 
-void placement_service::add_status(node_status& status) const {
+void keyspace_service::add_status(node_status& status) const {
     for (const auto& [id, space] : parts_->spaces) {
         status.keyspaces.push_back(space.machine.status());
         status.convergence.repaired += status.keyspaces.back().counters.repaired_objects;
@@ -372,39 +373,39 @@ void placement_service::add_status(node_status& status) const {
             space.machine.shard(number).add_convergence(status.convergence);
         }
     }
-    std::ranges::sort(status.keyspaces, {}, &space_status::name);
+    std::ranges::sort(status.keyspaces, {}, &keyspace_status::name);
 }
 
-void placement_service::write_metrics(telemetry::metric_writer& out) const {
-    auto shards = out.gauge("phoenix_placement_shards", "Shards, by the role of this node.");
-    auto objects = out.gauge("phoenix_placement_objects", "Objects in the copies of this node.");
-    auto awaited = out.gauge("phoenix_placement_awaited_members",
+void keyspace_service::write_metrics(telemetry::metric_writer& out) const {
+    auto shards = out.gauge("phoenix_keyspace_shards", "Shards, by the role of this node.");
+    auto objects = out.gauge("phoenix_keyspace_objects", "Objects in the copies of this node.");
+    auto awaited = out.gauge("phoenix_keyspace_awaited_members",
                              "Members that are unreachable, or that have a different member list.");
     auto degraded =
-        out.gauge("phoenix_placement_degraded_shards", "Shards with a copy that is closed or unreachable.");
-    auto unavailable = out.gauge("phoenix_placement_unavailable_shards",
+        out.gauge("phoenix_keyspace_degraded_shards", "Shards with a copy that is closed or unreachable.");
+    auto unavailable = out.gauge("phoenix_keyspace_unavailable_shards",
                                  "Shards of which no reachable copy serves requests.");
-    auto writes = out.counter("phoenix_placement_writes_total", "Writes of this node's program, by outcome.");
-    auto reads = out.counter("phoenix_placement_reads_total", "Reads of this node's program, by outcome.");
-    auto forwarded = out.counter("phoenix_placement_forwarded_total", "Requests sent to other nodes.");
+    auto writes = out.counter("phoenix_keyspace_writes_total", "Writes of this node's program, by outcome.");
+    auto reads = out.counter("phoenix_keyspace_reads_total", "Reads of this node's program, by outcome.");
+    auto forwarded = out.counter("phoenix_keyspace_forwarded_total", "Requests sent to other nodes.");
     auto copies =
-        out.counter("phoenix_placement_copies_total", "Copies that were loaded, reloaded or dropped.");
-    auto moved = out.counter("phoenix_placement_moved_bytes_total", "Bytes received to fill new copies.");
-    auto moves = out.gauge("phoenix_placement_moves", "Shards that this node is receiving.");
-    auto idle = out.gauge("phoenix_placement_idle_shards", "Copies without periodic acks and comparisons.");
+        out.counter("phoenix_keyspace_copies_total", "Copies that were loaded, reloaded or dropped.");
+    auto moved = out.counter("phoenix_keyspace_moved_bytes_total", "Bytes received to fill new copies.");
+    auto moves = out.gauge("phoenix_keyspace_moves", "Shards that this node is receiving.");
+    auto idle = out.gauge("phoenix_keyspace_idle_shards", "Copies without periodic acks and comparisons.");
     auto differing =
-        out.gauge("phoenix_placement_differing_shards", "Copies that differed at their last comparison.");
-    auto blocked = out.gauge("phoenix_placement_blocked_shards",
+        out.gauge("phoenix_keyspace_differing_shards", "Copies that differed at their last comparison.");
+    auto blocked = out.gauge("phoenix_keyspace_blocked_shards",
                              "Copies whose collection, expiry or folding waits for the peer.");
     auto removed =
-        out.gauge("phoenix_placement_removed_objects", "Objects that are removed, but not yet collected.");
+        out.gauge("phoenix_keyspace_removed_objects", "Objects that are removed, but not yet collected.");
     auto pinned =
-        out.gauge("phoenix_placement_pinned_bytes", "Removed and expired data that cannot be freed yet.");
-    auto upkeep = out.counter("phoenix_placement_object_events_total",
+        out.gauge("phoenix_keyspace_pinned_bytes", "Removed and expired data that cannot be freed yet.");
+    auto upkeep = out.counter("phoenix_keyspace_object_events_total",
                               "Objects that this node has collected, expired or repaired.");
     for (const auto& [id, hosted] : parts_->spaces) {
-        const space_status now = hosted.machine.status();
-        const telemetry::label space{"space", now.name};
+        const keyspace_status now = hosted.machine.status();
+        const telemetry::label space{"keyspace", now.name};
         const auto add = [&](telemetry::family_writer& to, const char* label, const char* value,
                              std::uint64_t number) {
             to.add({{label, value}, space}, number);
@@ -441,15 +442,15 @@ void placement_service::write_metrics(telemetry::metric_writer& out) const {
     }
 }
 
-void space_options::validate() const {
-    constexpr options_check expect("space_options");
+void keyspace_options::validate() const {
+    constexpr options_check expect("keyspace_options");
     expect(!name.empty() && name.size() <= 200, "name", "1 to 200 bytes long");
     expect(shards >= 1 && shards <= 4096, "shards", "from 1 to 4096");
     expect(factor >= 1 && factor <= 64, "factor", "from 1 to 64");
 }
 
-void placement_options::validate() const {
-    constexpr options_check expect("node_options", "tuning.placement.");
+void keyspace_tuning::validate() const {
+    constexpr options_check expect("node_options", "tuning.keyspaces.");
     expect(load_timeout >= net::nanoseconds(0), "load_timeout", "0 or more");
     expect(moves_max > 0, "moves_max", "at least 1");
     expect(move_bytes_per_second_max > 0, "move_bytes_per_second_max", "at least 1");
@@ -459,4 +460,4 @@ void placement_options::validate() const {
     expect(watch_lease >= std::chrono::seconds(1), "watch_lease", "at least 1 s");
 }
 
-} // namespace phoenix::replication::placement
+} // namespace phoenix::replication

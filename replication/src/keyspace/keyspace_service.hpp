@@ -17,22 +17,22 @@
 #include <string_view>
 #include <vector>
 
-namespace phoenix::replication::placement {
+namespace phoenix::replication {
 
-class placement_service final : public builtin_protocol {
+class keyspace_service final : public builtin_protocol {
 public:
     /// The service must outlive its node, and serves only one node. Throws errc::invalid_options.
-    explicit placement_service(const placement_options& options = {});
-    ~placement_service() override;
+    explicit keyspace_service(const keyspace_tuning& options = {});
+    ~keyspace_service() override;
 
     /// Adds a keyspace, which lives as long as the service. Call it at any time, with equal options on all
     /// members. Throws like node::open_keyspace().
-    keyspace& add_space(const space_options& options);
+    keyspace& add_keyspace(const keyspace_options& options);
 
 private:
     struct parts;
 
-    [[nodiscard]] std::string_view name() const noexcept override { return "placement"; }
+    [[nodiscard]] std::string_view name() const noexcept override { return "keyspace"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void attach(const node_context& node) override;
@@ -63,4 +63,4 @@ private:
     const membership* others_ = nullptr;
 };
 
-} // namespace phoenix::replication::placement
+} // namespace phoenix::replication

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The costs of a cluster depend only on its current data, not on deleted keys or earlier restarts.
 
-  forgetting.py PHOENIX_PEER [--restarts N] [--seed N] [--short]
+  garbage_collection.py PHOENIX_PEER [--restarts N] [--seed N] [--short]
 
 Three peers go through 30 rolling restarts. Between restarts, clients increment counters and overwrite strings, sets and
 hashes at all peers. They also create and delete a million other keys. After the last restart, another million keys are
@@ -65,8 +65,8 @@ def restart(peer):
 def settle(peers):
     def is_settled():
         found = [peer.status() for peer in peers]
-        return all(each["deleted_keys"] == 0 and each["forgetting"]["blocked_by"] == 0 and
-                   each["forgetting"]["fold_blocked_by"] == 0 for each in found)
+        return all(each["deleted_keys"] == 0 and each["gc"]["blocked_by"] == 0 and
+                   each["gc"]["fold_blocked_by"] == 0 for each in found)
 
     within(60, is_settled, "all deleted keys are forgotten")
 
@@ -145,13 +145,13 @@ def judge_return(given):
         for other in (1, 2):
             away("PHOENIX.LINK", "DOWN", other)
         one("DEL", "deleted", "hits")
-        within(10, lambda: peers[0].status()["forgetting"]["blocked_by"] == 3, "the status names the absent peer")
+        within(10, lambda: peers[0].status()["gc"]["blocked_by"] == 3, "the status names the absent peer")
         within(10, lambda: not refusal(one, [("PHOENIX.FORGET", 3)]), "the peer can be forgotten")
         settle(peers[:2])
         away("INCRBY", "hits", 2)
         for other in (1, 2):
             away("PHOENIX.LINK", "UP", other)
-        within(20, lambda: peers[2].status()["forgetting"]["reloads"] == 1 and peers[2].answers(), "the peer loads again")
+        within(20, lambda: peers[2].status()["gc"]["reloads"] == 1 and peers[2].answers(), "the peer loads again")
         until_equal([one, two, away], 10)
         found = away("MGET", "deleted", "hits")
         expect(found == [None, "2"], f"expected only the increment that the deletion had not seen, found {found}")
@@ -227,7 +227,7 @@ def judge_raft_log(given):
         until_returned("a snapshot")
 
 
-def judge_forgetting(given, _):
+def judge_collection(given, _):
     judge_return(given)
     judge_limit(given)
     judge_small_batches(given)
@@ -236,4 +236,4 @@ def judge_forgetting(given, _):
 
 
 if __name__ == "__main__":
-    judge.run(judge_forgetting, __doc__, rounds=30, short_rounds=3, unit="restarts")
+    judge.run(judge_collection, __doc__, rounds=30, short_rounds=3, unit="restarts")

@@ -1,4 +1,4 @@
-#include "services/client/space_copy.hpp"
+#include "services/client/followed_copy.hpp"
 
 #include <algorithm>
 #include <new>
@@ -6,8 +6,8 @@
 
 namespace phoenix::replication {
 
-space_copy::space_copy(client_space& space, std::size_t bytes_max, std::function<void()> wake)
-    : space_(space), objects_(space.objects()), bytes_max_(bytes_max), wake_(std::move(wake)),
+followed_copy::followed_copy(client_keyspace& keyspace, std::size_t bytes_max, std::function<void()> wake)
+    : keyspace_(keyspace), objects_(keyspace.objects()), bytes_max_(bytes_max), wake_(std::move(wake)),
       source_(std::make_shared<copy_source>(objects_, bytes_max / 2)) {
     objects_.add_observer(*this);
     try {
@@ -18,20 +18,20 @@ space_copy::space_copy(client_space& space, std::size_t bytes_max, std::function
     }
 }
 
-space_copy::~space_copy() {
+followed_copy::~followed_copy() {
     objects_.remove_erasure_observer(*this);
     objects_.remove_observer(*this);
 }
 
 // --- Topics.
 
-std::size_t space_copy::cost_of(const copy_topic& topic, bool is_first) const {
+std::size_t followed_copy::cost_of(const copy_topic& topic, bool is_first) const {
     // Each follower and each shard has the topic in about four containers.
     constexpr std::size_t entry_bytes = 64;
-    return 4 * (entry_bytes + topic.key.size()) * (1 + (is_first ? space_.shards_in(topic) : 0));
+    return 4 * (entry_bytes + topic.key.size()) * (1 + (is_first ? keyspace_.shards_in(topic) : 0));
 }
 
-void space_copy::add(const copy_topic& topic) {
+void followed_copy::add(const copy_topic& topic) {
     const std::size_t cost = cost_of(topic, !topics_.contains(topic));
     if (bytes_ + cost > bytes_max_) {
         throw_error(errc::limit_exceeded,
@@ -45,7 +45,7 @@ void space_copy::add(const copy_topic& topic) {
     }
     try {
         selected_.insert(topic);
-        state.source = space_.follow(topic, [this, &state] {
+        state.source = keyspace_.follow(topic, [this, &state] {
             state.has_loaded = true;
             wake_();
         });
@@ -55,7 +55,7 @@ void space_copy::add(const copy_topic& topic) {
     }
 }
 
-void space_copy::remove(const copy_topic& topic) noexcept {
+void followed_copy::remove(const copy_topic& topic) noexcept {
     const auto found = topics_.find(topic);
     const bool is_last = --found->second.followers == 0;
     bytes_ -= cost_of(topic, is_last);
@@ -67,7 +67,7 @@ void space_copy::remove(const copy_topic& topic) noexcept {
 
 // --- Objects.
 
-void space_copy::changed_remotely(const stored_object& object) noexcept {
+void followed_copy::changed_remotely(const stored_object& object) noexcept {
     // The store also has the objects that only the member's own subscribers follow.
     if (!selected_.covers(object.type().id(), object.key())) {
         return set_size(object.index(), 0);
@@ -80,11 +80,11 @@ void space_copy::changed_remotely(const stored_object& object) noexcept {
     wake_();
 }
 
-void space_copy::erasing(const stored_object& object) noexcept {
+void followed_copy::erasing(const stored_object& object) noexcept {
     set_size(object.index(), 0);
 }
 
-void space_copy::set_size(std::size_t index, std::size_t bytes) noexcept {
+void followed_copy::set_size(std::size_t index, std::size_t bytes) noexcept {
     if (index >= sizes_.size()) {
         return;
     }
@@ -96,17 +96,17 @@ void space_copy::set_size(std::size_t index, std::size_t bytes) noexcept {
     }
 }
 
-const stored_object* space_copy::take_excess() noexcept {
+const stored_object* followed_copy::take_excess() noexcept {
     return std::exchange(growth_, 0) > 0 && bytes_ > bytes_max_ ? objects_.table().find_at(grown_) : nullptr;
 }
 
 // --- The topics of one client.
 
-space_selection::space_selection(std::shared_ptr<space_copy> copy, const codec::client_subscribe& wanted,
-                                 const codec::member& capabilities)
+client_selection::client_selection(std::shared_ptr<followed_copy> copy, const codec::client_subscribe& wanted,
+                                   const codec::member& capabilities)
     : copy_(std::move(copy)) {
     try {
-        for (const auto& type : copy_->space().objects().types().all()) {
+        for (const auto& type : copy_->keyspace().objects().types().all()) {
             if (!std::ranges::binary_search(capabilities.types, type->id()) &&
                 !std::ranges::binary_search(capabilities.types, type->previous_id())) {
                 continue;
@@ -124,7 +124,7 @@ space_selection::space_selection(std::shared_ptr<space_copy> copy, const codec::
     }
 }
 
-void space_selection::add(copy_topic topic) {
+void client_selection::add(copy_topic topic) {
     topics_.insert(topic);
     added_.push_back(std::move(topic));
     try {
@@ -135,13 +135,13 @@ void space_selection::add(copy_topic topic) {
     }
 }
 
-void space_selection::release() noexcept {
+void client_selection::release() noexcept {
     for (const copy_topic& topic : added_) {
         copy_->remove(topic);
     }
 }
 
-bool space_selection::has_loaded() {
+bool client_selection::has_loaded() {
     while (loaded_ < added_.size() && copy_->has_loaded(added_[loaded_])) {
         ++loaded_;
     }

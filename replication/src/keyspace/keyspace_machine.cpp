@@ -1,4 +1,4 @@
-#include "keyspace/space_machine.hpp"
+#include "keyspace/keyspace_machine.hpp"
 
 #include <phoenix/config.hpp>
 
@@ -15,7 +15,7 @@
 #include <string>
 #include <vector>
 
-namespace phoenix::replication::placement::detail {
+namespace phoenix::replication::detail {
 
 namespace {
 
@@ -27,19 +27,20 @@ constexpr net::monotonic_time at_once{};
 
 } // namespace
 
-std::string space_state::name_of(std::uint32_t shard) const {
+std::string keyspace_state::name_of(std::uint32_t shard) const {
     return fmt::format("shard {} of '{}'", shard, options.name);
 }
 
-void space_state::log(std::uint32_t shard, protocol_output::log_record record) const {
+void keyspace_state::log(std::uint32_t shard, protocol_output::log_record record) const {
     record.level = record.level == net::log_level::info ? net::log_level::debug : record.level;
     record.text = name_of(shard) + ": " + record.text;
-    record.fields.insert(record.fields.begin(), {{"space", options.name}, {"shard", std::uint64_t{shard}}});
+    record.fields.insert(record.fields.begin(),
+                         {{"keyspace", options.name}, {"shard", std::uint64_t{shard}}});
     shared.out.records.push_back(std::move(record));
 }
 
-space_machine::space_machine(service_state& shared, const space_options& options)
-    : space_{shared, options, space_id(options.name), [this](std::uint32_t shard) {
+keyspace_machine::keyspace_machine(service_state& shared, const keyspace_options& options)
+    : space_{shared, options, keyspace_id(options.name), [this](std::uint32_t shard) {
                  schedule(shard, at_once);
                  space_.shared.request_tick();
              }} {
@@ -50,7 +51,7 @@ space_machine::space_machine(service_state& shared, const space_options& options
 
 // --- Input.
 
-void space_machine::reassign(net::monotonic_time now) {
+void keyspace_machine::reassign(net::monotonic_time now) {
     is_census_due_ = true;
     for (const node_id node : shared().members) {
         if (shared().has_started && !space_.zones.empty() && node != shared().self.node &&
@@ -80,7 +81,7 @@ void space_machine::reassign(net::monotonic_time now) {
     }
 }
 
-void space_machine::replace_unreachable_shards() {
+void keyspace_machine::replace_unreachable_shards() {
     // Shards with a replica left stay in place, so that an absent member does not fill the others.
     const shard_map substitutes = assign_without(space_.unreachable);
     for (std::uint32_t shard = 0; shard < slots_.size(); ++shard) {
@@ -90,7 +91,7 @@ void space_machine::replace_unreachable_shards() {
     }
 }
 
-shard_map space_machine::assign_without(const std::vector<node_id>& absent) const {
+shard_map keyspace_machine::assign_without(const std::vector<node_id>& absent) const {
     std::vector<node_id> staying;
     std::vector<std::uint64_t> zones;
     for (const node_id node : space_.candidates) {
@@ -102,7 +103,7 @@ shard_map space_machine::assign_without(const std::vector<node_id>& absent) cons
     return assign_shards(id(), options().shards, staying, options().factor, zones);
 }
 
-std::vector<node_id> space_machine::find_candidates() const {
+std::vector<node_id> keyspace_machine::find_candidates() const {
     // A leaving node with copies is left out only while it is linked. So a new replica knows these copies, and loads
     // them.
     std::map<std::uint64_t, bool> is_leaving;
@@ -124,13 +125,13 @@ std::vector<node_id> space_machine::find_candidates() const {
     return found;
 }
 
-std::uint64_t space_machine::zone_of(node_id node) const {
+std::uint64_t keyspace_machine::zone_of(node_id node) const {
     const auto& rows = shared().node.members->rows();
     const auto row = rows.find(node);
     return row != rows.end() ? row->second.zone.id : 0;
 }
 
-std::vector<std::uint64_t> space_machine::find_zones() const {
+std::vector<std::uint64_t> keyspace_machine::find_zones() const {
     std::vector<std::uint64_t> zones;
     for (std::size_t index = 0; index < space_.candidates.size(); ++index) {
         if (const std::uint64_t zone = zone_of(space_.candidates[index]); zone != 0) {
@@ -141,7 +142,7 @@ std::vector<std::uint64_t> space_machine::find_zones() const {
     return zones;
 }
 
-void space_machine::for_each_copy(const std::function<void(replication::detail::shard&)>& visit) const {
+void keyspace_machine::for_each_copy(const std::function<void(replication::detail::shard&)>& visit) const {
     for (const slot& each : slots_) {
         if (shard_copy* const copy = each.shard.copy()) {
             visit(copy->data());
@@ -149,7 +150,7 @@ void space_machine::for_each_copy(const std::function<void(replication::detail::
     }
 }
 
-void space_machine::link_up(link_id link) {
+void keyspace_machine::link_up(link_id link) {
     is_census_due_ = true;
     links_[link] = {};
     departed_.erase(shared().links.at(link).replica.node);
@@ -158,7 +159,7 @@ void space_machine::link_up(link_id link) {
     }
 }
 
-void space_machine::link_down(net::monotonic_time now, link_id link) noexcept {
+void keyspace_machine::link_down(net::monotonic_time now, link_id link) noexcept {
     is_census_due_ = true;
     const auto has_freed_copy = [link](const slot& each) {
         return each.shard.peers().at(link).theirs.stage == codec::copy_stage::absent;
@@ -174,25 +175,25 @@ void space_machine::link_down(net::monotonic_time now, link_id link) noexcept {
     }
 }
 
-void space_machine::receive(net::monotonic_time now, link_id link, const codec::placement_copies& message) {
-    space_link& from = links_.at(link);
-    if (message.groups != options().shards || message.factor != options().factor) {
+void keyspace_machine::receive(net::monotonic_time now, link_id link, const codec::keyspace_copies& message) {
+    keyspace_link& from = links_.at(link);
+    if (message.shards != options().shards || message.factor != options().factor) {
         if (!std::exchange(from.is_mismatched, true)) {
             // The peer may have missed the first greeting, and should report the mistake, too.
             from.is_greeted = false;
             is_census_due_ = true;
             const node_id peer = shared().links.at(link).replica.node;
-            space_.shared.out.log(net::log_level::error, "space_mismatch",
+            space_.shared.out.log(net::log_level::error, "keyspace_mismatch",
                                   fmt::format("keyspace '{}' is not shared with node {}: expected {}, found "
-                                              "{}; use the same space_options on all members",
+                                              "{}; use the same keyspace_options on all members",
                                               options().name, peer,
                                               describe_layout(options().shards, options().factor),
-                                              describe_layout(message.groups, message.factor)),
-                                  {{"space", options().name}, {"peer", peer}});
+                                              describe_layout(message.shards, message.factor)),
+                                  {{"keyspace", options().name}, {"peer", peer}});
         }
         return;
     }
-    if (!std::exchange(from.has_space, true)) {
+    if (!std::exchange(from.has_keyspace, true)) {
         // The announcements so far were withheld.
         outgoing_.erase(link);
         for (slot& each : slots_) {
@@ -200,9 +201,9 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
         }
         is_census_due_ = true;
     }
-    for (const codec::placement_copy& each : message.copies) {
-        schedule(each.group, at_once);
-        slots_[each.group].shard.receive(now, link, each);
+    for (const codec::announced_copy& each : message.copies) {
+        schedule(each.shard, at_once);
+        slots_[each.shard].shard.receive(now, link, each);
     }
     if (message.view == 0) {
         return;
@@ -223,41 +224,42 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
     }
 }
 
-void space_machine::receive(net::monotonic_time now, link_id link,
-                            const codec::placement_envelope& envelope) {
-    if (envelope.address.group >= slots_.size()) {
+void keyspace_machine::receive(net::monotonic_time now, link_id link,
+                               const codec::keyspace_envelope& envelope) {
+    if (envelope.address.shard >= slots_.size()) {
         throw_error(errc::protocol_violation, fmt::format("expected a shard below {}, found {}",
-                                                          slots_.size(), envelope.address.group));
+                                                          slots_.size(), envelope.address.shard));
     }
-    const auto shard = static_cast<std::uint32_t>(envelope.address.group);
+    const auto shard = static_cast<std::uint32_t>(envelope.address.shard);
     schedule(shard, at_once);
     slots_[shard].shard.receive(now, link, envelope);
 }
 
-void space_machine::accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request) {
+void keyspace_machine::accept(net::monotonic_time now, const rpc_call& call,
+                              codec::keyspace_request request) {
     const std::uint32_t shard = request.shard;
     // An operation without a key may name any shard: see request_options::shard.
     const std::string_view key =
-        request.action != codec::placement_action::watch ? request.key : std::string_view();
-    const bool is_prefix = key.empty() || request.action == codec::placement_action::list;
+        request.action != codec::keyspace_action::watch ? request.key : std::string_view();
+    const bool is_prefix = key.empty() || request.action == codec::keyspace_action::list;
     if (const shard_range range = shards_of(options(), key, is_prefix);
         shard < range.first || shard >= range.end) {
         return send_reply(
             shared(), call.id,
             {.status = codec::reply_status::refused,
-             .error = "the key is in another shard: expected equal space_options on all members"});
+             .error = "the key is in another shard: expected equal keyspace_options on all members"});
     }
     schedule(shard, at_once);
     slots_[shard].requests.accept(now, call, std::move(request));
 }
 
-void space_machine::attach_disk() {
+void keyspace_machine::attach_disk() {
     if (shard_log* const log = shared().node.log) {
-        log->add_space(id(), {options().name, options().shards, options().factor > 1});
+        log->add_keyspace(id(), {options().name, options().shards, options().factor > 1});
     }
 }
 
-void space_machine::detach() noexcept {
+void keyspace_machine::detach() noexcept {
     for (slot& each : slots_) {
         each.shard.detach();
     }
@@ -265,7 +267,7 @@ void space_machine::detach() noexcept {
 
 // --- Ticks.
 
-void space_machine::schedule(std::uint32_t shard, net::monotonic_time due) {
+void keyspace_machine::schedule(std::uint32_t shard, net::monotonic_time due) {
     net::monotonic_time& scheduled = slots_[shard].due;
     if (due == scheduled) {
         return;
@@ -276,7 +278,7 @@ void space_machine::schedule(std::uint32_t shard, net::monotonic_time due) {
     timers_.erase({std::exchange(scheduled, due), shard});
 }
 
-void space_machine::take_census() {
+void keyspace_machine::take_census() {
     space_.awaited.clear();
     space_.unreachable.clear();
     std::map<std::uint64_t, std::uint64_t> views;
@@ -301,7 +303,7 @@ void space_machine::take_census() {
     is_census_due_ = false;
 }
 
-void space_machine::tick(net::monotonic_time now, protocol_output& out) {
+void keyspace_machine::tick(net::monotonic_time now, protocol_output& out) {
     const auto is_over = [now](const auto& each) {
         return each.second <= now;
     };
@@ -340,7 +342,7 @@ void space_machine::tick(net::monotonic_time now, protocol_output& out) {
                    space_.moves);
 }
 
-void space_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) {
+void keyspace_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) {
     slot& due = slots_[shard];
     try {
         const net::monotonic_time requests_due = due.requests.serve(now);
@@ -357,45 +359,45 @@ void space_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) {
         space_.shared.out.log(net::log_level::error, "shard_failed",
                               fmt::format("shard {} of '{}' failed, and is tried again within a second: {}",
                                           shard, options().name, e.what()),
-                              {{"space", options().name}, {"shard", std::uint64_t{shard}}});
+                              {{"keyspace", options().name}, {"shard", std::uint64_t{shard}}});
     }
 }
 
-void space_machine::send_announcements(protocol_output& out) {
+void keyspace_machine::send_announcements(protocol_output& out) {
     for (auto& [link, peer] : links_) {
-        if (!peer.has_space) {
+        if (!peer.has_keyspace) {
             if (!std::exchange(peer.is_greeted, true)) {
                 out.send(link,
-                         codec::encode(codec::placement_copies{id(), options().shards, options().factor}));
+                         codec::encode(codec::keyspace_copies{id(), options().shards, options().factor}));
             }
             continue;
         }
-        std::span<const codec::placement_copy> rest = outgoing_[link];
+        std::span<const codec::announced_copy> rest = outgoing_[link];
         while (!rest.empty() || peer.announced_view != space_.view ||
                peer.announced_leaving != shared().is_leaving || peer.asked != space_.question ||
                peer.answered != peer.question) {
-            const auto page = rest.first(std::min(rest.size(), codec::placement_copies::page_size));
+            const auto page = rest.first(std::min(rest.size(), codec::keyspace_copies::page_size));
             rest = rest.subspan(page.size());
             peer.announced_view = rest.empty() ? space_.view : 0;
             peer.announced_leaving = shared().is_leaving;
             peer.asked = space_.question;
             peer.answered = peer.question;
-            out.send(link, codec::encode(codec::placement_copies{id(),
-                                                                 options().shards,
-                                                                 options().factor,
-                                                                 peer.announced_view,
-                                                                 {page.begin(), page.end()},
-                                                                 peer.announced_leaving,
-                                                                 peer.asked,
-                                                                 peer.answered,
-                                                                 shared().node.members->number()}));
+            out.send(link, codec::encode(codec::keyspace_copies{id(),
+                                                                options().shards,
+                                                                options().factor,
+                                                                peer.announced_view,
+                                                                {page.begin(), page.end()},
+                                                                peer.announced_leaving,
+                                                                peer.asked,
+                                                                peer.answered,
+                                                                shared().node.members->number()}));
         }
     }
     outgoing_.clear();
     space_.is_question_due = is_answer_due_ = false;
 }
 
-net::monotonic_time space_machine::next_tick() const noexcept {
+net::monotonic_time keyspace_machine::next_tick() const noexcept {
     if (is_census_due_) {
         return at_once;
     }
@@ -411,11 +413,11 @@ net::monotonic_time space_machine::next_tick() const noexcept {
 
 // --- Status.
 
-bool space_machine::delays_stop() const noexcept {
+bool keyspace_machine::delays_stop() const noexcept {
     return std::ranges::any_of(slots_, [](const slot& each) { return !each.requests.empty(); });
 }
 
-std::string space_machine::leaving_obstacle() const {
+std::string keyspace_machine::leaving_obstacle() const {
     for (std::uint32_t number = 0; number < slots_.size(); ++number) {
         if (shard(number).is_needed()) {
             return fmt::format("shard {} of '{}' has not moved to other members{}", number, options().name,
@@ -425,9 +427,9 @@ std::string space_machine::leaving_obstacle() const {
     return {};
 }
 
-space_inventory space_machine::take_inventory(const inventory_query& query) const {
+keyspace_inventory keyspace_machine::take_inventory(const inventory_query& query) const {
     const shard_map assigned = assign_without(query.departing);
-    space_inventory found{options().name, id(), options().factor};
+    keyspace_inventory found{options().name, id(), options().factor};
     for (std::uint32_t number = 0; number < slots_.size(); ++number) {
         const shard_replica& own = shard(number);
         found.shards.push_back(
@@ -439,7 +441,7 @@ space_inventory space_machine::take_inventory(const inventory_query& query) cons
     return found;
 }
 
-void space_machine::expect_node() const {
+void keyspace_machine::expect_node() const {
     if (shared().node.loop == nullptr) {
         throw_error(errc::invalid_options,
                     "using keyspace '" + options().name +
@@ -447,12 +449,12 @@ void space_machine::expect_node() const {
     }
 }
 
-std::string space_machine::describe_unserved(std::uint32_t number) const {
+std::string keyspace_machine::describe_unserved(std::uint32_t number) const {
     return fmt::format("no replica of shard {} was linked, loaded and ready for a request in time{}", number,
                        describe_replicas(number));
 }
 
-std::string space_machine::describe_replicas(std::uint32_t number) const {
+std::string keyspace_machine::describe_replicas(std::uint32_t number) const {
     std::string text;
     const auto add_nodes = [&text](const char* label, const std::vector<node_id>& nodes) {
         for (const node_id node : nodes) {
@@ -468,11 +470,11 @@ std::string space_machine::describe_replicas(std::uint32_t number) const {
     return text;
 }
 
-space_status space_machine::status() const {
-    space_status now{.name = options().name,
-                     .has_started = shared().has_started,
-                     .awaited = space_.awaited,
-                     .counters = space_.counters};
+keyspace_status keyspace_machine::status() const {
+    keyspace_status now{.name = options().name,
+                        .has_started = shared().has_started,
+                        .awaited = space_.awaited,
+                        .counters = space_.counters};
     for (const slot& each : slots_) {
         each.shard.add_status(now);
     }
@@ -480,4 +482,4 @@ space_status space_machine::status() const {
     return now;
 }
 
-} // namespace phoenix::replication::placement::detail
+} // namespace phoenix::replication::detail
