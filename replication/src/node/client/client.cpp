@@ -29,7 +29,7 @@ void client_options::validate() const {
 }
 
 const object_store& unstable::objects(const client& reader) noexcept {
-    return detail::node_access::objects(reader);
+    return reader.objects();
 }
 
 client::client(net::loop& owner, type_registry types, const client_options& options) {
@@ -48,7 +48,7 @@ net::task<> client::caught_up() {
 }
 
 const object_store& client::objects() const noexcept {
-    return detail::node_access::objects(impl_->copy());
+    return impl_->copy().objects();
 }
 
 subscription client::on_change(change_callback callback) {
