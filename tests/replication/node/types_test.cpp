@@ -100,6 +100,9 @@ const auto third_version = tallies<late_tally, tally>(3);
 
 /// Restarts both nodes, one after the other. The new processes use `types`.
 net::task<> replace_both(node_lab& here, test_node*& one, test_node*& two, const type_registry& types) {
+    // A node that has not loaded would wait for the former address of the other.
+    here.expect("both nodes have caught up", [&] { return !(*one)->is_loading() && !(*two)->is_loading(); });
+    co_await here.expected();
     co_await here.stop(*one);
     one = &here.start(dialing(1, *two), types);
     here.expect("node 1 has caught up", [&] { return !(*one)->is_loading(); });
@@ -183,6 +186,8 @@ net::task<> change_a_type(node_lab& here, node_log& /*log*/) {
     upgraded->open<tally>("hits").update([](auto& state, auto& me) { return state.add(me, 4); });
     here.expect("all nodes can read the change of an upgraded node",
                 [&] { return old_value() == 7 && third->open<tally>("hits")->value() == 7; });
+    co_await here.expected();
+    here.expect("node 2 has caught up", [&] { return !upgraded->is_loading(); });
     co_await here.expected();
     co_await here.stop(old);
     test_node& returned = here.start(dialing(1, upgraded), second);
