@@ -8,7 +8,7 @@
 // the state of its peers: the first publish() would find no subscribers.
 #pragma once
 
-#include <phoenix/config.hpp>
+#include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/protocol.hpp>
 
@@ -38,9 +38,13 @@ struct optional_parts {
 
 /// Returns a part as its own type. The library of that part calls this.
 template <class Part, class Base>
-[[nodiscard]] Part& linked_part(Base* part) noexcept {
+[[nodiscard]] Part& linked_part(Base* part) {
     auto* const found = dynamic_cast<Part*>(part);
-    PHOENIX_ASSERT(found != nullptr, "the library of a part is not loaded later than that of the node");
+    if (found == nullptr) {
+        throw_error(errc::invalid_options,
+                    "expected an optional part of Phoenix that was linked together with phoenix::node, found one "
+                    "that was loaded later: use the part in the main program, too");
+    }
     return *found;
 }
 
@@ -48,7 +52,7 @@ template <class Part, class Base>
                                                                           const node_options& options);
 
 /// A call of this function links presence.
-[[nodiscard]] std::shared_ptr<presence_service> presence_of(const node_impl& core) noexcept;
+[[nodiscard]] std::shared_ptr<presence_service> presence_of(const node_impl& core);
 
 [[nodiscard, gnu::weak]] std::unique_ptr<protocol> make_pubsub(node_impl& core, const node_options& options);
 
@@ -62,7 +66,7 @@ template <class Part, class Base>
 [[nodiscard]] std::unique_ptr<protocol> make_clients_stand_in();
 
 /// A call of this function links the server for clients.
-[[nodiscard]] client_server& clients_of(const node_impl& core) noexcept;
+[[nodiscard]] client_server& clients_of(const node_impl& core);
 
 /// Called for each shard.
 [[nodiscard, gnu::weak]] std::unique_ptr<write_tracing> make_tracing(const write_tracing::shard_parts& given);

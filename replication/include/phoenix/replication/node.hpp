@@ -169,7 +169,7 @@ public:
     }
 
     /// Publish and subscribe, with patterns and counts.
-    [[nodiscard]] pubsub& channels() noexcept;
+    [[nodiscard]] pubsub& channels();
 
     /// Opens the agent with this id, which may be any text of 1 to 256 bytes. Needs no other node. Destroy the agent
     /// before the node. Throws errc::unknown_type if State is not in the schema, and errc::invalid_options for an
@@ -341,7 +341,7 @@ private:
     friend net::task<result<>> detail::acquire_rights(node*, const object_type&, std::string, std::int64_t,
                                                       net::nanoseconds);
 
-    [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept;
+    [[nodiscard]] std::shared_ptr<presence_registry> rooms();
     void set_client_handler(const object_type& type, std::function<void(const codec::client_write&)> handler);
     void trace(const trace_context& context, const std::function<void()>& change);
 

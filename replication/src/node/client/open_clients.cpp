@@ -16,7 +16,7 @@ std::unique_ptr<protocol> detail::make_clients(node_impl& core, client_host& hos
                                            options.clients.client_bytes_max);
 }
 
-client_server& detail::clients_of(const node_impl& core) noexcept {
+client_server& detail::clients_of(const node_impl& core) {
     return linked_part<client_server>(core.parts().clients.get());
 }
 

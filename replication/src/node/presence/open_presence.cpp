@@ -14,12 +14,12 @@ std::shared_ptr<presence_protocol> detail::make_presence(node_impl& core, const 
         [&core, timeout = options.presence.timeout] { core.sessions().limit_recovery_time(timeout); });
 }
 
-std::shared_ptr<presence_service> detail::presence_of(const node_impl& core) noexcept {
+std::shared_ptr<presence_service> detail::presence_of(const node_impl& core) {
     const std::shared_ptr<presence_protocol>& part = core.parts().rooms;
     return {part, &linked_part<presence_service>(part.get())};
 }
 
-std::shared_ptr<presence_registry> node::rooms() noexcept {
+std::shared_ptr<presence_registry> node::rooms() {
     return detail::presence_of(*impl_);
 }
 

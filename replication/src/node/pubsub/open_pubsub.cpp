@@ -20,7 +20,7 @@ std::unique_ptr<protocol> detail::make_pubsub(node_impl& core, const node_option
         pubsub_service::batch_source{std::bind_front(&shard::close_batch, &data), joined});
 }
 
-pubsub& node::channels() noexcept {
+pubsub& node::channels() {
     return detail::linked_part<pubsub_service>(impl_->parts().channels.get());
 }
 
