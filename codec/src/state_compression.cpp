@@ -1,5 +1,4 @@
-#include <phoenix/codec/detail/state_compression.hpp>
-
+#include <phoenix/codec/compression.hpp>
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/detail/compressor.hpp>
 #include <phoenix/codec/error.hpp>

@@ -1,6 +1,5 @@
-#include <phoenix/crdt/pure_types.hpp>
-
 #include <phoenix/crdt/detail/replica_totals.hpp>
+#include <phoenix/crdt/operation_log.hpp>
 
 #include <fmt/format.h>
 

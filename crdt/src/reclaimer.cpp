@@ -1,4 +1,4 @@
-#include <phoenix/crdt/detail/reclaimer.hpp>
+#include <phoenix/crdt/memory.hpp>
 
 #include <cstddef>
 #include <new>

@@ -1,4 +1,4 @@
-#include <phoenix/crdt/detail/slice.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 

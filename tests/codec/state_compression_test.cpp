@@ -1,6 +1,6 @@
 // Compressed states: round trips, the choice of an algorithm, and damaged or forged input.
+#include <phoenix/codec/compression.hpp>
 #include <phoenix/codec/crc32c.hpp>
-#include <phoenix/codec/detail/state_compression.hpp>
 
 #include "random_source.hpp"
 #include "refusal.hpp"

@@ -1,6 +1,6 @@
 // No single operation on a large set or map does work in proportion to its size. The tests count work instead of time.
-#include <phoenix/crdt/detail/reclaimer.hpp>
 #include <phoenix/crdt/grow_set.hpp>
+#include <phoenix/crdt/memory.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
 

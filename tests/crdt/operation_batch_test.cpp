@@ -1,4 +1,4 @@
-#include <phoenix/crdt/operation_batch.hpp>
+#include <phoenix/crdt/operations.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/resettable_counter.hpp>
 

@@ -1,4 +1,4 @@
-#include <phoenix/crdt/pure_types.hpp>
+#include <phoenix/crdt/operation_log.hpp>
 
 #include "causal_history.hpp"
 #include "compaction.hpp"

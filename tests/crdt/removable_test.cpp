@@ -11,10 +11,10 @@
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/crdt/mv_register.hpp>
+#include <phoenix/crdt/operation_log.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/crdt/record.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/crdt/resettable_counter.hpp>

@@ -1,5 +1,5 @@
 // Replicas of a sequence collect tombstones at different times, and still read like replicas that never collect.
-#include <phoenix/crdt/detail/reclaimer.hpp>
+#include <phoenix/crdt/memory.hpp>
 #include <phoenix/crdt/sequence.hpp>
 
 #include "laws_hold.hpp"

@@ -1,5 +1,4 @@
-// Large states in slices (crdt/detail/slice.hpp).
-#include <phoenix/crdt/detail/slice.hpp>
+// Large states in slices (crdt/slice.hpp).
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/lww_map.hpp>
@@ -7,6 +6,7 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/record.hpp>
 #include <phoenix/crdt/resettable_counter.hpp>
+#include <phoenix/crdt/slice.hpp>
 #include <phoenix/crdt/two_phase_set.hpp>
 
 #include <boost/test/unit_test.hpp>

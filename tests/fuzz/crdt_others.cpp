@@ -13,9 +13,9 @@
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/lww_register.hpp>
-#include <phoenix/crdt/operation_batch.hpp>
+#include <phoenix/crdt/operation_log.hpp>
+#include <phoenix/crdt/operations.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/crdt/sequence.hpp>
 #include <phoenix/crdt/two_phase_set.hpp>
 #include <phoenix/crdt/version_vector.hpp>

@@ -1,8 +1,8 @@
 // The code that the pages in docs/ quote. tests/lint/check_documents.py keeps the quotations equal to it.
 #include <phoenix/crdt/bounded_counter.hpp>
+#include <phoenix/crdt/operation_log.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/crdt/record.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>

@@ -2,6 +2,7 @@
 
 The purpose is the first sentence of the header. The names are those that it declares at namespace scope, outside
 `detail`; the check relies on clang-format, which begins them in the first column. --fix updates the index.
+Guides and short examples may use nothing else.
 """
 
 import re
@@ -15,6 +16,8 @@ HEADING = """## All headers and names
 `scripts/format` generates this index. The members of a class are documented in its header, and in the HTML reference.
 """
 SUPPORTED = re.compile(r"(?:\w+/)?include/phoenix/(?!(?:.*/)?detail/|replication/unstable\.hpp)(.*\.hpp)")
+FOR_USERS = re.compile(r"docs/guides/|docs/tutorial|examples/basics/|tests/guides/|README")
+UNSUPPORTED = re.compile(r"\bdetail(/|::)\w+|\bunstable(::|\.hpp)|\b(net|codec|crdt|replication)/src/")
 NAMESPACE = re.compile(r"(inline )?namespace ([\w:]+) \{$")
 # Matches no forward declaration, specialization, operator or definition of a member.
 DECLARATION = re.compile(
@@ -57,8 +60,14 @@ def updated_page(root, files):
 
 def check(root, files):
     page = tree.read(root, PAGE)
-    is_current = page == updated_page(root, files)
-    return [] if is_current else [tree.Finding(PAGE, 1, "expected an index of the present headers (--fix updates it)")]
+    findings = []
+    if page != updated_page(root, files):
+        findings.append(tree.Finding(PAGE, 1, "expected an index of the present headers (--fix updates it)"))
+    for path in filter(FOR_USERS.match, files):
+        findings += [tree.Finding(path, number, f"expected only supported headers and names, found {found[0]}")
+                     for number, line in enumerate(tree.read(root, path).splitlines(), 1)
+                     if (found := UNSUPPORTED.search(line))]
+    return findings
 
 
 def prove():

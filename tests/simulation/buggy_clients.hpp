@@ -3,8 +3,8 @@
 // Each node writes only objects of its own. The ledger has the acknowledged writes of the sound nodes.
 #pragma once
 
+#include <phoenix/crdt/operation_log.hpp>
 #include <phoenix/crdt/or_set.hpp>
-#include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/causal.hpp>

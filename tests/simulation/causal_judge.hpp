@@ -2,7 +2,7 @@
 // the service computes.
 #pragma once
 
-#include <phoenix/crdt/pure_types.hpp>
+#include <phoenix/crdt/operation_log.hpp>
 #include <phoenix/replication/causal.hpp>
 
 #include <cstddef>

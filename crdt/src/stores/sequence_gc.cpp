@@ -1,6 +1,6 @@
 // The garbage collection of a sequence_tree. docs/internals/garbage-collection.md explains why it keeps the order.
-#include <phoenix/crdt/detail/reclaimer.hpp>
 #include <phoenix/crdt/detail/sequence_tree.hpp>
+#include <phoenix/crdt/memory.hpp>
 
 #include <algorithm>
 #include <memory>

@@ -1,6 +1,6 @@
 #include "storage/block_file.hpp"
 
-#include <phoenix/codec/detail/state_compression.hpp>
+#include <phoenix/codec/compression.hpp>
 #include <phoenix/codec/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/detail/storage/record.hpp>

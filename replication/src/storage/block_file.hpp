@@ -7,7 +7,7 @@
 //   block_reader in(file, begin, out.end(), id, on_damage::skip);
 //   const std::span<const std::byte> first = co_await in.next();
 //
-// A block holds up to 32 KiB of one item, and is compressed alone (codec/detail/state_compression.hpp). So damage costs only
+// A block holds up to 32 KiB of one item, and is compressed alone (codec/compression.hpp). So damage costs only
 // the items that it touches. Writers and readers yield to other tasks after each block.
 //
 // Each block is a record (storage/record.hpp). Its kind tells whether it begins or ends its item. Its number is its

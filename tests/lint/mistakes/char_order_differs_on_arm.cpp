@@ -5,7 +5,7 @@
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/memberwise.hpp>
-#include <phoenix/crdt/operation_batch.hpp>
+#include <phoenix/crdt/operations.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/replication/raft/kv_store.hpp>
 

@@ -1,5 +1,5 @@
 // Pure operation-based types on causal delivery.
-#include <phoenix/crdt/pure_types.hpp>
+#include <phoenix/crdt/operation_log.hpp>
 #include <phoenix/replication/causal.hpp>
 
 #include "causal_lab.hpp"

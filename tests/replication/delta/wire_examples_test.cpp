@@ -3,7 +3,7 @@
 #include <phoenix/codec/detail/frame_compression.hpp>
 #include <phoenix/codec/detail/frame_shortener.hpp>
 #include <phoenix/codec/detail/messages.hpp>
-#include <phoenix/crdt/pure_types.hpp>
+#include <phoenix/crdt/operation_log.hpp>
 #include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 

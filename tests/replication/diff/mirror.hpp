@@ -16,8 +16,8 @@
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/laws.hpp>
 #include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/crdt/operation_log.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/crdt/record.hpp>
 #include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/crdt/rw_set.hpp>

@@ -1,6 +1,6 @@
 // A node measures its objects, and keeps them within its memory limit.
-#include <phoenix/crdt/detail/heap_meter.hpp>
 #include <phoenix/crdt/lww_map.hpp>
+#include <phoenix/crdt/memory.hpp>
 #include <phoenix/crdt/sequence.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/unstable.hpp>

@@ -16,13 +16,13 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/crdt/detail/slice.hpp>
 #include <phoenix/crdt/detail/splice_builder.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/slice.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 
 #include <boost/smart_ptr/intrusive_ptr.hpp>

@@ -27,10 +27,10 @@
 // Source: V. Balegas et al., Extending Eventually Consistent Cloud Databases for Enforcing Numeric Invariants (2015).
 #pragma once
 
-#include <phoenix/crdt/detail/counter_operations.hpp>
 #include <phoenix/crdt/detail/rights_matrix.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/operations.hpp>
 
 #include <algorithm>
 #include <cstdint>

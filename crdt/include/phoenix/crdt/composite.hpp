@@ -23,10 +23,10 @@
 
 #include <phoenix/crdt/detail/assign_in_place.hpp>
 #include <phoenix/crdt/detail/causal.hpp>
-#include <phoenix/crdt/detail/counter_operations.hpp>
 #include <phoenix/crdt/detail/field.hpp>
 #include <phoenix/crdt/detail/store_members.hpp>
 #include <phoenix/crdt/detail/store_view.hpp>
+#include <phoenix/crdt/operations.hpp>
 
 #include <bit>
 #include <cstddef>

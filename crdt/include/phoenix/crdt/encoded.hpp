@@ -15,7 +15,7 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/crdt/detail/heap_meter.hpp>
+#include <phoenix/crdt/memory.hpp>
 
 #include <algorithm>
 #include <array>

@@ -11,10 +11,10 @@
 // wrote it before the expiry. The type reads no clock; times may have any unit.
 #pragma once
 
-#include <phoenix/crdt/detail/slice.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/mv_register.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <cstdint>

@@ -10,11 +10,11 @@
 // Almeida, A. Cunha, C. Ferreira, Composition in State-based Replicated Data Types (2017), on total orders (chains).
 #pragma once
 
-#include <phoenix/crdt/detail/register_operations.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/operations.hpp>
 
 #include <concepts>
 #include <functional>

@@ -13,10 +13,10 @@
 // Incarnations must be below 2^63. detail/share_table.hpp describes the representation.
 #pragma once
 
-#include <phoenix/crdt/detail/counter_operations.hpp>
 #include <phoenix/crdt/detail/share_table.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/operations.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -15,11 +15,11 @@
 // Convergent and Commutative Replicated Data Types (2011), specification 6.
 #pragma once
 
-#include <phoenix/crdt/detail/counter_operations.hpp>
 #include <phoenix/crdt/detail/replica_totals.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/operations.hpp>
 
 #include <cstdint>
 #include <variant>

@@ -14,13 +14,13 @@
 
 #include <phoenix/crdt/detail/key_table.hpp>
 #include <phoenix/crdt/detail/keys_digest.hpp>
-#include <phoenix/crdt/detail/set_operations.hpp>
-#include <phoenix/crdt/detail/slice.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/operations.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <cstddef>

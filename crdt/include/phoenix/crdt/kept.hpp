@@ -13,8 +13,8 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/crdt/detail/heap_meter.hpp>
 #include <phoenix/crdt/detail/writer_bytes.hpp>
+#include <phoenix/crdt/memory.hpp>
 
 #include <concepts>
 #include <type_traits>

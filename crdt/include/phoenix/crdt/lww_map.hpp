@@ -23,7 +23,6 @@
 #include <phoenix/crdt/detail/key_table.hpp>
 #include <phoenix/crdt/detail/lww_map_digest.hpp>
 #include <phoenix/crdt/detail/projected_iterator.hpp>
-#include <phoenix/crdt/detail/slice.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/detail/write_stamp.hpp>
@@ -33,6 +32,7 @@
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/lww_register.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <cstddef>

@@ -21,14 +21,14 @@
 // Thomas, The Maintenance of Duplicate Databases (RFC 677, 1975).
 #pragma once
 
-#include <phoenix/crdt/detail/heap_meter.hpp>
-#include <phoenix/crdt/detail/register_operations.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/detail/write_stamp.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/memory.hpp>
+#include <phoenix/crdt/operations.hpp>
 
 #include <algorithm>
 #include <concepts>

@@ -14,10 +14,10 @@
 
 #include <phoenix/crdt/detail/causal.hpp>
 #include <phoenix/crdt/detail/dot_fun.hpp>
-#include <phoenix/crdt/detail/register_operations.hpp>
 #include <phoenix/crdt/detail/siblings.hpp>
 #include <phoenix/crdt/detail/wrapped_store.hpp>
 #include <phoenix/crdt/kept.hpp>
+#include <phoenix/crdt/operations.hpp>
 
 #include <concepts>
 #include <cstddef>

@@ -17,9 +17,9 @@
 #include <phoenix/crdt/detail/dot_map.hpp>
 #include <phoenix/crdt/detail/dot_set.hpp>
 #include <phoenix/crdt/detail/projected_iterator.hpp>
-#include <phoenix/crdt/detail/set_operations.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/wrapped_store.hpp>
+#include <phoenix/crdt/operations.hpp>
 
 #include <concepts>
 #include <cstddef>

@@ -17,11 +17,11 @@
 // Comprehensive Study of Convergent and Commutative Replicated Data Types (2011), specification 7.
 #pragma once
 
-#include <phoenix/crdt/detail/counter_operations.hpp>
 #include <phoenix/crdt/detail/replica_totals.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/operations.hpp>
 
 #include <cstdint>
 #include <variant>

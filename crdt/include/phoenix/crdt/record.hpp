@@ -27,14 +27,14 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/detail/field.hpp>
-#include <phoenix/crdt/detail/heap_meter.hpp>
 #include <phoenix/crdt/detail/opaque_fields.hpp>
-#include <phoenix/crdt/detail/slice.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/memory.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <concepts>

@@ -22,10 +22,10 @@
 #pragma once
 
 #include <phoenix/crdt/detail/causal.hpp>
-#include <phoenix/crdt/detail/counter_operations.hpp>
 #include <phoenix/crdt/detail/dot_fun.hpp>
 #include <phoenix/crdt/detail/max_map.hpp>
 #include <phoenix/crdt/detail/store_members.hpp>
+#include <phoenix/crdt/operations.hpp>
 
 #include <concepts>
 #include <cstdint>

@@ -25,10 +25,10 @@
 #include <phoenix/crdt/detail/dot_map.hpp>
 #include <phoenix/crdt/detail/dot_set.hpp>
 #include <phoenix/crdt/detail/projected_iterator.hpp>
-#include <phoenix/crdt/detail/set_operations.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/store_members.hpp>
 #include <phoenix/crdt/detail/wrapped_store.hpp>
+#include <phoenix/crdt/operations.hpp>
 
 #include <algorithm>
 #include <cstddef>

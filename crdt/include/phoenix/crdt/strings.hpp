@@ -1,9 +1,9 @@
 // Strings that take less memory than std::string in large maps and sets.
 #pragma once
 
-#include <phoenix/crdt/detail/heap_meter.hpp>
 #include <phoenix/crdt/detail/key_hash.hpp>
 #include <phoenix/crdt/detail/shared_bytes.hpp>
+#include <phoenix/crdt/memory.hpp>
 
 #include <array>
 #include <compare>

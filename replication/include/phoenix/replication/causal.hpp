@@ -1,8 +1,8 @@
 // Causal broadcast, and the pure operation-based types that it replicates.
 #pragma once
 
-#include <phoenix/crdt/operation_batch.hpp>
 #include <phoenix/crdt/operation_log.hpp>
+#include <phoenix/crdt/operations.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/detail/builtin_protocol.hpp>
@@ -401,7 +401,7 @@ private:
     std::tuple<table<Types>...> tables_;
 };
 
-// Pure operation-based sets, registers and counters (crdt/pure_types.hpp), replicated by causal delivery.
+// Pure operation-based sets, registers and counters (crdt/operation_log.hpp), replicated by causal delivery.
 //
 //   using names = crdt::pure_set<std::string>;
 //   using shop = causal::pure_store<names, crdt::pure_counter>;    // the same types, in the same order, on all nodes

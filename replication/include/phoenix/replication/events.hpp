@@ -112,4 +112,11 @@ struct peer_event {
     std::string reason;
 };
 
+/// The change of an entry of presence.hpp.
+enum class presence_event : std::uint8_t {
+    joined,  ///< the entry is new, or is shown again
+    updated, ///< the entry has a new value
+    left,    ///< the entry was removed or hidden
+};
+
 } // namespace phoenix::replication

@@ -3,10 +3,10 @@
 //   const std::vector<std::byte> stored = compress_state(basket);
 //   const auto again = decompress_state<crdt::or_set<std::string>>(stored, 64 * 1024 * 1024);
 //
-// The result does not name the type. codec/detail/state_compression.hpp describes its format, the errors and the costs.
+// The result does not name the type. codec/compression.hpp describes its format, the errors and the costs.
 #pragma once
 
-#include <phoenix/codec/detail/state_compression.hpp>
+#include <phoenix/codec/compression.hpp>
 #include <phoenix/crdt/bytes.hpp>
 
 #include <cstddef>

@@ -27,6 +27,9 @@
 
 namespace phoenix::replication {
 
+/// `loading` while a node may lack state, `stopping` once it accepts no more writes, and otherwise `open`.
+using node_phase = codec::node_phase;
+
 // How much garbage a node has collected, and which node keeps it from collecting more.
 
 /// The estimated memory of the objects of one type, including removed ones and the entries in the node's indexes.
@@ -534,7 +537,7 @@ struct node_status {
     /// The listen addresses, with the ports that the kernel chose.
     std::vector<net::endpoint> listens;
     /// Phase of the node's life cycle (shard/progress/life_cycle.hpp).
-    codec::node_phase phase = codec::node_phase::loading;
+    node_phase phase = node_phase::loading;
     /// See node_admin::loading_obstacle().
     std::string loading_obstacle;
     /// The number of times that the node has opened without evidence (node_options::life.starts_leniently).

@@ -40,6 +40,20 @@
 
 namespace phoenix::replication {
 
+/// Tells a restore (backup.hpp) how to write the content of a saved T again. A removable type needs this, since the
+/// removal would cancel a join with the saved state. Specialize it in a header that every user of the type
+/// includes:
+///
+///   template <>
+///   struct phoenix::replication::restore_traits<cart> {
+///       static constexpr bool is_idempotent = true;     // no harm is done if two nodes write the same content
+///       static void write(auto editor, const cart& saved) { ... }
+///   };
+///
+/// The editor belongs to an empty state. For a type without an editor, write(state, writer, saved) returns the delta.
+template <class T>
+struct restore_traits {};
+
 // Numeric ids of object types, as sent on the wire.
 
 /// Returns the hash of a name and a version, by which a `welcome` states the version of each named type.

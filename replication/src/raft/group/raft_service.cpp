@@ -1,7 +1,7 @@
 #include "raft/group/raft_service.hpp"
 
+#include <phoenix/codec/compression.hpp>
 #include <phoenix/codec/detail/raft_messages.hpp>
-#include <phoenix/codec/detail/state_compression.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>

@@ -1,6 +1,6 @@
 #include "raft/log/record_file.hpp"
 
-#include <phoenix/codec/detail/state_compression.hpp>
+#include <phoenix/codec/compression.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 #include <phoenix/replication/error.hpp>

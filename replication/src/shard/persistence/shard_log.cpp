@@ -1,7 +1,7 @@
 #include "shard/persistence/shard_log.hpp"
 
+#include <phoenix/codec/compression.hpp>
 #include <phoenix/codec/detail/messages.hpp>
-#include <phoenix/codec/detail/state_compression.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/file.hpp>

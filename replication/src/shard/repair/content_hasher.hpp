@@ -6,7 +6,7 @@
 #pragma once
 
 #include <phoenix/crdt/detail/byte_rope.hpp>
-#include <phoenix/crdt/detail/slice.hpp>
+#include <phoenix/crdt/slice.hpp>
 #include <phoenix/replication/detail/store/stored_object.hpp>
 
 #include "shard/repair/object_hash.hpp"
@@ -20,7 +20,7 @@ namespace phoenix::replication {
 
 class content_hasher {
 public:
-    /// Hashes `content` if it is not empty, and otherwise the slices of the object (crdt/detail/slice.hpp). `function` must
+    /// Hashes `content` if it is not empty, and otherwise the slices of the object (crdt/slice.hpp). `function` must
     /// outlive the hasher.
     content_hasher(const stored_object& object, const object_hash& function, crdt::byte_rope content = {});
 

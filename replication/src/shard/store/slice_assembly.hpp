@@ -1,4 +1,4 @@
-// Gathers the slices of one object (crdt/detail/slice.hpp) outside the store, and joins them in one step. Some slices without
+// Gathers the slices of one object (crdt/slice.hpp) outside the store, and joins them in one step. Some slices without
 // the others may form a state that never existed, such as the reset of a counter without the value that replaced it.
 //
 //   slice_assembly slices(objects, type, key);

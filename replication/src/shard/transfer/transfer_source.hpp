@@ -2,7 +2,7 @@
 // object is then sent in its current state, which contains all changes that the vector covers, and possibly later ones.
 // Writes never wait for the transfer: their changes are sent in batches. A peer that has completed an earlier
 // transfer from this process gets only the objects that have changed since then. A large collection is sent
-// as a series of slices (crdt/detail/slice.hpp), which the receiver joins after the last one. Not thread-safe.
+// as a series of slices (crdt/slice.hpp), which the receiver joins after the last one. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/batch.hpp>

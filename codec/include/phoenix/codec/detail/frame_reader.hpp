@@ -31,49 +31,6 @@
 
 namespace phoenix::codec {
 
-/// A view of a frame whose header, checksum and padding are valid.
-class received_frame {
-public:
-    /// Refers to an existing frame. Valid until the last copy of that frame is destroyed.
-    received_frame(const frame& whole) noexcept // NOLINT(google-explicit-constructor)
-        : received_frame(whole.bytes().data(), whole.header()) {}
-
-    /// Returns a view whose share() copies no bytes. Valid until `owner` itself is changed or destroyed.
-    [[nodiscard]] static received_frame sharing(const frame& owner) noexcept {
-        received_frame view(owner);
-        view.owner_ = &owner;
-        return view;
-    }
-
-    [[nodiscard]] frame_kind kind() const noexcept { return header_.kind; }
-
-    [[nodiscard]] lane on() const noexcept { return header_.lane; }
-
-    [[nodiscard]] const frame_header& header() const noexcept { return header_; }
-
-    /// Aligned to 8 bytes.
-    [[nodiscard]] std::span<const std::byte> payload() const noexcept {
-        return {data_ + frame_header::size, header_.length};
-    }
-
-    /// Header, payload and padding.
-    [[nodiscard]] std::span<const std::byte> bytes() const noexcept {
-        return {data_, frame_bytes(header_.length)};
-    }
-
-    [[nodiscard]] frame share() const { return owner_ != nullptr ? *owner_ : frame::copy_of(bytes()); }
-
-private:
-    friend class frame_reader;
-
-    received_frame(const std::byte* data, const frame_header& header) noexcept
-        : data_(data), header_(header) {}
-
-    const std::byte* data_;
-    frame_header header_;
-    const frame* owner_ = nullptr;
-};
-
 class frame_reader {
 public:
     explicit frame_reader(const limits& bounds);

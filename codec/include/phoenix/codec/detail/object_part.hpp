@@ -48,7 +48,7 @@ struct transfer_part {
     object_part part = {};
     /// Position among the `transfer_objects` and `transfer_part` frames of the transfer, from 0.
     std::uint64_t sequence = 0;
-    /// If the object is sent in slices (crdt/detail/slice.hpp), `part` belongs to the slice with this number, from 0.
+    /// If the object is sent in slices (crdt/slice.hpp), `part` belongs to the slice with this number, from 0.
     std::uint64_t slice = 0;
     bool has_more_slices = false;
 

@@ -144,7 +144,7 @@ struct object_copies {
     /// `offset` is the position of the part, and `total` is the size of the whole object. Otherwise, both are 0.
     std::uint64_t offset = 0;
     std::uint64_t total = 0;
-    /// True if the parts form a series of slices (crdt/detail/slice.hpp), each after its size as 8 bytes. Ignored without parts.
+    /// True if the parts form a series of slices (crdt/slice.hpp), each after its size as 8 bytes. Ignored without parts.
     bool is_sliced = false;
 
     [[nodiscard]] static object_copies read(std::span<const std::byte> payload, const limits& bounds);

@@ -20,12 +20,12 @@
 #include <phoenix/crdt/detail/causal_edit.hpp>
 #include <phoenix/crdt/detail/dot_store.hpp>
 #include <phoenix/crdt/detail/short_vector.hpp>
-#include <phoenix/crdt/detail/slice.hpp>
 #include <phoenix/crdt/detail/store_diff.hpp>
 #include <phoenix/crdt/detail/store_members.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <array>

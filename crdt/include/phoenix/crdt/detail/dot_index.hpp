@@ -9,8 +9,8 @@
 #include <phoenix/crdt/detail/dot_store.hpp>
 #include <phoenix/crdt/detail/hash_index.hpp>
 #include <phoenix/crdt/detail/position_index.hpp>
-#include <phoenix/crdt/detail/reclaimer.hpp>
 #include <phoenix/crdt/detail/short_vector.hpp>
+#include <phoenix/crdt/memory.hpp>
 
 #include <array>
 #include <cstddef>

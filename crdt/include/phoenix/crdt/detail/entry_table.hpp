@@ -21,7 +21,7 @@
 #include <phoenix/crdt/detail/one_or_many.hpp>
 #include <phoenix/crdt/detail/position_index.hpp>
 #include <phoenix/crdt/detail/prefetch.hpp>
-#include <phoenix/crdt/detail/reclaimer.hpp>
+#include <phoenix/crdt/memory.hpp>
 
 #include <algorithm>
 #include <array>

@@ -5,9 +5,8 @@
 #pragma once
 
 #include <phoenix/crdt/detail/hash_segments.hpp>
-#include <phoenix/crdt/detail/heap_meter.hpp>
 #include <phoenix/crdt/detail/key_hash.hpp>
-#include <phoenix/crdt/detail/reclaimer.hpp>
+#include <phoenix/crdt/memory.hpp>
 
 #include <boost/unordered/unordered_flat_set.hpp>
 

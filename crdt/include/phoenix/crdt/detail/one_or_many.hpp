@@ -3,7 +3,7 @@
 // With at most one element, the vector is nearly as fast to construct, move and destroy as the element itself.
 #pragma once
 
-#include <phoenix/crdt/detail/heap_meter.hpp>
+#include <phoenix/crdt/memory.hpp>
 
 #include <algorithm>
 #include <concepts>

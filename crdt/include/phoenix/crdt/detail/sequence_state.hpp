@@ -6,7 +6,7 @@
 #include <phoenix/crdt/detail/causal.hpp>
 #include <phoenix/crdt/detail/sequence_tree.hpp>
 #include <phoenix/crdt/detail/sequence_values.hpp>
-#include <phoenix/crdt/detail/slice.hpp>
+#include <phoenix/crdt/slice.hpp>
 
 #include <algorithm>
 #include <concepts>

@@ -6,7 +6,7 @@
 
 #include <phoenix/crdt/detail/compact_dot.hpp>
 #include <phoenix/crdt/detail/dot_intervals.hpp>
-#include <phoenix/crdt/detail/heap_meter.hpp>
+#include <phoenix/crdt/memory.hpp>
 
 #include <boost/container/vector.hpp>
 

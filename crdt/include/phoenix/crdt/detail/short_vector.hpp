@@ -5,7 +5,7 @@
 // valid until the vector grows, is moved or is assigned to.
 #pragma once
 
-#include <phoenix/crdt/detail/heap_meter.hpp>
+#include <phoenix/crdt/memory.hpp>
 
 #include <algorithm>
 #include <cstddef>

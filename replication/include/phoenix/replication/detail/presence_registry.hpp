@@ -22,12 +22,6 @@
 
 namespace phoenix::replication {
 
-enum class presence_event : std::uint8_t {
-    joined,  ///< the entry is new, or is shown again
-    updated, ///< the entry has a new value
-    left,    ///< the entry was removed or hidden
-};
-
 /// One value of an entry. An update replaces the record, so a pointer to a record keeps a consistent value.
 struct presence_record {
     /// Unique among all entries that the owner has ever made.

@@ -9,11 +9,11 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/detail/max_map.hpp>
-#include <phoenix/crdt/detail/slice.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/slice.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/detail/agents/policy_rules.hpp>
 

@@ -12,8 +12,8 @@
 // state are valid until the next change or turn of the event loop. Use only on the thread of its node.
 #pragma once
 
-#include <phoenix/crdt/detail/reclaimer.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/memory.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/detail/store/object_table.hpp>

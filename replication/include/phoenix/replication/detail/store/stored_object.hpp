@@ -6,10 +6,10 @@
 // the turn, but does not show later changes. Use objects only on the store's thread.
 #pragma once
 
-#include <phoenix/crdt/detail/heap_meter.hpp>
-#include <phoenix/crdt/detail/slice.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/memory.hpp>
+#include <phoenix/crdt/slice.hpp>
 #include <phoenix/crdt/strings.hpp>
 
 #include <cstddef>

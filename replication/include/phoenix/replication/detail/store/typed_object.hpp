@@ -72,17 +72,7 @@ struct stored_type_of<T> : std::type_identity<crdt::expiring<T>> {};
 template <class T>
 using stored_type = typename stored_type_of<T>::type;
 
-/// Tells a restore (backup.hpp) how to write the content of a saved T again. A removable type needs this, since the
-/// removal would cancel a join with the saved state. Specialize it in a header that every user of the type
-/// includes:
-///
-///   template <>
-///   struct phoenix::replication::restore_traits<cart> {
-///       static constexpr bool is_idempotent = true;     // no harm is done if two nodes write the same content
-///       static void write(auto editor, const cart& saved) { ... }
-///   };
-///
-/// The editor belongs to an empty state. For a type without an editor, write(state, writer, saved) returns the delta.
+/// See type_registry.hpp.
 template <class T>
 struct restore_traits;
 

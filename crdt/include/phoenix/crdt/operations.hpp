@@ -1,22 +1,19 @@
-// Collects operations and applies them in groups. This gives one delta per object instead of one per operation.
+// Operations: calls of mutators as values, which can be stored, sent and repeated.
 //
-//   operation_batch<std::string, or_set<std::string>, pn_counter> batch;   // at most 100 operations
-//   batch.add<or_set<std::string>>("basket", or_set<std::string>::operations::add{"tea"});
-//   if (batch.is_full()) {
-//       batch.apply(here,
-//                   [&]<class T>(const std::string& name) -> T& { return objects.of<T>(name); },
-//                   [&](const std::string& name, const auto& delta) { send(name, delta); },
-//                   refused);                          // receives the refused operations
-//   }
+//   const counter_operations::increment three{3};
+//   const auto delta = visits.apply(here, three);
 //
-// Operations are grouped by type and then by target, the name of the object. Within a group, operations keep their
-// order, so the result is the same as if they were applied one by one. A batch can be serialized, stored and replayed.
-// Each replay applies the operations once more.
+// The member `operation` of a type is a std::variant of the structs that the type supports. Clients and causal delivery
+// send operations, and an operation_batch applies many at once.
 #pragma once
 
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <string>
 #include <system_error>
@@ -26,6 +23,110 @@
 #include <vector>
 
 namespace phoenix::crdt {
+
+struct counter_operations {
+    struct increment {
+        std::int64_t amount = 1;
+
+        friend bool operator==(const increment&, const increment&) = default;
+
+        void write(byte_writer& out) const { write_value(out, amount); }
+
+        [[nodiscard]] static increment read(byte_reader& in) { return {read_value<std::int64_t>(in)}; }
+    };
+
+    struct decrement {
+        std::int64_t amount = 1;
+
+        friend bool operator==(const decrement&, const decrement&) = default;
+
+        void write(byte_writer& out) const { write_value(out, amount); }
+
+        [[nodiscard]] static decrement read(byte_reader& in) { return {read_value<std::int64_t>(in)}; }
+    };
+
+    struct reset {
+        friend bool operator==(const reset&, const reset&) = default;
+
+        void write(byte_writer& /*out*/) const {}
+
+        [[nodiscard]] static reset read(byte_reader& /*in*/) { return {}; }
+    };
+};
+
+template <byte_value Element>
+struct set_operations {
+    struct add {
+        Element element;
+
+        friend bool operator==(const add&, const add&) = default;
+
+        void write(byte_writer& out) const { write_value(out, element); }
+
+        [[nodiscard]] static add read(byte_reader& in) { return {read_value<Element>(in)}; }
+    };
+
+    struct remove {
+        Element element;
+
+        friend bool operator==(const remove&, const remove&) = default;
+
+        void write(byte_writer& out) const { write_value(out, element); }
+
+        [[nodiscard]] static remove read(byte_reader& in) { return {read_value<Element>(in)}; }
+    };
+
+    struct clear {
+        friend bool operator==(const clear&, const clear&) = default;
+
+        void write(byte_writer& /*out*/) const {}
+
+        [[nodiscard]] static clear read(byte_reader& /*in*/) { return {}; }
+    };
+};
+
+template <byte_value Value>
+struct register_operations {
+    struct set {
+        value_slot<Value> value;
+
+        friend bool operator==(const set&, const set&) = default;
+
+        void write(byte_writer& out) const { write_value(out, value); }
+
+        [[nodiscard]] static set read(byte_reader& in) { return {read_value<value_slot<Value>>(in)}; }
+    };
+
+    struct clear {
+        friend bool operator==(const clear&, const clear&) = default;
+
+        void write(byte_writer& /*out*/) const {}
+
+        [[nodiscard]] static clear read(byte_reader& /*in*/) { return {}; }
+    };
+};
+
+template <byte_value Value>
+struct timed_register_operations {
+    struct set {
+        value_slot<Value> value;
+        timestamp time;
+
+        friend bool operator==(const set&, const set&) = default;
+
+        void write(byte_writer& out) const {
+            write_value(out, value);
+            time.write(out);
+        }
+
+        [[nodiscard]] static set read(byte_reader& in) {
+            auto value = read_value<value_slot<Value>>(in);
+            return {std::move(value), timestamp::read(in)};
+        }
+    };
+
+    using clear = typename register_operations<Value>::clear;
+};
 
 struct operation_batch_options {
     std::size_t operations_max = 100;
@@ -39,6 +140,20 @@ struct operation_batch_options {
     }
 };
 
+/// Collects operations and applies them in groups. This gives one delta per object instead of one per operation.
+///
+///   operation_batch<std::string, or_set<std::string>, pn_counter> batch;   // at most 100 operations
+///   batch.add<or_set<std::string>>("basket", or_set<std::string>::operations::add{"tea"});
+///   if (batch.is_full()) {
+///       batch.apply(here,
+///                   [&]<class T>(const std::string& name) -> T& { return objects.of<T>(name); },
+///                   [&](const std::string& name, const auto& delta) { send(name, delta); },
+///                   refused);                          // receives the refused operations
+///   }
+///
+/// Operations are grouped by type and then by target, the name of the object. Within a group, operations keep their
+/// order, so the result is the same as if they were applied one by one. A batch can be serialized, stored and replayed.
+/// Each replay applies the operations once more.
 template <class Target, operable... Types>
     requires std::totally_ordered<Target> && byte_value<Target>
 class operation_batch {
