@@ -10,8 +10,8 @@
 // repeated keys. expect_end() refuses trailing bytes. Integers are LEB128 varints (zigzag-encoded if signed).
 // Floating-point numbers are their IEEE bits in eight bytes, little-endian; -0.0 is written as 0.0, and all NaNs are
 // written alike. Strings, vectors, sets and maps are written as their size, followed by their elements. Sets and maps
-// are written in sorted order, so even the keys of unordered ones need operator<. See also memberwise.hpp, memberwise.hpp
-// and encoded.hpp. Your own classes need:
+// are written in sorted order, so even the keys of unordered ones need operator<. See also memberwise.hpp,
+// memberwise.hpp and encoded.hpp. Your own classes need:
 //
 //   void write(byte_writer&) const;
 //   static T read(byte_reader&);

@@ -283,8 +283,8 @@ private:
 /// must not be generic. A and B may also be whole CRDTs. Parts that keep their type are copied, and functions that are
 /// not needed are ignored.
 ///
-/// Throws errc::invalid_operation if two keys collide, or if a converted struct or record has unknown members or fields.
-/// Data that a class skips in its own read() is lost.
+/// Throws errc::invalid_operation if two keys collide, or if a converted struct or record has unknown members or
+/// fields. Data that a class skips in its own read() is lost.
 template <class To, class From, class... Functions>
 [[nodiscard]] To convert(const From& from, const Functions&... functions) {
     return detail::converter<Functions...>(functions...).template make<To>(from);

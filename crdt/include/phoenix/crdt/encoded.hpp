@@ -4,8 +4,9 @@
 //   routes.put(here, "api", encoded(route), now);    // encodes the message once
 //   (*routes.find("api"))->weight();
 //
-// The value is the writer's bytes: they are stored, sent, hashed and compared. So the encoder need not be deterministic,
-// and unknown fields survive. Messages are verified when they are read. Copies share one immutable message.
+// The value is the writer's bytes: they are stored, sent, hashed and compared. So the encoder need not be
+// deterministic, and unknown fields survive. Messages are verified when they are read. Copies share one immutable
+// message.
 //
 // Phoenix checks no schema. In Protocol Buffers, never add a field to a `oneof`: old code keeps it as an unknown field
 // when it sets another one. Old and new code then read different alternatives from the same bytes.

@@ -9,8 +9,8 @@
 // its earlier runs into one, and forgets shares that were reset (gc.hpp). Prefer this type to pn_counter if a
 // counter outlives many restarts or may be removed. A share takes 64 bytes in memory, and about 12 when serialized.
 //
-// Negative amounts throw errc::negative_amount. A total above 2^64 - 1 throws errc::counter_overflow. value() saturates.
-// Incarnations must be below 2^63. detail/share_table.hpp describes the representation.
+// Negative amounts throw errc::negative_amount. A total above 2^64 - 1 throws errc::counter_overflow. value()
+// saturates. Incarnations must be below 2^63. detail/share_table.hpp describes the representation.
 #pragma once
 
 #include <phoenix/crdt/detail/counter_operations.hpp>

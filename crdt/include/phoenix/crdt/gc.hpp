@@ -9,8 +9,8 @@
 //
 // An earlier state of an object is stable once two conditions hold. First, every replica that may still write has
 // joined that state. Second, all of them have everything that any of them wrote before it joined the state. A node
-// (replication/node.hpp) finds stable states and calls the functions below by itself. All of these concepts are optional.
-// laws.hpp checks a type against all rules in this file.
+// (replication/node.hpp) finds stable states and calls the functions below by itself. All of these concepts are
+// optional. laws.hpp checks a type against all rules in this file.
 #pragma once
 
 #include <phoenix/crdt/lattice.hpp>
@@ -69,7 +69,8 @@ concept retiring = collectable<T> && requires(T& mine, const replica_id& here, c
 
 /// A type whose objects can be removed, and created again.
 ///
-/// - `remove_all(here)` removes everything that this replica has seen, and returns the delta. Concurrent writes survive.
+/// - `remove_all(here)` removes everything that this replica has seen, and returns the delta. Concurrent writes
+///   survive.
 /// - `is_removed()` is true if readers see nothing. It must take constant time.
 /// - `start_above(numbers)` sets lower bounds: this replica's first dot and first counter total will exceed them.
 ///   `start()` returns these bounds. collect() raises them to the highest numbers that this replica used in the dropped
@@ -87,8 +88,9 @@ concept removable =
         mine.keep_only(writers);
     };
 
-/// Saves the bounds of start(), which the encoding of a state lacks. A type that consists of several removable parts can
-/// have members with the names of these two functions, so that each part gets its own bounds back instead of the highest.
+/// Saves the bounds of start(), which the encoding of a state lacks. A type that consists of several removable parts
+/// can have members with the names of these two functions, so that each part gets its own bounds back instead of the
+/// highest.
 template <class T>
 void write_start(byte_writer& out, const T& state) {
     if constexpr (requires { state.write_start(out); }) {

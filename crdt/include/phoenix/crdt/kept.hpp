@@ -93,7 +93,8 @@ private:
     [[no_unique_address]] detail::writer_bytes<Value> bytes_;
 };
 
-/// The form in which a CRDT holds a value. A type such as a number or a string has nothing to keep, and is held as it is.
+/// The form in which a CRDT holds a value. A type such as a number or a string has nothing to keep, and is held as it
+/// is.
 template <class Value>
 using value_slot = std::conditional_t<canonical_value<Value>, Value, kept<Value>>;
 

@@ -44,7 +44,8 @@ concept delta_reporting_crdt = lattice<T> && requires(T& mine, const T& theirs) 
     { mine.delta_and_merge(theirs) } -> std::same_as<T>;
 };
 
-/// Joins `theirs` into `mine` and returns the part that was new. Returns all of `theirs` if `T` is not a delta_reporting_crdt.
+/// Joins `theirs` into `mine` and returns the part that was new. Returns all of `theirs` if `T` is not a
+/// delta_reporting_crdt.
 template <lattice T>
 [[nodiscard]] T delta_and_merge(T& mine, const T& theirs) {
     if constexpr (delta_reporting_crdt<T>) {

@@ -34,10 +34,7 @@
 
 namespace phoenix::crdt::laws {
 
-// A history is a list of steps that a few replicas take on one object. It can be run, printed and shortened.
-//
-// Laws are checked only on states that a history produces. Arbitrary states could contain two different writes with the
-// same identifier. Real replicas never produce such states.
+// --- Histories.
 
 /// SplitMix64: gives the same numbers with every compiler. G. L. Steele, D. Lea, C. H. Flood (2014).
 class random_source {
@@ -88,6 +85,10 @@ struct step {
     friend bool operator==(const step&, const step&) = default;
 };
 
+/// A list of steps that a few replicas take on one object. It can be run, printed and shortened.
+///
+/// Laws are checked only on states that a history produces. Arbitrary states could contain two different writes with
+/// the same identifier. Real replicas never produce such states.
 using history = std::vector<step>;
 
 [[nodiscard]] inline replica_id replica_number(std::size_t index) noexcept {
@@ -103,7 +104,7 @@ using history = std::vector<step>;
 
 [[nodiscard]] std::string to_string(const history& steps);
 
-// The result of checking laws: one entry per law, with a short counterexample for each broken one.
+// --- Laws and reports.
 
 struct options {
     std::size_t cases = 500;
@@ -123,6 +124,7 @@ struct law_result {
     std::string counterexample;
 };
 
+/// The result of checking laws: one entry per law, with a short counterexample for each broken one.
 struct report {
     std::vector<law_result> laws;
 
@@ -151,14 +153,14 @@ struct law {
 
 namespace phoenix::crdt {
 
-// Type erasure for states, so that the laws are compiled only once.
-
 template <removable T>
 class expiring;
 
 } // namespace phoenix::crdt
 
 namespace phoenix::crdt::laws {
+
+// --- The type under test.
 
 /// Describes the type under test: how to change a state at random, and how to print it.
 template <class T>
@@ -177,6 +179,7 @@ struct subject {
     std::function<std::string(const T&)> observe = nullptr;
 };
 
+// Type erasure for states, so that the laws are compiled only once.
 namespace detail {
 
 class any_state;
@@ -605,10 +608,6 @@ template <lattice T>
             delta_reporting_crdt<T> && delta_reporting_crdt<typename unwrapped<T>::type>, gc_members_of(of)};
 }
 
-} // namespace detail
-
-namespace detail {
-
 [[nodiscard]] std::vector<law> lattice_laws(const any_subject& of);
 [[nodiscard]] std::vector<law> delta_laws(const any_subject& of);
 [[nodiscard]] std::vector<law> decomposition_laws(const any_subject& of);
@@ -617,6 +616,8 @@ namespace detail {
 [[nodiscard]] std::vector<law> gc_laws(const any_subject& of);
 
 } // namespace detail
+
+// --- The laws.
 
 /// The laws of join(): commutativity, associativity, idempotency, bottom (joining an empty state changes nothing) and
 /// order (`a.leq(b)` is true if and only if joining `a` into `b` changes nothing).
@@ -698,6 +699,8 @@ template <delta_crdt T>
     append(detail::gc_laws(erased));
     return all;
 }
+
+// --- Checks.
 
 template <lattice T>
 [[nodiscard]] report check_lattice(const subject<T>& of, const options& settings = {}) {

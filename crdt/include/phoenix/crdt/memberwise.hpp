@@ -7,6 +7,7 @@
 //   };
 //
 // The struct must be an aggregate without base classes or arrays, and all its members must be serializable.
+// This header also makes std::chrono's durations, time points and dates serializable.
 //
 // A later release may append members. Members that the bytes lack get their defaults. Members that the reader does not
 // know are preserved within a kept value (kept.hpp). Elsewhere, they cause a decode_error, unless they have their
@@ -29,7 +30,7 @@
 
 namespace phoenix::crdt {
 
-// Serialization of std::chrono's durations, time points and dates (bytes.hpp). memberwise.hpp includes this header.
+// --- Durations, time points and dates.
 //
 //   struct ban {
 //       static constexpr bool is_memberwise = true;
@@ -83,6 +84,8 @@ struct value_bytes<std::chrono::year_month_day> {
                 std::chrono::day(read_value<std::uint8_t>(in))};
     }
 };
+
+// --- Structs.
 
 template <detail::memberwise_struct T>
 struct detail::compared_parts<T> : part_list<decltype(boost::pfr::structure_tie(std::declval<T&>()))> {};

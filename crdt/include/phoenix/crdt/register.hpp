@@ -212,8 +212,8 @@ public:
 
     void set(Value value, const timestamp& time) { replace_all({time, std::move(value)}); }
 
-    /// Like set(), with the result of edit(Value&) on the visible value, or on Value() if there is none. Unknown members
-    /// stay: see kept::update().
+    /// Like set(), with the result of edit(Value&) on the visible value, or on Value() if there is none. Unknown
+    /// members stay: see kept::update().
     template <std::invocable<Value&> Edit>
     void update(Edit&& edit, const timestamp& time) {
         const entry* const found = mine_.visible(edit_.context());

@@ -1,4 +1,13 @@
 // Strings that take less memory than std::string in large maps and sets.
+//
+//   or_set<short_string> members;
+//   members.edit(here, delta, [](auto&& set) { set.add("element:000000012345"); });
+//   members.contains("element:000000012345");
+//   causal_register<shared_string> picture;
+//   picture.set(here, shared_string(builder.finish()), now);    // see detail/buffer_builder.hpp
+//   const std::string_view bytes = *picture.value();
+//
+// Use short_string for keys and elements, and shared_string for large values.
 #pragma once
 
 #include <phoenix/crdt/detail/heap_meter.hpp>
@@ -14,15 +23,12 @@
 
 namespace phoenix::crdt {
 
-// A string that stores up to 23 bytes inline, for keys and elements of large maps and sets.
-//
-//   or_set<short_string> members;
-//   members.edit(here, delta, [](auto&& set) { set.add("element:000000012345"); });
-//   members.contains("element:000000012345");
-//
-// A short_string takes 24 bytes; libstdc++'s std::string takes 32 and stores only 15 inline. So fewer keys need heap
-// memory, and lookups cause fewer cache misses. A short_string sorts and serializes like a std::string.
+// --- Short strings.
 
+/// A string that stores up to 23 bytes inline, for keys and elements of large maps and sets.
+///
+/// A short_string takes 24 bytes; libstdc++'s std::string takes 32 and stores only 15 inline. So fewer keys need heap
+/// memory, and lookups cause fewer cache misses. A short_string sorts and serializes like a std::string.
 class short_string {
 public:
     static constexpr bool is_canonical = true;
@@ -133,17 +139,14 @@ struct std::hash<phoenix::crdt::short_string> {
 
 namespace phoenix::crdt {
 
-// An immutable string for the values of registers and maps. Copies of a large string share the same characters.
-//
-//   causal_register<shared_string> picture;
-//   picture.set(here, shared_string(builder.finish()), now);    // see buffer_builder.hpp
-//   const std::string_view bytes = *picture.value();
-//
-// A large std::string is copied into the delta, into the encoding and out of it again, and each copy blocks the thread.
-// A large shared_string is never copied as a whole: a node encodes, hashes, sends and receives it in small steps. A
-// string below `large_value_bytes` is stored as a short_string. A shared_string has the size and the encoding of a
-// std::string, so either can replace the other without a new version of the replicated type.
+// --- Shared strings.
 
+/// An immutable string for the values of registers and maps. Copies of a large string share the same characters.
+///
+/// A large std::string is copied into the delta, into the encoding and out of it again, and each copy blocks the
+/// thread. A large shared_string is never copied as a whole: a node encodes, hashes, sends and receives it in small
+/// steps. A string below `large_value_bytes` is stored as a short_string. A shared_string has the size and the encoding
+/// of a std::string, so either can replace the other without a new version of the replicated type.
 class shared_string {
 public:
     static constexpr bool is_canonical = true;

@@ -22,12 +22,12 @@
 
 namespace phoenix::net {
 
-// Services that are published in DNS as SRV records (RFC 2782).
+// --- Services that are published in DNS as SRV records (RFC 2782).
 //
 //   for (const service_record& each : co_await resolve_service("_phoenix._tcp.example.org")) {
 //       const std::vector<endpoint> addresses = co_await resolve(each.target, each.port);
 //   }
-//   stream any = co_await connect_to("_phoenix._tcp.example.org");    // connect.hpp: the first target that answers
+//   stream any = co_await connect_to("_phoenix._tcp.example.org");    // the first target that answers
 
 struct service_record {
     /// Targets with a lower priority are tried first.
@@ -49,8 +49,10 @@ struct service_record {
 ///
 /// The lookup uses the name servers and search domains of /etc/resolv.conf, and is repeated over TCP if the answer does
 /// not fit into a datagram. If even that answer is truncated, the result has only the records that it contains.
-/// Threads, cancellation and errors are as for resolve() in connect.hpp.
+/// Threads, cancellation and errors are as for resolve().
 [[nodiscard]] task<std::vector<service_record>> resolve_service(std::string name);
+
+// --- Endpoints and hosts.
 
 [[nodiscard]] task<stream> connect(endpoint peer, stream_options options = {});
 
@@ -77,8 +79,8 @@ struct host_and_port {
 };
 
 /// Returns the addresses for `text`, which is an endpoint (see endpoint::parse), a host name with a port, or the name
-/// of a service (connect.hpp). The addresses of a service come in the order of its records. A target that cannot be
-/// resolved is left out, unless all targets fail.
+/// of a service (see is_service_name). The addresses of a service come in the order of its records. A target that
+/// cannot be resolved is left out, unless all targets fail.
 [[nodiscard]] task<std::vector<endpoint>> resolve_address(std::string text);
 
 /// Resolves `text` with resolve_address(), then tries its addresses as connect_to_host() does.

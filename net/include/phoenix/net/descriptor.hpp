@@ -1,4 +1,4 @@
-// Waits for descriptors that Phoenix has not opened: pipes, terminals, inotify, or the socket of a C library.
+// Owns and waits for descriptors that Phoenix has not opened: pipes, terminals, inotify, or the socket of a C library.
 //
 //   while (PQisBusy(database)) {
 //       co_await readable(PQsocket(database));
@@ -12,7 +12,7 @@
 // A wait does not guarantee that the next call does not block: another reader may come first, and a large write may
 // not fit. Set O_NONBLOCK where that matters. Regular files always count as ready; use file.hpp for them.
 //
-// Both functions throw errc::canceled, EBADF if the descriptor is not open, and errc::not_supported in a simulation.
+// Both waits throw errc::canceled, EBADF if the descriptor is not open, and errc::not_supported in a simulation.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -21,8 +21,7 @@
 
 namespace phoenix::net {
 
-// A file descriptor that is closed when its owner is destroyed.
-
+/// A file descriptor that is closed when its owner is destroyed.
 class owned_fd {
 public:
     owned_fd() noexcept = default;

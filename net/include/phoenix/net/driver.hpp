@@ -29,15 +29,7 @@
 
 namespace phoenix::net {
 
-// Operations, which coroutines submit to drivers.
-//
-// An operation never moves. It lives in the frame of the awaiting coroutine or, if it must outlive that coroutine, in
-// the object that owns the socket. The driver completes each submitted operation exactly once, with a `result`.
-//
-// States: idle -> in_flight -> completed (in the loop's ready queue) -> done. An operation is `queued` while it
-// waits for a simulated disk, and while a worker thread is responsible for it. A cancelled operation may be
-// `cancelling` before it completes. If submit() returns true, the operation has gone directly from idle to done.
-// Buffers belong to the driver until the operation has completed.
+// --- Operations.
 
 struct service_record;
 
@@ -75,6 +67,15 @@ enum class op_state : std::uint8_t { idle, queued, in_flight, cancelling, comple
 
 class handle;
 
+/// An operation, which a coroutine submits to a driver.
+///
+/// An operation never moves. It lives in the frame of the awaiting coroutine or, if it must outlive that coroutine, in
+/// the object that owns the socket. The driver completes each submitted operation exactly once, with a `result`.
+///
+/// States: idle -> in_flight -> completed (in the loop's ready queue) -> done. An operation is `queued` while it
+/// waits for a simulated disk, and while a worker thread is responsible for it. A cancelled operation may be
+/// `cancelling` before it completes. If submit() returns true, the operation has gone directly from idle to done.
+/// Buffers belong to the driver until the operation has completed.
 class op : public runnable {
 public:
     op(op_kind kind, function completed) noexcept : runnable(&settle), kind(kind), completed_(completed) {}
@@ -198,6 +199,8 @@ public:
     void* request = nullptr;
 };
 
+// --- Drivers.
+
 /// A driver's socket or file.
 class handle {
 public:
@@ -225,7 +228,7 @@ struct udp_options;
 
 struct driver_capabilities {
     std::string_view name;
-    /// True if the driver supports recv_stream_op (driver.hpp).
+    /// True if the driver supports recv_stream_op.
     bool recv_stream = false;
     /// True if the driver runs inside another event loop (the host, such as Asio's), and calls loop::poll() there.
     bool hosted = false;

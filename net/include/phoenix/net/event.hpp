@@ -1,4 +1,4 @@
-// A flag that coroutines can wait for.
+// A flag that coroutines can wait for, and a timer that sets it.
 //
 //   event ready;
 //   co_await ready.wait();      // in any number of coroutines
@@ -61,16 +61,15 @@ private:
     detail::waiter_list waiters_;
 };
 
-// Sets an event at a given time, for coroutines that repeatedly wait for an event or a deadline.
-//
-//   event work;
-//   event_timer at(co_await this_loop(), work);
-//   at.set(next_due);           // replaces the previous time
-//   co_await work.wait();       // until the event is set, or until next_due
-//
-// Unlike with_deadline, the timer cancels no task, and the wait does not throw errc::timed_out. The event must outlive
-// the timer. Use the timer and the event only on the loop's thread.
-
+/// Sets an event at a given time, for coroutines that repeatedly wait for an event or a deadline.
+///
+///   event work;
+///   event_timer at(co_await this_loop(), work);
+///   at.set(next_due);           // replaces the previous time
+///   co_await work.wait();       // until the event is set, or until next_due
+///
+/// Unlike with_deadline, the timer cancels no task, and the wait does not throw errc::timed_out. The event must outlive
+/// the timer. Use the timer and the event only on the loop's thread.
 class event_timer : private timer {
 public:
     event_timer(loop& owner, event& target) noexcept : timer(&ring), loop_(owner), target_(target) {}

@@ -1,4 +1,4 @@
-// A file that can be read and written at any offset without blocking the loop.
+// Files and directories: reads and writes at any offset, renames and listings, all without blocking the loop.
 //
 //   file_options options;
 //   options.access = file_access::read_write;
@@ -31,7 +31,7 @@
 
 namespace phoenix::net {
 
-// Renames, removes and lists files without blocking the loop.
+// --- Directories.
 //
 //   co_await rename_file("snapshot.tmp", "snapshot");     // readers see the old file or the new one
 //   co_await sync_directory(".");                         // makes the new name durable
@@ -56,7 +56,7 @@ namespace phoenix::net {
 /// Returns the names in a directory, without "." and "..", sorted by their bytes.
 [[nodiscard]] task<std::vector<std::string>> list_directory(std::string path);
 
-// Options for opening a file.
+// --- Files.
 
 enum class file_access : std::uint8_t { read_only, read_write };
 
@@ -66,6 +66,7 @@ enum class file_creation : std::uint8_t {
     must_be_new, ///< creates the file; fails with std::errc::file_exists if it exists
 };
 
+/// Options for opening a file.
 struct file_options {
     file_access access = file_access::read_only;
     /// All values except `never` require file_access::read_write.
@@ -123,7 +124,8 @@ public:
     /// making anything durable. Every later call that would change or synchronize this file therefore throws the same
     /// error. Opening the file again does not help, since reads may return data that is not on disk. To continue, write
     /// the data to a new file, synchronize it, rename it over the old one, and synchronize the directory. Take these
-    /// steps on every start, because a program cannot know about earlier failures (see examples/basics/durable-log.cpp).
+    /// steps on every start, because a program cannot know about earlier failures (see
+    /// examples/basics/durable-log.cpp).
     [[nodiscard]] task<> sync_data();
 
     [[nodiscard]] task<std::uint64_t> size() const;

@@ -21,16 +21,14 @@
 
 namespace phoenix::net {
 
-// Opens listeners whose addresses may still be in use.
-//
-//   std::optional<listener> door;
-//   const auto open = [&] { door.emplace(here, endpoint::any_v4(7000)); };
-//   co_await until_free(open);
-//
-// `kill` returns before the process has ended, and a process with much memory takes a while to end. A program that is
-// started without waiting for that end finds its address in use.
-
 /// Calls `open` every 20 ms until it succeeds. Retries only on `address_in_use`, and for at most `patience`.
+///
+///   std::optional<listener> door;
+///   const auto open = [&] { door.emplace(here, endpoint::any_v4(7000)); };
+///   co_await until_free(open);
+///
+/// `kill` returns before the process has ended, and a process with much memory takes a while to end. A program that is
+/// started without waiting for that end finds its address in use.
 template <class Open>
 task<> until_free(Open open, nanoseconds patience = std::chrono::seconds(2)) {
     loop& here = co_await this_loop();
@@ -59,7 +57,7 @@ class listener {
 public:
     class accept_awaiter;
 
-    /// Binds and listens. Throws std::system_error if the address is in use (see listener.hpp) or not available, or
+    /// Binds and listens. Throws std::system_error if the address is in use (see until_free) or not available, or
     /// if an option is invalid.
     listener(loop& owner, const endpoint& local, const listener_options& options = {});
 

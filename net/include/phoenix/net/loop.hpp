@@ -46,7 +46,7 @@
 
 namespace phoenix::net {
 
-// Options of a loop.
+// --- Options.
 
 enum class driver_kind : std::uint8_t {
     automatic, ///< io_uring if the build and the kernel support it, otherwise Asio
@@ -90,14 +90,13 @@ struct loop_options {
     void validate() const;
 };
 
-// The choice of a loop's driver.
+// --- The choice of a driver.
 
 /// Creates the driver for `options.driver`. Throws std::system_error if it is not available.
 /// driver_kind::automatic tries io_uring first. If the kernel refuses, a warning is logged and Asio is used.
 [[nodiscard]] std::unique_ptr<driver> make_default_driver(const loop_options& options, logger& log);
 
-// The io_uring driver, for loop_options::driver.
-
+/// Creates the io_uring driver.
 /// Throws std::system_error if io_uring is missing (ENOSYS) or forbidden (EPERM), if the kernel is older than Linux 6.1
 /// (EINVAL), or if the limit on memory (ENOMEM) or on descriptors (EMFILE) is too low. The message suggests a fix.
 [[nodiscard]] std::unique_ptr<driver> make_uring_driver(const loop_options& options = loop_options());
@@ -108,6 +107,9 @@ namespace detail {
 [[nodiscard]] std::string explain_ring_refusal(int error);
 
 } // namespace detail
+
+// --- The loop.
+
 class histogram;
 
 namespace detail {

@@ -17,12 +17,11 @@
 
 namespace phoenix::net {
 
-// Blocks signals in helper threads, so that the program's main threads handle them.
-//
-//   const without_signals masked;
-//   worker = std::jthread(compress);    // inherits the mask
-
+/// Blocks signals in helper threads, so that the program's main threads handle them.
 /// While this object exists, new threads start with all signals blocked, except synchronous ones such as SIGSEGV.
+///
+///   const without_signals masked;
+///   worker = std::jthread(compress);    // inherits the mask
 class without_signals {
 public:
     without_signals() noexcept {

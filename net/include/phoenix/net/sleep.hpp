@@ -65,7 +65,8 @@ template <class Rep, class Period>
     return sleep_awaiter(when);
 }
 
-/// Lets all currently ready coroutines run first. To let the loop poll its sockets too, use next_turn() (turn_budget.hpp).
+/// Lets all currently ready coroutines run first. To let the loop poll its sockets too, use next_turn()
+/// (turn_budget.hpp).
 [[nodiscard]] inline sleep_awaiter yield() noexcept {
     return sleep_awaiter(nanoseconds(0));
 }

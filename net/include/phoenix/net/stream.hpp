@@ -63,10 +63,10 @@ public:
         return *this;
     }
 
-    /// Closes the connection in the background: sends the written data and the end of the stream, and discards the input
-    /// until the peer has ended its side. If the data is not delivered within stream_options::close_timeout, it may be
-    /// lost, and the peer then sees a reset. The loop's destructor waits for the delivery, but not for the peer's end.
-    /// The connection also ends for other copies of the descriptor: use release() to hand it over.
+    /// Closes the connection in the background: sends the written data and the end of the stream, and discards the
+    /// input until the peer has ended its side. If the data is not delivered within stream_options::close_timeout, it
+    /// may be lost, and the peer then sees a reset. The loop's destructor waits for the delivery, but not for the
+    /// peer's end. The connection also ends for other copies of the descriptor: use release() to hand it over.
     ~stream() { let_go(); }
 
     [[nodiscard]] bool is_open() const noexcept { return core_ != nullptr; }
@@ -132,12 +132,13 @@ public:
 
     // --- For protocols on top of a stream, such as TLS. The stream must be open.
 
-    /// Like write(), but always copies `data`, even beyond write_limit_bytes(). So the caller must limit the output, with
-    /// flush(). Does nothing if there is a write_error(). On std::bad_alloc, a part of `data` may have been queued.
+    /// Like write(), but always copies `data`, even beyond write_limit_bytes(). So the caller must limit the output,
+    /// with flush(). Does nothing if there is a write_error(). On std::bad_alloc, a part of `data` may have been
+    /// queued.
     void enqueue(std::span<const std::byte> data) { core_->sender().copy(data); }
 
-    /// Makes the next read begin with a copy of `data`. Precondition: the last read was read_some(), and `data` is not a
-    /// part of its result.
+    /// Makes the next read begin with a copy of `data`. Precondition: the last read was read_some(), and `data` is not
+    /// a part of its result.
     void put_back(std::span<const std::byte> data) noexcept { core_->receiver().put_back(data); }
 
     /// The error that write() would throw, or an empty code.

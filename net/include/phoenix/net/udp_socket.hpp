@@ -30,8 +30,8 @@ public:
     class receive_awaiter;
     class receive_many_awaiter;
 
-    /// Binds the socket. With port 0, the kernel chooses a port: see local_endpoint(). A socket at [::] serves IPv4 too.
-    /// Throws std::system_error if the address is in use or not available, or if an option is invalid.
+    /// Binds the socket. With port 0, the kernel chooses a port: see local_endpoint(). A socket at [::] serves IPv4
+    /// too. Throws std::system_error if the address is in use or not available, or if an option is invalid.
     udp_socket(loop& owner, const endpoint& local, const udp_options& options = {});
 
     udp_socket(udp_socket&& other) noexcept : core_(std::exchange(other.core_, nullptr)) {}
@@ -47,15 +47,16 @@ public:
     ~udp_socket() { close(); }
 
     /// Waits for a datagram. Its data is valid until the next receive begins, or until the socket is closed. One system
-    /// call fetches up to 32 datagrams, also for this function. Throws errc::canceled or errc::closed. On io_uring, the first
-    /// wait needs a further descriptor, and can throw EMFILE.
+    /// call fetches up to 32 datagrams, also for this function. Throws errc::canceled or errc::closed. On io_uring, the
+    /// first wait needs a further descriptor, and can throw EMFILE.
     [[nodiscard]] receive_awaiter receive() noexcept;
 
-    /// Like receive(), but returns a std::span<const datagram> of 1 to 32 datagrams, which is valid as long as their data.
+    /// Like receive(), but returns a std::span<const datagram> of 1 to 32 datagrams, which is valid as long as their
+    /// data.
     [[nodiscard]] receive_many_awaiter receive_many() noexcept;
 
-    /// Sends the datagrams in order, 32 in each system call, and waits only while the kernel's send buffer is full. They
-    /// and the socket must live until the await returns. Success does not mean that a datagram arrives. Datagrams
+    /// Sends the datagrams in order, 32 in each system call, and waits only while the kernel's send buffer is full.
+    /// They and the socket must live until the await returns. Success does not mean that a datagram arrives. Datagrams
     /// for a neighbour that is down stay in the send buffer for about 3 s, so many of them delay those for other peers.
     ///
     /// If the kernel refuses a datagram, the others are still sent, and the first error is thrown afterwards: EMSGSIZE,

@@ -1,10 +1,12 @@
-// The administration of a node and its cluster.
+// The administration of a node and its cluster: links, members, upgrades, repair and health.
 //
 //   replication::node_admin& admin = node.admin();
 //   admin.dial("10.0.0.4:7001");
 //   co_await admin.bootstrap();
 //   const result<> removed = co_await admin.remove_member(node_id(3));
 //   const cluster_lag behind = admin.lag();
+//
+// node_admin is at the end of this file, after the member list.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -32,7 +34,7 @@
 
 namespace phoenix::replication {
 
-// The ways to take a node off the member list. docs/operating/membership.md describes the checks that precede them.
+// --- Removals. docs/operating/membership.md describes the checks that precede them.
 
 /// Says whether a removed node may return. docs/internals/garbage-collection.md explains the folding of counters.
 enum class departure : std::uint8_t {
@@ -54,17 +56,7 @@ enum class removal_mode : std::uint8_t {
     forced,
 };
 
-// A member list on which the nodes agree. Nodes join through any member, leave, and can be removed.
-//
-//   options.raft_members = {.address = "10.0.0.1:7001"};    // options.peers: the address of any member
-//   options.bootstrap_expect = 3;                           // or call node.admin().bootstrap() on the first node
-//   replication::node node(loop, types, options);
-//   const auto left = co_await node.admin().members()->leave();
-//   left.throw_if_failed();
-//
-// A running node that is not in the list joins by itself, and is loading until it has joined.
-// docs/operating/membership.md describes the rules. Use the service only on the loop's thread, and only while its node
-// runs.
+// --- The member list.
 
 namespace raft {
 class raft_service;
@@ -93,6 +85,18 @@ struct members_status {
     node_id leader = 0;
 };
 
+/// A member list on which the nodes agree. Nodes join through any member, leave, and can be removed.
+///
+///   options.raft_members = {.address = "10.0.0.1:7001"};    // options.peers: the address of any member
+///   options.bootstrap_expect = 3;                           // or call node.admin().bootstrap() on the first node
+///   replication::node node(loop, types, options);
+///   const auto left = co_await node.admin().members()->leave();
+///   left.throw_if_failed();
+///
+/// A running node that is not in the list joins by itself, and is loading until it has joined.
+/// docs/operating/membership.md describes the rules. Use the service only on the loop's thread, and only while its node
+/// runs.
+///
 /// A change is `ok` once this node uses a list that contains it; the value is the number of that list, and otherwise 0.
 /// After a timeout, the outcome is `unknown` with net::errc::timed_out. A change that the present list forbids is
 /// rejected with errc::invalid_request, and one that must wait for other nodes with errc::unavailable.
@@ -123,8 +127,9 @@ public:
     /// follow the members (raft::group::follow_members); the call is rejected if that fails.
     ///
     /// Before anything changes, a node with keyspaces asks the members whether its shards fit. It counts the other
-    /// departures that are under way. Rejected with errc::memory_full if a member would exceed its memory limit. Rejected
-    /// with errc::unavailable if a linked member does not answer in time, or, with a memory limit, if one is not linked.
+    /// departures that are under way. Rejected with errc::memory_full if a member would exceed its memory limit.
+    /// Rejected with errc::unavailable if a linked member does not answer in time, or, with a memory limit, if one is
+    /// not linked.
     ///
     /// Rejected if no other member can vote, even if the last one leaves during the call; the node then accepts writes
     /// again. If the outcome is unknown, the node still refuses writes and goes on leaving; call again to wait. A
@@ -136,8 +141,8 @@ public:
     /// `ok` has a reason that names it.
     ///
     /// The linked members are asked first, and a rejection changes nothing. The errors are:
-    /// - errc::invalid_request: `node` is the local node, is linked to a member that has answered, or was never a member;
-    ///   or departure::for_good may lose data. The reason names the shards.
+    /// - errc::invalid_request: `node` is the local node, is linked to a member that has answered, or was never a
+    ///   member; or departure::for_good may lose data. The reason names the shards.
     /// - errc::memory_full: the node's shards would take a member over its memory limit.
     /// - errc::unavailable: a linked member has not answered in time.
     [[nodiscard]] net::task<result<std::uint64_t>> remove(node_id node, departure kind = departure::for_now,
@@ -161,6 +166,8 @@ private:
 
     const std::unique_ptr<parts> parts_;
 };
+
+// --- The node's administration.
 
 class node;
 struct node_options;
@@ -187,9 +194,9 @@ public:
 
     /// Creates the member list (node_options::raft_members) and the open Raft groups, as far as no node has them. The
     /// other members then join by themselves. Any number of nodes may call this at any time, but only the lowest node
-    /// that can vote creates the list. Throws errc::unavailable with the reason if node::run() is not active, if the list
-    /// cannot be created, or if a peer or a member does not confirm that it lacks a group. `timeout` applies to each
-    /// group.
+    /// that can vote creates the list. Throws errc::unavailable with the reason if node::run() is not active, if the
+    /// list cannot be created, or if a peer or a member does not confirm that it lacks a group. `timeout` applies to
+    /// each group.
     [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout = raft::default_timeout);
 
     /// Waits until a node with a new directory, or without one, has the state of its open Raft groups and its votes
@@ -223,8 +230,8 @@ public:
     /// Forgets a node that is down, so that the others no longer wait for it. This is member_service::remove() for
     /// clusters without a Raft-managed list, and has the same checks and errors. In addition, a majority of the members
     /// must answer (errc::unavailable), so that both sides of a partition cannot forget each other. The outcome is `ok`
-    /// or `rejected`. Also rejected if the node was already removed in this way. With node_options::members, only a node
-    /// that is no longer in that list can be forgotten, and only for good. This node must outlive the task.
+    /// or `rejected`. Also rejected if the node was already removed in this way. With node_options::members, only a
+    /// node that is no longer in that list can be forgotten, and only for good. This node must outlive the task.
     [[nodiscard]] net::task<result<>>
     remove_member(node_id node, departure kind = departure::for_now,
                   net::nanoseconds timeout = member_service::default_timeout,
@@ -233,8 +240,10 @@ public:
     /// Switches the cluster to the new versions of all types, fields and open Raft groups (docs/guides/upgrading.md).
     /// Afterwards, the previous release is refused. Call this on any node, any number of times. The outcome is
     /// - `ok` once all members have converted their data, so that the next release needs no conversion;
-    /// - `rejected` if a member lacks a new version (errc::unsupported_type) or does not answer, or if this node is not ready;
-    /// - `unconfirmed` if the upgrade is finalized, but the conversion takes longer than `timeout`. It goes on by itself.
+    /// - `rejected` if a member lacks a new version (errc::unsupported_type) or does not answer, or if this node is not
+    ///   ready;
+    /// - `unconfirmed` if the upgrade is finalized, but the conversion takes longer than `timeout`. It goes on by
+    ///   itself.
     [[nodiscard]] net::task<result<>> finalize_upgrade(net::nanoseconds timeout = std::chrono::minutes(1));
 
     // --- Repair.
@@ -280,8 +289,9 @@ public:
     /// Returns the ids of the unreachable members that keep this node from freeing expired and removed data, ascending.
     [[nodiscard]] std::vector<node_id> absent_members() const;
 
-    /// True until enough members have confirmed node::cluster_time(), which can still jump in either direction. Meanwhile,
-    /// expired objects are hidden but not deleted, and changing one of them may throw errc::provisional_time.
+    /// True until enough members have confirmed node::cluster_time(), which can still jump in either direction.
+    /// Meanwhile, expired objects are hidden but not deleted, and changing one of them may throw
+    /// errc::provisional_time.
     [[nodiscard]] bool is_time_provisional() const noexcept;
 
     /// Returns a cluster time such that all earlier changes have reached every member that is not excluded; 0 if
@@ -295,8 +305,9 @@ public:
     [[nodiscard]] result<acknowledgements> acknowledged(const write_mark& mark,
                                                         const consistency_level& wanted) const;
 
-    /// True while changes are made faster than the disk can write them. Await node::until_durable() before making more. Once
-    /// the backlog exceeds tuning.durability.journal.backlog_bytes_max, all changes are refused until the next snapshot.
+    /// True while changes are made faster than the disk can write them. Await node::until_durable() before making more.
+    /// Once the backlog exceeds tuning.durability.journal.backlog_bytes_max, all changes are refused until the next
+    /// snapshot.
     [[nodiscard]] bool is_disk_behind() const noexcept;
 
     /// True while a linked peer is further behind this node's writes than slow_peer_options::lag_max allows.

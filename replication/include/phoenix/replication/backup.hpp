@@ -8,10 +8,10 @@
 // A restore makes new writes, so earlier removals cannot undo it. It never restores members or the keys of a Raft group
 // that have a deadline, such as locks, and it lowers no revision. See docs/operating/disks.md.
 //
-// A restore writes the objects and fields of all default types (types.hpp), of types that cannot be removed, and of types
-// with restore_traits. It also writes fields with a plain value, and the groups of node::open_kv(). Other groups need
-// enable_restore(). Use these functions on the loop's thread, while the node runs. A node runs one backup or restore at
-// a time; further ones wait.
+// A restore writes the objects and fields of all default types (types.hpp), of types that cannot be removed, and of
+// types with restore_traits. It also writes fields with a plain value, and the groups of node::open_kv(). Other groups
+// need enable_restore(). Use these functions on the loop's thread, while the node runs. A node runs one backup or
+// restore at a time; further ones wait.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -78,14 +78,14 @@ struct restore_result {
 [[nodiscard]] net::task<backup_summary> write_backup(node& source, std::string path,
                                                      backup_options options = {});
 
-/// Reads a whole backup. Throws errc::unreadable_data if it is damaged or incomplete, errc::unsupported_format if it has
-/// a later format, and the errors of net::file.
+/// Reads a whole backup. Throws errc::unreadable_data if it is damaged or incomplete, errc::unsupported_format if it
+/// has a later format, and the errors of net::file.
 [[nodiscard]] net::task<backup_summary> verify_backup(std::string path);
 
 /// Verifies a backup, writes its keys to the cluster, and waits until a majority has them. It needs a majority of the
-/// members, and of each shard that gets keys. Otherwise, it writes nothing, and throws errc::unavailable with the shards
-/// and the missing nodes. Also throws like verify_backup(), and the errors of writes. After a failure, the keys written
-/// so far stay, and the call can be repeated at any node.
+/// members, and of each shard that gets keys. Otherwise, it writes nothing, and throws errc::unavailable with the
+/// shards and the missing nodes. Also throws like verify_backup(), and the errors of writes. After a failure, the keys
+/// written so far stay, and the call can be repeated at any node.
 ///
 /// Counters, logs and other types that are not idempotent would add up if two nodes wrote them. A restore of such keys,
 /// or of a partial backup, therefore needs all members and replicas. It waits while another node runs such a restore.

@@ -1,4 +1,16 @@
 // Causal broadcast, and the pure operation-based types that it replicates.
+//
+//   const auto posts = std::make_shared<timeline>();                // a causal::handler
+//   causal::causal_service& ordered = node.open_causal(posts);      // on every member, before run()
+//   const result<> asked = ordered.publish(question);
+//   const crdt::version_vector seen = ordered.delivered();
+//   const result<> replied = elsewhere.publish(answer, seen);    // queued until that node has the question
+//
+// Every node delivers each operation once, and only after all operations that it depends on. Implement a handler for
+// operations of your own. For sets, registers and counters, use pure_store, at the end of this file.
+//
+// docs/guides/causal.md describes restarts, stability and the bounds. Source: K. Birman, A. Schiper, P. Stephenson,
+// Lightweight Causal and Atomic Group Multicast (1991).
 #pragma once
 
 #include <phoenix/crdt/operation_batch.hpp>
@@ -30,10 +42,7 @@
 
 namespace phoenix::replication::causal {
 
-// The condition of causal delivery on one node.
-//
-//   const causal::causal_status now = ordered.status();
-//   if (now.stability_blocker != 0) { ... }         // the log grows until this node has reported its progress
+// --- Status.
 
 /// Numbers of events since the service was created.
 struct causal_counters {
@@ -65,6 +74,10 @@ struct buffer_usage {
     std::size_t bytes = 0;
 };
 
+/// The condition of causal delivery on one node.
+///
+///   const causal::causal_status now = ordered.status();
+///   if (now.stability_blocker != 0) { ... }         // the log grows until this node has reported its progress
 struct causal_status {
     bool is_loading = true;
     /// A member that keeps operations from becoming stable; 0 if there is none.
@@ -78,16 +91,7 @@ struct causal_status {
     causal_counters counters;
 };
 
-// An operation, and the interface through which a program receives operations in causal order.
-//
-//   class timeline final : public causal::handler {
-//       void deliver(const causal::operation& post) override { posts_.emplace(post.id(), post.payload); }
-//       std::vector<std::byte> save_state() const override { ... }           // for a node that has just started
-//       void merge_state(std::span<const std::byte> state, const crdt::version_vector& covered) override { ... }
-//   };
-//
-// All functions are called on the loop's thread, one at a time. They may call causal_service::publish(), which then
-// queues the operation. They must not block.
+// --- The broadcast.
 
 struct operation {
     /// The replica that published the operation.
@@ -100,6 +104,16 @@ struct operation {
     [[nodiscard]] crdt::dot id() const noexcept { return {origin, past.at(origin) + 1}; }
 };
 
+/// The interface through which a program receives operations in causal order.
+///
+///   class timeline final : public causal::handler {
+///       void deliver(const causal::operation& post) override { posts_.emplace(post.id(), post.payload); }
+///       std::vector<std::byte> save_state() const override { ... }           // for a node that has just started
+///       void merge_state(std::span<const std::byte> state, const crdt::version_vector& covered) override { ... }
+///   };
+///
+/// All functions are called on the loop's thread, one at a time. They may call causal_service::publish(), which then
+/// queues the operation. They must not block.
 class handler {
 public:
     virtual ~handler() = default;
@@ -130,18 +144,7 @@ public:
     virtual void dropped(std::span<const std::byte> /*payload*/, const std::system_error& /*why*/) {}
 };
 
-// Causal broadcast: every node delivers each operation once, and only after all operations that it depends on.
-//
-//   const auto posts = std::make_shared<timeline>();                // a causal::handler
-//   causal::causal_service& ordered = node.open_causal(posts);      // on every member, before run()
-//   const result<> asked = ordered.publish(question);
-//   const crdt::version_vector seen = ordered.delivered();
-//   const result<> replied = elsewhere.publish(answer, seen);    // queued until that node has the question
-//
-// docs/guides/causal.md describes restarts, stability and the bounds. For sets, registers and counters, see
-// causal.hpp. Use the service only on the loop's thread. Source: K. Birman, A. Schiper, P. Stephenson, Lightweight
-// Causal and Atomic Group Multicast (1991).
-
+/// The causal broadcast of one node. Use it only on the loop's thread.
 class causal_service final : public builtin_protocol {
 public:
     /// Programs use node::open_causal(). `receiver` must outlive the service. Throws errc::invalid_options.
@@ -221,15 +224,7 @@ private:
     bool is_busy_ = false;
 };
 
-// The handler behind a pure_store: named objects of pure operation-based types (crdt/operation_log.hpp).
-//
-//   const auto objects = std::make_shared<causal::pure_objects<crdt::pure_counter>>();
-//   causal::causal_service& ordered = node.open_causal(objects);
-//   auto payload = objects->payload_of<crdt::pure_counter>("visits", crdt::counter_operations::increment{});
-//   const result<> counted = ordered.publish(std::move(payload));
-//   objects->find<crdt::pure_counter>("visits").value();
-//
-// Most programs use causal.hpp. This class is for handlers that have further operations of their own.
+// --- Pure operation-based types.
 
 /// Optional callbacks, with the rules of a handler. `key` is valid during the call.
 struct pure_callbacks {
@@ -242,6 +237,16 @@ struct pure_callbacks {
 /// Returns the ids of the operations in a vector.
 [[nodiscard]] crdt::causal_context dots_of(const crdt::version_vector& operations);
 
+/// The handler behind a pure_store: named objects of pure operation-based types (crdt/operation_log.hpp).
+///
+///   const auto objects = std::make_shared<causal::pure_objects<crdt::pure_counter>>();
+///   causal::causal_service& ordered = node.open_causal(objects);
+///   auto payload = objects->payload_of<crdt::pure_counter>("visits", crdt::counter_operations::increment{});
+///   const result<> counted = ordered.publish(std::move(payload));
+///   objects->find<crdt::pure_counter>("visits").value();
+///
+/// Most programs use pure_store. This class is for handlers that have further operations of their own.
+///
 /// A type is identified by its position in `Types`, so all nodes must list the same types in the same order. A later
 /// release of a program may append types, but must not use them until all nodes run that release.
 template <class... Types>
@@ -401,18 +406,17 @@ private:
     std::tuple<table<Types>...> tables_;
 };
 
-// Pure operation-based sets, registers and counters (crdt/pure_types.hpp), replicated by causal delivery.
-//
-//   using names = crdt::pure_set<std::string>;
-//   using shop = causal::pure_store<names, crdt::pure_counter>;    // the same types, in the same order, on all nodes
-//   shop& store = node.open_causal<shop>();
-//   auto shelf = store.open<names>("shelf");
-//   const result<> added = shelf.publish(crdt::set_operations<std::string>::add{"tea"});
-//   shelf.value().contains("tea");                            // true once the operation is delivered
-//
-// Only operations travel; causal delivery provides their timestamps. Each object is compacted as its operations become
-// stable. The store lives as long as its node. Use it only on the loop's thread.
-
+/// Pure operation-based sets, registers and counters (crdt/pure_types.hpp), replicated by causal delivery.
+///
+///   using names = crdt::pure_set<std::string>;
+///   using shop = causal::pure_store<names, crdt::pure_counter>;    // the same types, in the same order, on all nodes
+///   shop& store = node.open_causal<shop>();
+///   auto shelf = store.open<names>("shelf");
+///   const result<> added = shelf.publish(crdt::set_operations<std::string>::add{"tea"});
+///   shelf.value().contains("tea");                            // true once the operation is delivered
+///
+/// Only operations travel; causal delivery provides their timestamps. Each object is compacted as its operations become
+/// stable. The store lives as long as its node. Use it only on the loop's thread.
 template <class... Types>
 class pure_store {
 public:

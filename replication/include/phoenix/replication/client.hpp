@@ -1,15 +1,18 @@
 // A client: a process that keeps a live copy of a cluster's objects and can change them, but is not a member.
 //
-//   replication::client self(loop, {.cluster = "tea", .secret = secret, .members = {"peers.internal:7001"}});
-//   children.spawn(self.run());
-//   co_await self.caught_up();
-//   const auto hits = self.open<counter>("hits");
+//   replication::client client(loop, {.cluster = "tea", .secret = secret, .members = {"peers.internal:7001"}});
+//   children.spawn(client.run());
+//   co_await client.caught_up();
+//   const auto hits = client.open<counter>("hits");
 //   const crdt::counter_operations::increment three{3};
 //   const result<> written = co_await hits.update(three);
 //   if (written) { std::cout << hits->value(); }         // includes the write
 //
 // A client needs no id, and nobody waits for it. docs/guides/clients.md describes the guarantees. Use it only on its
 // loop's thread. Destroy it before the loop, but only after run() and its other tasks have ended.
+//
+// Members must admit clients, with accept_client_reads() or accept_client_writes(). These functions come first in this
+// file, and the class `client` follows them.
 #pragma once
 
 #include <phoenix/codec/detail/client_messages.hpp>
@@ -39,12 +42,12 @@
 
 namespace phoenix::replication {
 
-// Lets clients (client.hpp) change the objects of a type. They can read all types.
+// --- The member's side. Clients can read all types, but change only those for which the member accepts writes.
 //
-//   replication::node self(loop, options);
-//   accept_client_writes<counter>(self);
-//   accept_client_writes<set<std::string>>(self, carts);       // in a keyspace
-//   accept_client_writes(self, &worker_state::region);         // a field of all agents of a kind
+//   replication::node node(loop, options);
+//   accept_client_writes<counter>(node);
+//   accept_client_writes<set<std::string>>(node, carts);       // in a keyspace
+//   accept_client_writes(node, &worker_state::region);         // a field of all agents of a kind
 //
 // The node applies each operation (crdt::operable) as a write of its own. An operation of your own type must change
 // nothing if it throws std::system_error. If it has a crdt::timestamp named `time`, the node replaces that by its own.
@@ -160,8 +163,6 @@ void apply_client_action(object_store& objects, object<T> target, const codec::c
         target.persist();
     }
 }
-
-// --- Fields.
 
 /// The type with which clients open a field of type T.
 template <class T>
@@ -353,6 +354,8 @@ class client_impl;
 
 } // namespace detail
 
+// --- The client's side.
+
 struct client_options {
     /// The `keyspace` with the fields of agents. Their keys have the form "worker.region/7".
     static constexpr const char* agent_fields = codec::client_subscribe::agent_fields;
@@ -362,7 +365,8 @@ struct client_options {
     std::string secret = {};
     /// At least one address, as in node_options::peers. The client tries them in turn, from a random one on.
     std::vector<std::string> members = {};
-    /// The name of a keyspace, or `agent_fields`. The client then reads and writes there, instead of the ordinary objects.
+    /// The name of a keyspace, or `agent_fields`. The client then reads and writes there, instead of the ordinary
+    /// objects.
     std::string keyspace = {};
     /// The objects of `keyspace` that the copy has: up to 1,024 keys, and in a keyspace up to 16 prefixes. The client
     /// can also write to other keys.
@@ -453,8 +457,8 @@ public:
     /// Returns the member's time in microseconds since 1970, late by the delay of the link; 0 before the first link.
     [[nodiscard]] std::uint64_t cluster_time() const noexcept;
 
-    /// Compares the copy with the member's objects as soon as it is current, and replaces those that differ. Does nothing
-    /// with client_options::keyspace.
+    /// Compares the copy with the member's objects as soon as it is current, and replaces those that differ. Does
+    /// nothing with client_options::keyspace.
     void repair_now() noexcept;
 
     /// Uses other TLS credentials for later links. Throws like the constructor, and then changes nothing.

@@ -1,4 +1,13 @@
 // Consistency levels and causal tokens: the guarantees for which a read or a write can wait.
+//
+//   const auto increment = [](auto counter) { counter.increment(); };
+//   const result<acknowledgements> written = co_await hits.update(increment, consistency_level::majority, 50ms);
+//   if (!written) { std::cerr << to_string(written); }       // the write stays, and is still sent to the other nodes
+//
+//   const auto fresh = co_await other.read_barrier(consistency_level::majority, 50ms);      // on any node
+//   if (fresh) { std::cout << hits_there->value(); }       // includes every write that a majority has acknowledged
+//
+// docs/guides/consistency.md lists the failures that a write survives at each level.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -15,16 +24,7 @@
 
 namespace phoenix::replication {
 
-// Consistency levels: how many nodes must acknowledge a write or a read, and which nodes did.
-//
-//   const auto increment = [](auto counter) { counter.increment(); };
-//   const result<acknowledgements> written = co_await hits.update(increment, consistency_level::majority, 50ms);
-//   if (!written) { std::cerr << to_string(written); }       // the write stays, and is still sent to the other nodes
-//
-//   const auto fresh = co_await other.read_barrier(consistency_level::majority, 50ms);      // on any node
-//   if (fresh) { std::cout << hits_there->value(); }       // includes every write that a majority has acknowledged
-//
-// docs/guides/consistency.md lists the failures that a write survives at each level.
+// --- Consistency levels: how many nodes must acknowledge a write or a read, and which nodes did.
 
 /// Identifies the writes that a node made before a call of node::mark().
 struct write_mark {
@@ -116,24 +116,25 @@ inline constexpr consistency_level consistency_level::local{kind::local, 0};
 inline constexpr consistency_level consistency_level::majority{kind::majority, 0};
 inline constexpr consistency_level consistency_level::all{kind::all, 0};
 
-// A causal token names everything that a client has read or written, so the client can move to another node.
-//
-//   hits.update([](auto counter) { counter.increment(); });
-//   const std::string cookie = self.token().to_string();             // after each request of the client
-//
-//   co_await or_throw(other.reach(causal_token::parse(cookie), 50ms));       // before its next request, on any node
-//
-// A token is a version vector. Each start of a node adds an entry to that vector. To keep tokens short, one hash
-// replaces the entries of a node's former incarnations, once all members agree on these entries
-// (docs/guides/consistency.md). A token has a further vector for each shard of a keyspace that its client has used.
-//
-// The text has a checksum against accidents, but no signature. A client that forges a token can only weaken its own
-// guarantees, or make its request wait until the timeout. Tokens are values, and belong to no thread.
+// --- Causal tokens.
 
 namespace detail {
 class token_tracker;
 }
 
+/// Names everything that a client has read or written, so the client can move to another node.
+///
+///   hits.update([](auto counter) { counter.increment(); });
+///   const std::string cookie = node.token().to_string();             // after each request of the client
+///
+///   co_await or_throw(other.reach(causal_token::parse(cookie), 50ms));       // before its next request, on any node
+///
+/// A token is a version vector. Each start of a node adds an entry to that vector. To keep tokens short, one hash
+/// replaces the entries of a node's former incarnations, once all members agree on these entries
+/// (docs/guides/consistency.md). A token has a further vector for each shard of a keyspace that its client has used.
+///
+/// The text has a checksum against accidents, but no signature. A client that forges a token can only weaken its own
+/// guarantees, or make its request wait until the timeout. Tokens are values, and belong to no thread.
 class causal_token {
 public:
     /// The longest text that parse() accepts, in bytes.

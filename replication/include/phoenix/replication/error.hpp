@@ -22,12 +22,12 @@ enum class errc : int {
     unknown_type,        ///< an object of a type that is not registered here
     protocol_violation,  ///< a peer sent a message that the protocol does not allow at this point
     limit_exceeded,      ///< a size or a number is above its limit
-    refused,             ///< one side refused a new connection: see transport/close_reason.hpp
+    refused,             ///< one side refused a new connection: see detail/close_reason.hpp
     cryptography_failed, ///< a function of OpenSSL failed
     fenced,              ///< a later process runs with this node's id, so this process accepts no more writes
     stopping,            ///< the node is stopping or has stopped, and accepts no more writes
     unsupported_type,    ///< a member of the cluster does not know the type of an object yet
-    closed,              ///< one side closed a session: see transport/close_reason.hpp
+    closed,              ///< one side closed a session: see detail/close_reason.hpp
     not_durable,         ///< the journal was interrupted, so it is unknown whether a change is durable
     unreadable_data,     ///< data on disk is damaged, and no peer can replace it
     unsupported_format,  ///< a file has the format of another release, or of another program

@@ -1,4 +1,12 @@
 // Notifications about objects and peers, and the subscriptions that deliver them.
+//
+//   subscription one = guests.on_change([](const set<std::string>& all, const auto& event) {
+//       for (const std::string& name : event.removed) { ... }
+//       if (event.kind == change_kind::expired) { ... }
+//   });
+//   subscription any = node.on_change([](const change& seen) { ... seen.state<counter>() ... });
+//
+// docs/guides/events.md describes when callbacks run.
 #pragma once
 
 #include <phoenix/crdt/diff.hpp>
@@ -16,9 +24,9 @@
 
 namespace phoenix::replication {
 
-// The handle of a callback, which is called until the handle is destroyed.
+// --- Subscriptions.
 
-/// A registered callback. Destruction ends the subscription. May outlive the callback_list.
+/// A registered callback, which is called until this handle is destroyed. May outlive the source of its events.
 class [[nodiscard]] subscription {
 public:
     subscription() = default;
@@ -34,15 +42,7 @@ private:
     std::shared_ptr<void> callback_;
 };
 
-// Notifications that an object has changed.
-//
-//   subscription one = guests.on_change([](const set<std::string>& all, const auto& event) {
-//       for (const std::string& name : event.removed) { ... }
-//       if (event.kind == change_kind::expired) { ... }
-//   });
-//   subscription any = node.on_change([](const change& seen) { ... seen.state<counter>() ... });
-//
-// docs/guides/events.md describes when callbacks run.
+// --- Changes of objects.
 
 /// The effect of a change on an object as a whole.
 enum class change_kind : std::uint8_t {
@@ -97,14 +97,14 @@ struct change {
 
 using change_callback = std::function<void(const change&)>;
 
-// Notifications when a link to a peer starts or ends.
-//
-//   subscription watching = self.admin().on_peer([](const peer_event& seen) { ... seen.peer.node, seen.is_up ... });
-//
-// Events are delivered in the order in which they happened. There is no event if a new connection to the same process
-// replaces the previous one.
+// --- Links to peers.
 
 /// The start or the end of a link to a process.
+///
+///   subscription watching = node.admin().on_peer([](const peer_event& seen) { ... seen.peer.node, seen.is_up ... });
+///
+/// Events are delivered in the order in which they happened. There is no event if a new connection to the same process
+/// replaces the previous one.
 struct peer_event {
     crdt::replica_id peer;
     bool is_up = false;

@@ -1,11 +1,12 @@
-// Checks and repairs the data of a node on disk, without knowing the types of its objects.
+// Tools that look at nodes from outside: admin clients, comparisons, conflicts, frames, and the data on disk.
 //
-//   const directory_report found = co_await inspect_directory("/var/lib/tea", visit);
-//   if (!found.is_intact()) {
-//       co_await repair_directory("/var/lib/tea");      // only if no peer can replace the damaged part
-//   }
+//   admin_client first(loop, options), second(loop, options);
+//   co_await first.connect(first_address);                   // where the node listens for its peers
+//   co_await second.connect(second_address);
+//   const comparison found = co_await compare_nodes(&first, &second, &types);
+//   for (const differing_object& each : found.differing) { ... }
 //
-// The node may run during an inspection, but not during a repair.
+// None of these tools joins the cluster.
 #pragma once
 
 #include <phoenix/codec/detail/recording.hpp>
@@ -52,14 +53,7 @@
 
 namespace phoenix::replication {
 
-// Asks a node about its objects, without joining its cluster.
-//
-//   admin client seen(loop, {.cluster = "tea", .secret = secret});
-//   co_await seen.connect(address);                          // where the node listens for its peers
-//   const codec::frame answer = co_await seen.ask(question, codec::frame_kind::object_copies);
-//
-// The node sends no changes to an admin client, and does not list it as a member. inspection.hpp uses admin clients to
-// compare the objects of two nodes. Use only on the loop's thread.
+// --- Admin clients.
 
 struct admin_options {
     /// Name and secret of the node's cluster.
@@ -72,6 +66,13 @@ struct admin_options {
     security_options security = {};
 };
 
+/// Asks a node about its objects, without joining its cluster.
+///
+///   admin_client client(loop, {.cluster = "tea", .secret = secret});
+///   co_await client.connect(address);                        // where the node listens for its peers
+///   const codec::frame answer = co_await client.ask(question, codec::frame_kind::object_copies);
+///
+/// The node sends no changes to an admin client, and does not list it as a member. Use it only on the loop's thread.
 class admin_client {
 public:
     /// Throws errc::invalid_options, or net::tls_errc::invalid_credentials.
@@ -106,14 +107,7 @@ private:
     std::unique_ptr<connection> connection_;
 };
 
-// Finds the objects that differ between two running nodes, and tells for each object which node is behind.
-//
-//   admin_client first(loop, options), second(loop, options);     // both connected
-//   const comparison found = co_await compare_nodes(&first, &second, &types);
-//   for (const differing_object& each : found.differing) { ... }
-//
-// Nothing is repaired. The nodes keep running, so changes in flight can look like differences. Objects that differ are
-// therefore fetched again after a second, and reported only if they still differ.
+// --- The comparison of two nodes.
 
 struct differing_object {
     enum class lag : std::uint8_t {
@@ -162,6 +156,11 @@ struct comparison : compared_objects {
     std::vector<compared_shard> shards;
 };
 
+/// Finds the objects that differ between two running nodes, and tells for each object which node is behind.
+///
+/// Nothing is repaired. The nodes keep running, so changes in flight can look like differences. Objects that differ are
+/// therefore fetched again after a second, and reported only if they still differ.
+///
 /// The arguments must outlive the returned task. For objects whose type is not in `types`, the result does not tell
 /// which node is behind. Throws errc::unsupported_type if the nodes have different types or secrets, and
 /// errc::invalid_options if both clients are connected to the same node. Passes on the errors of admin_client::ask().
@@ -173,15 +172,16 @@ struct comparison : compared_objects {
 
 namespace phoenix::replication::agents {
 
-// A conflict that the strategy of a field could not resolve, so that a person or a program must decide.
-//
-//   for (const field_conflict& each : co_await tiers.conflicts()) {
-//       co_await or_throw(tiers.resolve(each, 0));      // keeps each.writes[0]
-//   }
+// --- Conflicts in the fields of agents.
 
 /// The RPC method with which admin clients list and resolve conflicts.
 inline constexpr std::string_view conflicts_method = "phoenix.conflicts";
 
+/// A conflict that the strategy of a field could not resolve, so that a person or a program must decide.
+///
+///   for (const field_conflict& each : co_await node.agents().conflicts()) {
+///       co_await or_throw(node.agents().resolve(each, 0));      // keeps each.writes[0]
+///   }
 struct field_conflict {
     struct write {
         node_id node = 0;
@@ -215,32 +215,31 @@ struct dispute {
 
 namespace phoenix::replication {
 
-// Lists and resolves the conflicts of a node's fields, without joining its cluster.
-//
-//   conflict_client client(loop, {.cluster = "tea", .secret = secret});
-//   co_await client.connect(address);                        // where the node listens for its peers
-//   const conflict_list found = co_await client.list();
-//   const agents::field_conflict& first = found.conflicts.at(0);
-//   co_await or_throw(client.resolve(first.field, first.agent, first.ticket, 1));
-//
-// The node needs a agents::conflict_server. Make one call at a time, and only on the loop's thread.
-
 struct conflict_list {
-    /// Long values and reasons are shortened (agents::conflict_server::text_bytes_max).
+    /// Long values and reasons are shortened to 512 bytes.
     std::vector<agents::field_conflict> conflicts;
     /// The number of conflicts that did not fit into the reply. They move up as the listed ones are resolved.
     std::uint64_t omitted = 0;
 };
 
+/// Lists and resolves the conflicts of a node's fields, without joining its cluster.
+///
+///   conflict_client client(loop, {.cluster = "tea", .secret = secret});
+///   co_await client.connect(address);                        // where the node listens for its peers
+///   const conflict_list found = co_await client.list();
+///   const agents::field_conflict& first = found.conflicts.at(0);
+///   co_await or_throw(client.resolve(first.field, first.agent, first.ticket, 1));
+///
+/// Make one call at a time, and only on the loop's thread.
 class conflict_client {
 public:
     /// Throws errc::invalid_options.
     conflict_client(net::loop& owner, admin_options options) : admin_(owner, std::move(options)) {}
 
-    /// Throws like admin client::connect(). The other functions throw errc::refused if the node has no fields.
+    /// Throws like admin_client::connect(). The other functions throw errc::refused if the node has no fields.
     [[nodiscard]] net::task<> connect(net::endpoint where) { return admin_.connect(where); }
 
-    /// Throws like admin client::ask(), and errc::unavailable with the reason if the node cannot list its conflicts.
+    /// Throws like admin_client::ask(), and errc::unavailable with the reason if the node cannot list its conflicts.
     [[nodiscard]] net::task<conflict_list> list();
 
     /// Keeps the write with the index `write`, and discards the conflict's other writes. The outcome is `unknown` if
@@ -253,11 +252,7 @@ private:
     admin_client admin_;
 };
 
-// The types whose deltas and operations a frame_printer decodes, with the names and versions of the type_registry.
-//
-//   printable_types types;
-//   types.add<cart>("cart", 2);
-//   types.add<old_cart>("cart", 1);
+// --- The printing of frames.
 
 namespace detail {
 
@@ -295,6 +290,11 @@ template <class Value>
 
 } // namespace detail
 
+/// The types whose deltas and operations a frame_printer decodes, with the names and versions of the type_registry.
+///
+///   printable_types types;
+///   types.add<cart>("cart", 2);
+///   types.add<old_cart>("cart", 1);
 class printable_types {
 public:
     /// Each function takes canonical bytes, and throws if they are malformed. If it is null, they are printed in hex.
@@ -338,14 +338,6 @@ private:
     std::map<std::uint64_t, decoder> decoders_;
 };
 
-// Prints frames as text or as JSON lines, with keys, type names and decoded deltas (docs/operating/admin.md).
-//
-//   printable_types types;
-//   types.add<counter>();
-//   frame_printer printer(types, {.is_json = true});
-//   std::cout << printer.print(frame);
-//   printer.print_file("node1.frames", std::cout);
-
 /// A frame is printed if it passes all filters. An empty filter passes everything.
 struct print_options {
     bool is_json = false;
@@ -360,6 +352,13 @@ struct print_options {
     std::size_t parts_bytes_max = 256UL * 1024 * 1024;
 };
 
+/// Prints frames as text or as JSON lines, with keys, type names and decoded deltas (docs/operating/admin.md).
+///
+///   printable_types types;
+///   types.add<counter>();
+///   frame_printer printer(types, {.is_json = true});
+///   std::cout << printer.print(frame);
+///   printer.print_file("node1.frames", std::cout);
 class frame_printer {
 public:
     explicit frame_printer(printable_types types, print_options options = {});
@@ -393,6 +392,15 @@ private:
     /// The size of the values in `parts_`; at most print_options::parts_bytes_max.
     std::size_t parts_bytes_ = 0;
 };
+
+// --- The data of a node on disk. Checks and repairs do not need the types of its objects.
+//
+//   const directory_report found = co_await inspect_directory("/var/lib/tea", visit);
+//   if (!found.is_intact()) {
+//       co_await repair_directory("/var/lib/tea");      // only if no peer can replace the damaged part
+//   }
+//
+// The node may run during an inspection, but not during a repair.
 
 struct snapshot_report {
     /// The latest snapshot; empty if there is none.

@@ -44,7 +44,8 @@
 namespace phoenix::replication {
 
 /// The layout of a keyspace.
-/// All fields but `is_cache` must be equal on all nodes. To change `shards` or `factor`, add a keyspace with a new name.
+/// All fields but `is_cache` must be equal on all nodes. To change `shards` or `factor`, add a keyspace with a new
+/// name.
 struct keyspace_options {
     /// 1 to 200 bytes.
     std::string name = {};
@@ -78,7 +79,8 @@ struct request_options {
     /// The replica that gets the first attempt, unless it is unreachable, is suspected or has disk trouble; 0 for the
     /// usual choice.
     node_id preferred = 0;
-    /// Makes a listing or an untyped operation use this shard, whatever the key. It must be below keyspace_options::shards.
+    /// Makes a listing or an untyped operation use this shard, whatever the key. It must be below
+    /// keyspace_options::shards.
     std::optional<std::uint32_t> shard = {};
     /// The context under which a write is traced. By default, that of the node::traced() in which its task is created.
     const trace_context* trace = nullptr;
@@ -139,8 +141,9 @@ public:
     ///
     /// A replica refuses an argument with members that its release lacks, unless they have their defaults. It also
     /// refuses an edit that cannot keep such members (crdt::kept::update()). If nothing has changed by then, the other
-    /// replicas are asked. If they all refuse, the write is rejected with crdt::errc::unknown_members. The same holds for
-    /// crdt::errc::insufficient_rights, so a step of a bounded_counter goes to a replica that has the rights for it.
+    /// replicas are asked. If they all refuse, the write is rejected with crdt::errc::unknown_members. The same holds
+    /// for crdt::errc::insufficient_rights, so a step of a bounded_counter goes to a replica that has the rights for
+    /// it.
     template <replication::detail::checked_crdt T, crdt::byte_value Argument, class Edit>
     [[nodiscard]] keyspace_operation<T, Argument> define(const std::string& name, Edit edit) {
         return add_operation<T, Argument>(name, [edit](object_store& objects, value_of<T>& state,

@@ -189,9 +189,10 @@ public:
     /// Opens a Raft group that holds a map of strings. Like open_group(), but may be called again for the same name.
     [[nodiscard]] raft::kv open_kv(const std::string& name);
 
-    /// Opens a keyspace, before or during run(). It lives as long as the node. Open it on all members, with equal layouts.
-    /// Until then, a node keeps the keyspace's data, but counts as a member that is down. Throws errc::invalid_options if
-    /// an option is invalid, if the name is in use, or if the node has restored objects with another number of shards.
+    /// Opens a keyspace, before or during run(). It lives as long as the node. Open it on all members, with equal
+    /// layouts. Until then, a node keeps the keyspace's data, but counts as a member that is down. Throws
+    /// errc::invalid_options if an option is invalid, if the name is in use, or if the node has restored objects with
+    /// another number of shards.
     [[nodiscard]] keyspace& open_keyspace(const keyspace_options& layout);
 
     /// Opens the causal broadcast (causal.hpp), which lives as long as the node. Call this once, before
@@ -234,7 +235,8 @@ public:
     /// trace hooks of all nodes are told the steps of this write (docs/guides/tracing.md). Nothing is traced if the
     /// context is not sampled, or if change() changes no object. Propagates the exceptions of change().
     ///
-    /// A write to a keyspace or a field is traced if change() creates its task. If change() returns a task, so does this.
+    /// A write to a keyspace or a field is traced if change() creates its task. If change() returns a task, so does
+    /// this.
     template <class Change>
     auto traced(const trace_context& context, Change&& change) {
         using returned = decltype(std::forward<Change>(change)());
@@ -309,8 +311,8 @@ public:
     /// Throws errc::invalid_options if node_options::directory is empty.
     [[nodiscard]] net::task<result<>> until_durable();
 
-    /// Waits until node_admin::is_throttled() is false. Writers that await this between their writes keep the peers' lag near
-    /// slow_peer_options::lag_max. Returns at once without that option.
+    /// Waits until node_admin::is_throttled() is false. Writers that await this between their writes keep the peers'
+    /// lag near slow_peer_options::lag_max. Returns at once without that option.
     [[nodiscard]] net::task<> throttle();
 
     /// Returns the state of this node, of its links and of its peers.

@@ -105,12 +105,12 @@ public:
 
     // --- Calls.
 
-    /// Calls function(node) on the node's thread. If that returns a net::task, runs the task, and keeps `function` alive
-    /// meanwhile. The future gets a copy of the value, or the exception. Handles such as `object` stay bound to the
-    /// node's thread, so don't return them. `function` must not block.
+    /// Calls function(node) on the node's thread. If that returns a net::task, runs the task, and keeps `function`
+    /// alive meanwhile. The future gets a copy of the value, or the exception. Handles such as `object` stay bound to
+    /// the node's thread, so don't return them. `function` must not block.
     ///
-    /// Each call is answered. With errc::overloaded or errc::stopping, the function was not called, unless it has thrown
-    /// these itself. errc::interrupted means that a stop has cancelled its task.
+    /// Each call is answered. With errc::overloaded or errc::stopping, the function was not called, unless it has
+    /// thrown these itself. errc::interrupted means that a stop has cancelled its task.
     template <class Function>
     [[nodiscard]] std::future<detail::call_value<Function>> call(Function function) {
         std::promise<detail::call_value<Function>> promise;
@@ -120,8 +120,8 @@ public:
     }
 
     /// Like the function above, but calls callback(std::exception_ptr, value) once; without the value if it is void.
-    /// After a failure, the value is default-constructed. The callback runs on the node's thread, or within this function
-    /// if the call is refused at once. For Asio's completion tokens, use net::async_call().
+    /// After a failure, the value is default-constructed. The callback runs on the node's thread, or within this
+    /// function if the call is refused at once. For Asio's completion tokens, use net::async_call().
     template <class Function, class Callback>
     void call(Function function, Callback callback) {
         using checked = detail::check_call<Function>;
@@ -200,9 +200,9 @@ public:
             }));
     }
 
-    /// Like the functions above, for objects of a keyspace of this node, whether it is their replica or not. Such a view
-    /// follows the replicas like keyspace::on_change(), and flush() does not wait for that. Throws errc::unavailable if
-    /// a shard has no replica within `timeout`.
+    /// Like the functions above, for objects of a keyspace of this node, whether it is their replica or not. Such a
+    /// view follows the replicas like keyspace::on_change(), and flush() does not wait for that. Throws
+    /// errc::unavailable if a shard has no replica within `timeout`.
     template <detail::checked_crdt T, std::same_as<keyspace> Keyspace>
     [[nodiscard]] view<T> view_of(Keyspace& space, std::string key,
                                   net::nanoseconds timeout = std::chrono::seconds(30)) {

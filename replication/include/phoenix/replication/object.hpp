@@ -223,9 +223,9 @@ public:
                                                                              : std::nullopt;
     }
 
-    /// Calls callback(value) or callback(value, change_event) after later changes, local or remote, and at the deadline.
-    /// Changes in quick succession share one call. With the second form, the subscription keeps a copy of the object,
-    /// and leaves out changes that readers cannot see.
+    /// Calls callback(value) or callback(value, change_event) after later changes, local or remote, and at the
+    /// deadline. Changes in quick succession share one call. With the second form, the subscription keeps a copy of the
+    /// object, and leaves out changes that readers cannot see.
     template <class Callback>
     [[nodiscard]] subscription on_change(Callback callback) const {
         if constexpr (std::is_invocable_v<Callback&, decltype(read())>) {

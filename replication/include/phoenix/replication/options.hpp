@@ -375,8 +375,8 @@ struct node_options {
     /// member until remove_member() removes it. New object types and higher limits are used once all members support
     /// them.
     std::vector<node_id> members = {};
-    /// The name of this node's rack or data centre, at most 200 bytes. The replicas of a keyspace's shard are spread over
-    /// as many zones as possible. Without a name, the node counts as a zone of its own.
+    /// The name of this node's rack or data centre, at most 200 bytes. The replicas of a keyspace's shard are spread
+    /// over as many zones as possible. Without a name, the node counts as a zone of its own.
     std::string zone = {};
 
     // Disk and memory.
@@ -386,8 +386,8 @@ struct node_options {
     std::string directory = {};
     /// Applies to the first start on a copy of `directory`, and has no effect otherwise.
     copied_data on_copy = copied_data::refuse;
-    /// The algorithm for new snapshots of objects and of Raft groups; nodes may differ in it. Every build can read zlib.
-    /// The others take less time, but only a build that has them can open the directory.
+    /// The algorithm for new snapshots of objects and of Raft groups; nodes may differ in it. Every build can read
+    /// zlib. The others take less time, but only a build that has them can open the directory.
     codec::compression snapshot_compression = codec::compression::zlib;
     /// Memory limit of this node, in bytes: 0 for none, or at least 16 MiB. Each buffer gets a share of the limit, and
     /// the objects get the remainder (node_status::memory). While they exceed it, local writes that may add data
@@ -406,7 +406,8 @@ struct node_options {
     /// Admits newcomers that lack a type that all members have, or that have lower limits. Such a node restricts the
     /// writes of all members until it is upgraded or forgotten (docs/reference/guarantees.md, "Newcomers").
     bool admits_restrictive_nodes = false;
-    /// Calls node_admin::finalize_upgrade() as soon as all members run the new release, which leaves no time for a rollback.
+    /// Calls node_admin::finalize_upgrade() as soon as all members run the new release, which leaves no time for a
+    /// rollback.
     bool finalizes_upgrades = false;
     /// The number of shards for the fields of agents, for each replication factor: 1 to 4096. It must be equal on all
     /// nodes, and cannot change later.

@@ -1,6 +1,6 @@
 // Presence: entries that disappear by themselves when the node, or the handle, that made them is gone.
 //
-//   replication::presence<std::string> lobby = self.open_presence<std::string>("lobby");
+//   replication::presence<std::string> lobby = node.open_presence<std::string>("lobby");
 //   const auto watching = lobby.on_change([](presence_event what, const auto& entry) { ... entry.value ... });
 //   const replication::presence_handle<std::string> ann = lobby.join("Ann");    // until `ann` is destroyed
 //   for (const auto& each : lobby.entries()) { ... each.owner.node, each.value ... }

@@ -1,4 +1,4 @@
-// The interface of every protocol between nodes.
+// Services and protocols of your own, which a node hosts and connects to its peers.
 //
 //   class pinger final : public replication::protocol {
 //       std::span<const codec::frame_kind> kinds() const noexcept override { ... }      // from 192 to 255
@@ -34,17 +34,6 @@
 #include <variant>
 #include <vector>
 
-// A part that a node hosts: one protocol (protocol.hpp) or a set of them, with an optional task and metrics.
-//
-//   class census final : public replication::service {
-//       void attach(const node_context& node) override { calls_ = &node.calls; }
-//       net::task<> run() override { ... }
-//       void write_metrics(telemetry::metric_writer& out) const override { ... }
-//   };
-//   node.admin().add_service(std::make_shared<census>());
-//
-// All functions are called on the loop's thread.
-
 namespace phoenix::net {
 class loop;
 }
@@ -62,6 +51,8 @@ namespace telemetry {
 class metric_writer;
 }
 
+// --- Services.
+
 /// The parts of a node that its services may use. Keep a copy, or single references. They are valid during every call
 /// from the node and during service::run(), but not in the service's destructor.
 struct node_context {
@@ -73,6 +64,16 @@ struct node_context {
     const detail::node_internals& internals;
 };
 
+/// A part that a node hosts: one protocol or a set of them, with an optional task and metrics.
+///
+///   class census final : public replication::service {
+///       void attach(const node_context& node) override { calls_ = &node.calls; }
+///       net::task<> run() override { ... }
+///       void write_metrics(telemetry::metric_writer& out) const override { ... }
+///   };
+///   node.admin().add_service(std::make_shared<census>());
+///
+/// All functions are called on the loop's thread.
 class service {
 public:
     service() = default;
@@ -94,6 +95,8 @@ public:
     /// Called for each scrape of node_admin::metrics(). Must not block.
     virtual void write_metrics(telemetry::metric_writer& /*out*/) const {}
 };
+
+// --- Protocols.
 
 /// Identifies a link between this node and a peer. A running node never reuses an id.
 enum class link_id : std::uint64_t {};
@@ -182,6 +185,7 @@ public:
     std::vector<log_record> records;
 };
 
+/// The interface of every protocol between nodes.
 class protocol : public service {
 public:
     [[nodiscard]] std::vector<protocol*> protocols() final { return {this}; }

@@ -1,4 +1,11 @@
 // The condition of a node and of its parts, as node::status() reports it, and the probes for readiness and liveness.
+//
+//   const node_status now = node.status();
+//   if (now.gc.blocked_by != 0) { ... }                      // garbage collection waits for that node
+//   std::cout << to_string(node.admin().lag());
+//   for (const logged_update& each : node.admin().recent_updates(10)) { ... }
+//
+// node_status comes after the structs of its parts. The lag of the members, the log of updates and the probes follow.
 #pragma once
 
 #include <phoenix/codec/detail/delta_messages.hpp>
@@ -27,7 +34,7 @@
 
 namespace phoenix::replication {
 
-// How much garbage a node has collected, and which node keeps it from collecting more.
+// --- Garbage collection.
 
 /// The estimated memory of the objects of one type, including removed ones and the entries in the node's indexes.
 struct type_memory {
@@ -36,6 +43,7 @@ struct type_memory {
     std::size_t bytes = 0;
 };
 
+/// How much garbage a node has collected, and which node keeps it from collecting more.
 struct gc_status {
     /// The batches whose removals may have been forgotten. A node that lacks any of them may have to reload its data.
     crdt::version_vector watermark;
@@ -46,7 +54,7 @@ struct gc_status {
     std::size_t pinned_bytes = 0;
     /// The node for which the present collection waits; 0 if there is none. This is the local node's own id in three
     /// cases: the node is sending or receiving a state transfer, its disk lags behind, or changes are too large for the
-    /// node to send or receive. If objects are pinned (tombstone_collector.hpp) and no collection is overdue, this is
+    /// node to send or receive. If objects are pinned and no collection is overdue, this is
     /// one of the former members that may return.
     node_id blocked_by = 0;
     /// The time since the present collection began, or since objects were pinned. A collection usually takes some
@@ -56,11 +64,10 @@ struct gc_status {
     /// a former member that has not been removed permanently with node_admin::remove_member.
     node_id fold_blocked_by = 0;
     /// Ids of the members that cannot be reached, ascending. Expiry and garbage collection wait for those in `absent`,
-    /// and go on without those in `excluded` (absence_monitor.hpp).
+    /// and go on without those in `excluded`.
     std::vector<node_id> absent;
     std::vector<node_id> excluded;
-    /// The number of objects of which this node keeps a second copy, with the changes that a majority may lack
-    /// (shard/rejoin/unsent_changes.hpp).
+    /// The number of objects of which this node keeps a second copy, with the changes that a majority may lack.
     std::size_t unsent_deltas = 0;
     /// Counters since the start of the process.
     std::uint64_t collected_objects = 0;
@@ -70,12 +77,7 @@ struct gc_status {
     std::uint64_t expired_objects = 0;
 };
 
-// The result of comparing this node's objects with those of its peers.
-//
-// The status of a node covers its ordinary objects and all shards of the keyspaces that it has opened, including those
-// of the agents' fields. For a shard of which this node has no copy, each replica reports the result of its own
-// comparisons. Raft groups, and so consensus fields, are not covered: their logs keep them equal, and
-// raft::group::status() shows their progress.
+// --- Convergence.
 
 enum class agreement : std::uint8_t {
     unknown, ///< not compared yet, or not comparable while members use different secrets, methods or type versions
@@ -109,6 +111,12 @@ struct peer_convergence {
     }
 };
 
+/// The result of comparing this node's objects with those of its peers.
+///
+/// The status of a node covers its ordinary objects and all shards of the keyspaces that it has opened, including those
+/// of the agents' fields. For a shard of which this node has no copy, each replica reports the result of its own
+/// comparisons. Raft groups, and so consensus fields, are not covered: their logs keep them equal, and
+/// raft::group::status() shows their progress.
 struct convergence_status {
     /// One row for each linked peer that supports comparisons.
     std::vector<peer_convergence> peers;
@@ -140,10 +148,7 @@ struct convergence_status {
     }
 };
 
-// The condition of a keyspace on one node.
-//
-//   const keyspace_status now = carts.status();
-//   if (now.is_settled()) { ... }                   // the next node may be restarted
+// --- Keyspaces.
 
 /// A node's relation to a shard.
 enum class shard_role : std::uint8_t {
@@ -205,6 +210,10 @@ struct keyspace_counters {
     std::uint64_t opened_without_evidence = 0;
 };
 
+/// The condition of a keyspace on one node.
+///
+///   const keyspace_status now = carts.status();
+///   if (now.is_settled()) { ... }                   // the next node may be restarted
 struct keyspace_status {
     std::string name;
     /// False until the node has caught up with its peers, and thus knows the members.
@@ -242,7 +251,7 @@ struct keyspace_status {
     }
 };
 
-// How far a peer is behind this node, and why.
+// --- How far a peer is behind this node, and why.
 
 /// The reason why a node is sending no batches to a peer at this moment. If several apply, the last in this list wins.
 enum class lag_reason : std::uint8_t {
@@ -288,7 +297,7 @@ struct lag_status {
     std::uint64_t changes = 0;
 };
 
-// The status of delta synchronization.
+// --- Delta synchronization.
 
 /// Counters of delta synchronization since the start of the node.
 struct delta_counters {
@@ -297,14 +306,13 @@ struct delta_counters {
     std::uint64_t batches_redundant = 0;
     std::uint64_t batches_sent = 0;
     std::uint64_t bytes_sent = 0;
-    /// Times that this node has replaced a linked source of batches, because it was late (source_selector.hpp).
+    /// Times that this node has replaced a linked source of batches, because it was late.
     std::uint64_t source_switches = 0;
     std::uint64_t transfers_sent = 0;
     std::uint64_t transfers_joined = 0;
-    /// Objects whose whole state was sent in a batch of this node (see uncovered_objects.hpp).
+    /// Objects whose whole state was sent in a batch of this node.
     std::uint64_t objects_published = 0;
-    /// Transfers and whole objects that this node has sent or accepted while it was stale
-    /// (shard/progress/watermarks.hpp).
+    /// Transfers and whole objects that this node has sent or accepted while it was stale.
     std::uint64_t stale_handovers = 0;
     /// Received timestamps that were ignored because they were too far ahead of this node's time.
     std::uint64_t stamps_refused = 0;
@@ -322,14 +330,15 @@ struct transfer_status {
     net::nanoseconds elapsed{0};
 };
 
-// The state of a node's data on disk.
+// --- The disk.
 
+/// The state of a node's data on disk.
 struct durability_status {
     /// Size of the journal and of the last snapshots of all shards, in bytes.
     std::uint64_t journal_bytes = 0;
     std::uint64_t snapshot_bytes = 0;
     std::uint64_t snapshots = 0;
-    /// Number of times that the journal was interrupted (journal.hpp): by a disk error, or because too many changes
+    /// Number of times that the journal was interrupted: by a disk error, or because too many changes
     /// were waiting for a full or slow disk.
     std::uint64_t interruptions = 0;
     /// False while the disk is full or has failed. The node then refuses changes that must be durable.
@@ -343,7 +352,7 @@ struct durability_status {
     bool needs_restart = false;
 };
 
-// The status and the counters of the connections of a node.
+// --- Connections.
 
 /// The state of an address that a node dials.
 struct target_status {
@@ -411,7 +420,7 @@ struct mesh_counters {
     std::uint64_t ended_sent_bytes = 0;
 };
 
-// The status of a node: its links, how far its peers are behind, and its buffers.
+// --- The node: its links, its peers and its buffers.
 
 enum class link_protection : std::uint8_t { none, authenticated, tls };
 
@@ -460,7 +469,7 @@ struct peer_status {
     /// True if the link was cut by testing::cut().
     bool is_cut = false;
     bool is_member = true;
-    /// The verdict of the failure detector (cluster/failure_detector.hpp).
+    /// The verdict of the failure detector.
     double phi = 0;
     bool is_suspected = false;
     /// Number of batches that this node has and the peer may lack.
@@ -491,7 +500,7 @@ struct memory_status {
     buffer_status batches;
     /// The backlog of changes not yet written to disk. The share is 0 without node_options::directory.
     buffer_status journal;
-    /// Temporary copies of objects, made in order to drop their tombstones (shard/gc/tombstone_collector.hpp).
+    /// Temporary copies of objects, made in order to drop their tombstones.
     buffer_status gc;
     /// The rest of the limit, less the buffer of a recording, for the objects and the links; 0 without a limit.
     std::size_t objects_share = 0;
@@ -533,7 +542,7 @@ struct node_status {
     std::string driver;
     /// The listen addresses, with the ports that the kernel chose.
     std::vector<net::endpoint> listens;
-    /// Phase of the node's life cycle (shard/progress/life_cycle.hpp).
+    /// Phase of the node's life cycle.
     codec::node_phase phase = codec::node_phase::loading;
     /// See node_admin::loading_obstacle().
     std::string loading_obstacle;
@@ -578,17 +587,7 @@ struct node_status {
     std::vector<keyspace_status> keyspaces;
 };
 
-// How far each member is behind a node, in changes and in seconds.
-//
-//   const cluster_lag lag = self.admin().lag();
-//   std::cout << to_string(lag);
-//   // 2 of 3 other members have everything that node 1 has
-//   // node 2 is up to date
-//   // node 3 is up to date (no direct link)
-//   // node 4 is 12 changes and 3.4 s behind (unreachable)
-//
-// The figures come from the reports that nodes exchange anyway, so a member looks behind until its report has arrived:
-// about 20 ms for each hop. An idle cluster has no lag, and no clock of another machine is used.
+// --- The lag of the members.
 
 enum class member_route : std::uint8_t {
     linked,
@@ -604,7 +603,7 @@ struct member_lag {
     std::uint64_t changes = 0;
     /// The time since the oldest of these changes was made or arrived here.
     net::nanoseconds age{0};
-    /// Objects that differed at the last comparison (status.hpp). Only linked members are compared.
+    /// Objects that differed at the last comparison (peer_convergence). Only linked members are compared.
     std::uint64_t differing_objects = 0;
 
     /// False for an unreachable member, since this node may not know which changes that member has.
@@ -613,6 +612,17 @@ struct member_lag {
     }
 };
 
+/// How far each member is behind a node, in changes and in seconds.
+///
+///   const cluster_lag lag = node.admin().lag();
+///   std::cout << to_string(lag);
+///   // 2 of 3 other members have everything that node 1 has
+///   // node 2 is up to date
+///   // node 3 is up to date (no direct link)
+///   // node 4 is 12 changes and 3.4 s behind (unreachable)
+///
+/// The figures come from the reports that nodes exchange anyway, so a member looks behind until its report has arrived:
+/// about 20 ms for each hop. An idle cluster has no lag, and no clock of another machine is used.
 struct cluster_lag {
     /// The id of the node from which the cluster is seen.
     node_id self = 0;
@@ -640,18 +650,7 @@ struct cluster_lag {
 /// Returns a summary and a line for each member. Each line ends with a line break.
 [[nodiscard]] std::string to_string(const cluster_lag& lag);
 
-// The last writes of a node, each with its operation, its time and its logical clock.
-//
-//   {
-//       const operation_label label(node, "checkout");      // optional
-//       basket.update(...);
-//   }
-//   for (const logged_update& each : node.admin().recent_updates(10)) {
-//       std::cout << each.operation << ' ' << each.key << ' ' << each.time_us << ' ' << each.batch << '\n';
-//   }
-//
-// The log is a ring of node_options::updates_kept entries in memory. Adding an entry allocates nothing. Each node logs
-// only its own edits, including those that threw, and keeps no values. Use the log only on the loop's thread.
+// --- The log of updates.
 
 struct logged_update {
     /// Counts the writes of this process, from 1.
@@ -673,6 +672,18 @@ struct logged_update {
     std::uint64_t batch = 0;
 };
 
+/// The last writes of a node, each with its operation, its time and its logical clock.
+///
+///   {
+///       const operation_label label(node, "checkout");      // optional
+///       basket.update(...);
+///   }
+///   for (const logged_update& each : node.admin().recent_updates(10)) {
+///       std::cout << each.operation << ' ' << each.key << ' ' << each.time_us << ' ' << each.batch << '\n';
+///   }
+///
+/// The log is a ring of node_options::updates_kept entries in memory. Adding an entry allocates nothing. Each node logs
+/// only its own edits, including those that threw, and keeps no values. Use the log only on the loop's thread.
 class update_log {
 public:
     static constexpr std::size_t key_bytes_max = 72;
@@ -755,7 +766,7 @@ private:
     std::string_view outer_;
 };
 
-// The readiness and the liveness of a node, for a load balancer or a supervisor.
+// --- The readiness and the liveness of a node, for a load balancer or a supervisor.
 //
 //   replication::readiness_probe probe(loop, node);          // once, when the node starts
 //   const replication::readiness now = probe.check();        // on the loop's thread
@@ -766,8 +777,6 @@ private:
 //
 // Readiness must decide only where clients go. Nodes need each other in order to become ready, so they must be able to
 // find and dial each other before that.
-
-struct node_status;
 
 /// A reason why a node should get no clients.
 enum class unready_reason : std::uint8_t {

@@ -1,4 +1,14 @@
 // Metrics, structured logs and traces.
+//
+//   telemetry::registry& metrics = node.admin().metrics();
+//   net::counter& orders = metrics.add_counter("tea_orders_total", "Orders taken.", {{"sort", "green"}});
+//   orders.add();
+//   const telemetry::registration pots = metrics.add_collector([&](telemetry::metric_writer& out) {
+//       out.gauge("tea_pots", "Pots on the stove.").add(stove.size());
+//   });
+//   std::cout << telemetry::to_string(metrics.collect());
+//
+// docs/reference/metrics.md lists the metrics of a node. docs/guides/tracing.md describes its logs and traces.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -25,10 +35,7 @@
 
 namespace phoenix::replication::telemetry {
 
-// Collected metrics, in the data model of Prometheus. They are plain values, so they may be passed to another thread.
-//
-//   const std::vector<telemetry::metric_family> all = self.admin().metrics().collect();
-//   std::cout << telemetry::to_string(all);           // the body of a reply to GET /metrics
+// --- Collected metrics, in the data model of Prometheus. They are plain values, and may be passed to another thread.
 
 enum class metric_type : std::uint8_t { counter, gauge, histogram };
 
@@ -67,16 +74,11 @@ struct metric_family {
     std::vector<telemetry::series> series;
 };
 
-/// Returns the metrics in the text format 0.0.4 of Prometheus. The result does not depend on the locale.
+/// Returns the metrics in the text format 0.0.4 of Prometheus, as the body of a reply to GET /metrics. The result does
+/// not depend on the locale.
 [[nodiscard]] std::string to_string(std::span<const metric_family> families);
 
-// The output of a collector: turns numbers that a program keeps anyway into metrics.
-//
-//   out.gauge("tea_pots", "Pots on the stove.").add(pots.size());
-//   auto steeped = out.counter("tea_steep_seconds_total", "Time spent steeping.");
-//   steeped.add({{"sort", "green"}}, green_time);   // a std::chrono::duration
-//
-// Not thread-safe.
+// --- Collectors.
 
 /// A number, a bool (0 or 1), or a duration (in seconds).
 struct metric_value {
@@ -108,7 +110,7 @@ class family_writer {
 public:
     void add(metric_value value) { add({}, value); }
 
-    /// Label values may be any bytes. Throws errc::invalid_options for an invalid label name (metric_names.hpp).
+    /// Label values may be any bytes. Throws errc::invalid_options for an invalid label name.
     void add(label_set labels, metric_value value);
 
 private:
@@ -119,8 +121,20 @@ private:
     metric_family* family_;
 };
 
+/// The output of a collector: turns numbers that a program keeps anyway into metrics.
+///
+///   out.gauge("tea_pots", "Pots on the stove.").add(pots.size());
+///   auto steeped = out.counter("tea_steep_seconds_total", "Time spent steeping.");
+///   steeped.add({{"sort", "green"}}, green_time);   // a std::chrono::duration
+///
+/// Not thread-safe.
+///
 /// counter(), gauge() and histogram() may be called repeatedly for one name; the first help text is kept. They throw
-/// errc::invalid_options if the name breaks the conventions (metric_names.hpp), or is in use with another type.
+/// errc::invalid_options if the name breaks Prometheus's conventions, or is in use with another type.
+///
+/// By these conventions, a name is in snake_case, uses base units (seconds, bytes), and ends in `_total` if and only if
+/// it names a counter. A help text is one line of printable ASCII without a backslash. A label name is in snake_case,
+/// occurs only once, and is neither `le` nor `quantile`.
 class metric_writer {
 public:
     /// The values of a counter must never decrease while the process runs.
@@ -146,18 +160,7 @@ private:
     std::map<std::string, metric_family, std::less<>> families_;
 };
 
-// The metrics of a node and of the program around it, with names, help texts and labels.
-//
-//   telemetry::registry& metrics = self.admin().metrics();
-//   net::counter& orders = metrics.add_counter("tea_orders_total", "Orders taken.", {{"sort", "green"}});
-//   orders.add();
-//   const telemetry::registration pots = metrics.add_collector([&](telemetry::metric_writer& out) {
-//       out.gauge("tea_pots", "Pots on the stove.").add(stove.size());
-//   });
-//   std::cout << telemetry::to_string(metrics.collect());
-//
-// A registry does nothing between two calls of collect(). Use it only on the loop's thread: an HTTP server on another
-// thread calls collect() through loop::post(). Each added instrument may be written by a single thread of your choice.
+// --- The registry.
 
 using collector = std::function<void(metric_writer& out)>;
 
@@ -174,6 +177,10 @@ private:
     std::shared_ptr<collector> collector_;
 };
 
+/// The metrics of a node and of the program around it, with names, help texts and labels.
+///
+/// A registry does nothing between two calls of collect(). Use it only on the loop's thread: an HTTP server on another
+/// thread calls collect() through loop::post(). Each added instrument may be written by a single thread of your choice.
 class registry {
 public:
     /// `on_failure` is called with a description of each failure in collect().
@@ -183,7 +190,7 @@ public:
     ~registry();
 
     /// Adds a series, which lives as long as the registry. If one has this name and labels already, returns it.
-    /// Throws errc::invalid_options if the name breaks the conventions (metric_names.hpp), or is in use with another
+    /// Throws errc::invalid_options if the name breaks Prometheus's conventions, or is in use with another
     /// type.
     [[nodiscard]] net::counter& add_counter(std::string name, std::string help, label_set labels = {});
 
@@ -227,13 +234,7 @@ private:
 
 namespace phoenix::replication {
 
-// A log sink that writes one JSON object per line.
-//
-//   net::loop_options options;
-//   options.log.sink = replication::json_log_sink({{"service", "shop"}});
-//   net::loop loop(options);
-//
-// docs/guides/tracing.md describes the format, and lists the events.
+// --- Structured logs. docs/guides/tracing.md describes the format, and lists the events.
 
 /// Returns the record as a JSON object and a line feed. The result is valid JSON in UTF-8 for any input, and has at
 /// most net::log_line_bytes_max bytes. `common` is added to the record's fields; of several fields with one name, only
@@ -244,6 +245,10 @@ namespace phoenix::replication {
 
 /// Writes JSON lines to standard error. Like net::log_to_stderr, it drops a line instead of blocking; the next line
 /// reports the loss. Not thread-safe: give each loop a copy.
+///
+///   net::loop_options options;
+///   options.log.sink = replication::json_log_sink({{"service", "shop"}});
+///   net::loop loop(options);
 class json_log_sink {
 public:
     json_log_sink() = default;
@@ -258,17 +263,17 @@ private:
     std::uint64_t dropped_ = 0;
 };
 
-// A W3C trace context: the values of the headers `traceparent` and `tracestate`.
-//
-//   const std::optional<trace_context> context = trace_context::parse(
-//       "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", "congo=t61rcWkgMzE");
-//   if (context)
-//       self.traced(*context, [&] { hits.update(...); });       // `self` is a node; see docs/guides/tracing.md
-//
-// Follows Trace Context Level 2 (https://www.w3.org/TR/trace-context-2/). Level 2 accepts all headers of Level 1, and
-// adds the flag `random` and a few more forms of keys.
+// --- Traces.
 
-/// An immutable value that is always valid.
+/// An immutable W3C trace context that is always valid: the values of the headers `traceparent` and `tracestate`.
+///
+///   const std::optional<trace_context> context = trace_context::parse(
+///       "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", "congo=t61rcWkgMzE");
+///   if (context)
+///       node.traced(*context, [&] { hits.update(...); });       // see docs/guides/tracing.md
+///
+/// Follows Trace Context Level 2 (https://www.w3.org/TR/trace-context-2/). Level 2 accepts all headers of Level 1, and
+/// adds the flag `random` and a few more forms of keys.
 class trace_context {
 public:
     using trace_id_bytes = std::array<std::byte, 16>;
@@ -317,16 +322,6 @@ private:
 /// The context of a write that is made later; null if the write is not traced.
 using shared_trace = std::shared_ptr<const trace_context>;
 
-// The steps of a traced write, as the trace hook of a node sees them.
-//
-//   const subscription tracing = self.on_trace([](const trace_event& event) {
-//       std::cout << event.context.traceparent() << ' ' << to_string(event.step) << ' ' << event.peer << '\n';
-//   });
-//
-// The events of one write on one node form a span. A span begins with `changed`, `joined` or `forwarded`, and has
-// exactly one `ended`. Before that, it has one `acknowledged` or `abandoned` for each peer whose ack it waited for. See
-// docs/guides/tracing.md.
-
 enum class trace_step : std::uint8_t {
     changed,      ///< the write was made on this node
     batched,      ///< the write was put into `batch`, or into this batch and the ones just before it
@@ -356,6 +351,15 @@ enum class trace_outcome : std::uint8_t {
 [[nodiscard]] std::string_view to_string(trace_step step) noexcept;
 [[nodiscard]] std::string_view to_string(trace_outcome outcome) noexcept;
 
+/// A step of a traced write, as the trace hook of a node sees it.
+///
+///   const subscription tracing = node.on_trace([](const trace_event& event) {
+///       std::cout << event.context.traceparent() << ' ' << to_string(event.step) << ' ' << event.peer << '\n';
+///   });
+///
+/// The events of one write on one node form a span. A span begins with `changed`, `joined` or `forwarded`, and has
+/// exactly one `ended`. Before that, it has one `acknowledged` or `abandoned` for each peer whose ack it waited for.
+/// See docs/guides/tracing.md.
 struct trace_event {
     /// The context that was passed to node::traced(), unchanged on all nodes. Valid only during the call of the hook.
     const trace_context& context;

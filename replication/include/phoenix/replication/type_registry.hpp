@@ -10,7 +10,7 @@
 // choose a name, a version or a durability, and to add types that other programs or earlier releases have written.
 //
 // Nodes may register different sets of types, so a rolling upgrade can add a type. Objects of a type can be changed
-// only once all members know the type (cluster/member_list.hpp). Each type must satisfy the concept `delta_crdt`
+// only once all members know the type. Each type must satisfy the concept `delta_crdt`
 // (crdt/lattice.hpp). A later release may append members to structs, and fields to records. Any other change needs a
 // new version and a conversion: see docs/guides/upgrading.md.
 //
@@ -40,7 +40,7 @@
 
 namespace phoenix::replication {
 
-// Numeric ids of object types, as sent on the wire.
+// --- Numeric ids of types, as sent on the wire.
 
 /// Returns the hash of a name and a version, by which a `welcome` states the version of each named type.
 [[nodiscard]] inline std::uint64_t type_fingerprint(const std::string& name, std::uint32_t version) {
@@ -56,6 +56,8 @@ namespace phoenix::replication {
 [[nodiscard]] inline std::uint64_t type_id_of(const std::string& name, std::uint64_t fingerprint) {
     return fingerprint == type_fingerprint(name, 1) ? crdt::bytes_hash(name) : fingerprint;
 }
+
+// --- Types and their registry.
 
 /// The durability of a type's changes on nodes that keep their objects on disk.
 enum class durability : std::uint8_t {
@@ -117,13 +119,13 @@ public:
 
     [[nodiscard]] bool is_restore_idempotent() const noexcept { return traits_.is_restore_idempotent; }
 
-    /// The type's number on the wire (type_registry.hpp).
+    /// The type's number on the wire: see type_id().
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
 
     /// The id of the previous version; 0 if this version cannot read the previous one.
     [[nodiscard]] std::uint64_t previous_id() const noexcept { return previous_id_; }
 
-    /// The hash of the name and the version (type_registry.hpp).
+    /// The hash of the name and the version: see type_fingerprint().
     [[nodiscard]] std::uint64_t fingerprint() const noexcept { return fingerprint_; }
 
     /// A description of the encoding (detail/shape.hpp).

@@ -76,8 +76,8 @@ struct unstable {
     /// With such a function, the node itself never throws errc::memory_full.
     static void set_memory_gauge(node& owner, std::function<std::size_t()> gauge);
 
-    /// Restores the objects of a type with a function that can do more than restore_traits, such as check their keys. For
-    /// objects in keyspaces, call it on all members.
+    /// Restores the objects of a type with a function that can do more than restore_traits, such as check their keys.
+    /// For objects in keyspaces, call it on all members.
     static void enable_restore(node& member, const object_type& type, object_restorer restorer);
 };
 

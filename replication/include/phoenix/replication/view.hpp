@@ -9,8 +9,8 @@
 //
 // A view shows a state that its node has had, usually less than a millisecond ago, and never returns to an earlier one.
 // Expired objects read as empty from their deadline on. Copies of a view are cheap, and share its data. A view may
-// outlive its node, and keeps the last state after a stop. If the node has failed, a read throws errc::stopping with the
-// cause. In a forked child, it throws net::errc::loop_after_fork.
+// outlive its node, and keeps the last state after a stop. If the node has failed, a read throws errc::stopping with
+// the cause. In a forked child, it throws net::errc::loop_after_fork.
 //
 // A view has two copies of its objects. Readers use one, while a background thread updates the other. A reader that
 // keeps its pin for long makes that thread build a further copy, but holds up neither the node nor other readers.
@@ -124,7 +124,8 @@ struct view_state {
     /// Returns the cluster time.
     [[nodiscard]] std::uint64_t now() const noexcept;
 
-    /// Returns the table for readers. Throws in a forked child and after a failure, since nothing updates the view then.
+    /// Returns the table for readers. Throws in a forked child and after a failure, since nothing updates the view
+    /// then.
     [[nodiscard]] hazard_table& hazards() const {
         if (!domain->mark.is_set() || domain->has_failed) [[unlikely]] {
             domain->refusal().throw_if_failed();

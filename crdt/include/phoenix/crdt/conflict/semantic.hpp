@@ -1,30 +1,12 @@
-// Resolves conflicts according to the meaning of the value. context::data_type names this meaning.
+// Strategies that resolve conflicts by the meaning of a value, and a registry that finds strategies by name.
 //
 //   context<value> visits{.data_type = "counter", .siblings = {...}, .ancestor = value(5)};
 //   resolve(visits, semantic<value>());
 //   resolve(page, map_merge({.by_key = {{"visits", counter_merge()}, {"owner", first_writer<value>()}}}));
 //
-// Siblings are the writes in conflict. A sibling is dropped if another sibling's writer had already seen it. The rest
-// are merged as follows, relative to their common ancestor (context::ancestor) if it is known:
-//
-// - "counter": the ancestor plus the sum of the siblings' differences from it. Without an ancestor, the sum of the
-//   siblings. Values are integers or reals. If an integer total exceeds 64 bits, the conflict stays unresolved.
-// - "set": the elements that any sibling added, plus the ancestor's elements that no sibling removed. Without an
-//   ancestor, the union. A removal wins over a sibling that merely kept the element.
-// - "map": each key has its own strategy, which sees only the siblings that changed the key. A change wins over a
-//   concurrent removal, and a removal wins if nobody changed the key. If one key stays unresolved, so does the map.
-// - "list": a three-way merge along longest common subsequences with the ancestor. An item that any sibling removed is
-//   gone. If several siblings insert items at the same place, those of the sibling with the lowest dot come first. If
-//   two siblings insert equal items, both are kept. If the ancestor is unknown, the common subsequence of all siblings
-//   is used instead. If a list differs from the ancestor by more than edits_max removals and insertions, the conflict
-//   stays unresolved.
-// - "register" and unknown data types: the last writer.
-//
-// These merges need the value from which all siblings derive, so context::has_unknown_past leaves the conflict
-// unresolved. A field of an agent has no such limit: it keeps the value as a CRDT, with the data type of its kind.
-//
-// If any sibling is not of the value::kind that the data type requires, the last writer wins. An ancestor of another
-// kind is ignored. Source of the list merge: S. Khanna, K. Kunal, B. Pierce, A Formal Investigation of Diff3 (2007).
+// The strategies cover configurations, metrics, claims on a pool, state machines, dynamically typed values and vector
+// clocks. strategy.hpp has an overview, and defines the terms: siblings are the writes in conflict, and the newest or
+// last write is the last one in writer_order.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -55,17 +37,18 @@
 
 namespace phoenix::crdt::conflict {
 
-// A dynamically typed value. The strategies in semantic.hpp merge concurrent values as counters, sets, maps or lists.
-//
-//   const value cart(value::map{{"tea", 2}, {"notes", value(value::list{"green", "loose"})}});
-//   if (const auto* const items = cart.as<value::map>()) { ... items->at("tea") ... }
-//   to_string(cart);                               // {"notes": ["green", "loose"], "tea": 2}
-//
-// Values of different kinds are ordered by kind and never equal, not even the integer 1 and the real 1.0. To keep
-// equality, ordering and serialization consistent, -0.0 becomes 0.0, and all NaNs are one value that is greater than
-// all other reals. Lists, sets and maps are immutable and shared, so copying one only increments a reference count.
-// Values nested deeper than `depth_max` can be neither constructed (errc::limit_exceeded) nor read (decode_error).
+// --- Dynamically typed values.
 
+/// A dynamically typed value. semantic() merges concurrent values as counters, sets, maps or lists.
+///
+///   const value cart(value::map{{"tea", 2}, {"notes", value(value::list{"green", "loose"})}});
+///   if (const auto* const items = cart.as<value::map>()) { ... items->at("tea") ... }
+///   to_string(cart);                               // {"notes": ["green", "loose"], "tea": 2}
+///
+/// Values of different kinds are ordered by kind and never equal, not even the integer 1 and the real 1.0. To keep
+/// equality, ordering and serialization consistent, -0.0 becomes 0.0, and all NaNs are one value that is greater than
+/// all other reals. Lists, sets and maps are immutable and shared, so copying one only increments a reference count.
+/// Values nested deeper than `depth_max` can be neither constructed (errc::limit_exceeded) nor read (decode_error).
 class value {
 public:
     static constexpr bool is_canonical = true;
@@ -147,18 +130,7 @@ private:
 /// Returns the value as readable text: like JSON, but with sets in {braces} and bytes in hexadecimal.
 [[nodiscard]] std::string to_string(const value& shown);
 
-// Resolves conflicts between configurations: the newest valid one wins.
-//
-//   const auto rule = configuration<settings>([](const settings& s) {
-//       return s.workers > 0 ? std::optional<std::string>() : "expected workers above 0";
-//   });
-//   resolve({.siblings = {...}, .current = running}, rule);
-//
-// The validator checks the siblings (the concurrent values) from the newest write to the oldest (conflict/strategy.hpp). The
-// first valid one wins, and the outcome's why() lists the newer siblings that were rejected. If no sibling is valid,
-// the context's `current` value (the last known good configuration) stays in force without being checked again. Without
-// a current value, the conflict stays unresolved. A validator can also reject a value by throwing. A field with this
-// strategy rejects each invalid write. The strategy is thread-safe if the validator is.
+// --- Configurations.
 
 /// Returns the reason why a value is invalid, or nothing if it is valid.
 template <byte_value Value>
@@ -175,6 +147,19 @@ template <byte_value Value>
     }
 }
 
+/// Resolves conflicts between configurations: the newest valid one wins.
+///
+///   const auto rule = configuration<settings>([](const settings& s) {
+///       return s.workers > 0 ? std::optional<std::string>() : "expected workers above 0";
+///   });
+///   resolve({.siblings = {...}, .current = running}, rule);
+///
+/// The validator checks the siblings (the concurrent values) from the newest write to the oldest. The
+/// first valid one wins, and the outcome's why() lists the newer siblings that were rejected. If no sibling is valid,
+/// the context's `current` value (the last known good configuration) stays in force without being checked again.
+/// Without a current value, the conflict stays unresolved. A validator can also reject a value by throwing. A field
+/// with this strategy rejects each invalid write. The strategy is thread-safe if the validator is.
+///
 /// Throws errc::invalid_operation if `check` is empty.
 template <byte_value Value>
 [[nodiscard]] strategy<Value> configuration(validator<Value> check) {
@@ -204,35 +189,7 @@ template <byte_value Value>
             }};
 }
 
-// Resolves conflicts between metrics according to their kind.
-//
-//   context<metric> requests{.siblings = {{.by = d1, .value = metric_counter{3}},
-//                                         {.by = d2, .value = metric_counter{4}}}};
-//   resolve(requests, metrics());                // 7
-//   merged(std::array{fast, slow});              // merges histograms directly
-//
-// Siblings are the writes in conflict. A sibling is dropped if the writer of another sibling had already seen it. The
-// remaining siblings are merged as follows, relative to their common ancestor (context::ancestor) if it is known:
-//
-// - Counters: the ancestor plus each sibling's difference from the ancestor. Without an ancestor, the sum of the
-//   siblings.
-// - Gauges: the latest write (conflict/strategy.hpp).
-// - Histograms: the sum of the siblings, bucket by bucket. If there is an ancestor, its counts are added once, and each
-//   sibling adds only the counts that it has gained since then. A sibling is treated as reset, and added as a whole, if
-//   it lacks a bound of the ancestor, or if any of its buckets has a smaller count than the ancestor's. If the
-//   histograms have different bounds, the result has the union of their bounds. The count of a split bucket is divided
-//   in proportion to the widths of the parts. Counts stay whole numbers, and the total stays exact (apportion.hpp). The
-//   first and the last bucket are open on one side and cannot be split, so their counts go to the first and the last
-//   bucket of the result. These two counts can be too high unless all histograms have the same first and last bound. A
-//   histogram without bounds has a single bucket, whose count goes to the last bucket of the result.
-// - Sets: the union.
-//
-// If the siblings are of several kinds, the last writer wins. An ancestor of another kind is ignored. With
-// context::has_unknown_past, counters and histograms stay unresolved.
-//
-// A field with this strategy keeps the metric as a CRDT, so its counts are exact with any number of writers. There, the
-// reset of a histogram and the removal of an element take away what their writer has seen. A write may add counts and
-// bounds (split()) to a histogram, or empty it. The field rejects any other change.
+// --- Metrics.
 
 struct metric_counter {
     std::int64_t count = 0;
@@ -292,24 +249,38 @@ using metric = std::variant<metric_counter, metric_gauge, metric_histogram, metr
 /// Distributes the counts over `bounds`, which must include all bounds of the histogram.
 [[nodiscard]] metric_histogram split(const metric_histogram& from, std::span<const double> bounds);
 
+/// Resolves conflicts between metrics according to their kind.
+///
+///   context<metric> requests{.siblings = {{.by = d1, .value = metric_counter{3}},
+///                                         {.by = d2, .value = metric_counter{4}}}};
+///   resolve(requests, metrics());                // 7
+///   merged(std::array{fast, slow});              // merges histograms directly
+///
+/// A sibling is dropped if the writer of another sibling had already seen it. The remaining siblings
+/// are merged as follows, relative to their common ancestor (context::ancestor) if it is known:
+///
+/// - Counters: the ancestor plus each sibling's difference from the ancestor. Without an ancestor, the sum of the
+///   siblings.
+/// - Gauges: the latest write.
+/// - Histograms: the sum of the siblings, bucket by bucket. If there is an ancestor, its counts are added once, and
+///   each sibling adds only the counts that it has gained since then. A sibling is treated as reset, and added as a
+///   whole, if it lacks a bound of the ancestor, or if any of its buckets has a smaller count than the ancestor's. If
+///   the histograms have different bounds, the result has the union of their bounds. The count of a split bucket is
+///   divided in proportion to the widths of the parts. Counts stay whole numbers, and the total stays exact. The first
+///   and the last bucket are open on one side and cannot be split, so their counts go to the first and the last bucket
+///   of the result. These two counts can be too high unless all histograms have the same first and last bound. A
+///   histogram without bounds has a single bucket, whose count goes to the last bucket of the result.
+/// - Sets: the union.
+///
+/// If the siblings are of several kinds, the last writer wins. An ancestor of another kind is ignored. With
+/// context::has_unknown_past, counters and histograms stay unresolved.
+///
+/// A field with this strategy keeps the metric as a CRDT, so its counts are exact with any number of writers. There,
+/// the reset of a histogram and the removal of an element take away what their writer has seen. A write may add counts
+/// and bounds (split()) to a histogram, or empty it. The field rejects any other change.
 [[nodiscard]] strategy<metric> metrics();
 
-// Resolves conflicts between claims on a shared pool: grants all claims if they fit, else scales them down fairly.
-//
-//   context<claims> asked{.siblings = {{.by = d1, .value = {{{"web", 6}}}},
-//                                      {.by = d2, .value = {{{"batch", 3}}}}}};
-//   resolve(asked, resource_allocation({.available = 6}));   // web 4, batch 2
-//
-// The claim of each name is that of the ancestor (context::ancestor), plus each concurrent write's difference from it.
-// So a claim that nobody has changed stays as it is, and new claims with the same name are added up. With
-// context::has_unknown_past, the conflict stays unresolved. If all claims together exceed the available
-// amount, this amount is divided in proportion to the claims, in whole units (apportion.hpp). The grants then add up to
-// exactly the available amount, and none exceeds its claim. The available amount is the entry "available" in the
-// context's metadata or, without such an entry, the value in `resource_options`. A claim below 1 is invalid and leaves
-// the conflict unresolved.
-//
-// A field with this strategy keeps the claims as a CRDT, and omits names that are granted nothing. It rejects a write
-// whose claims are invalid or exceed the available amount. The next write after a scaling makes the grants final.
+// --- Claims on a shared pool.
 
 /// Claimed or granted amounts by name.
 struct claims {
@@ -332,6 +303,22 @@ struct resource_options {
     void validate() const;
 };
 
+/// Resolves conflicts between claims on a shared pool: grants all claims if they fit, else scales them down fairly.
+///
+///   context<claims> asked{.siblings = {{.by = d1, .value = {{{"web", 6}}}},
+///                                      {.by = d2, .value = {{{"batch", 3}}}}}};
+///   resolve(asked, resource_allocation({.available = 6}));   // web 4, batch 2
+///
+/// The claim of each name is that of the ancestor (context::ancestor), plus each concurrent write's difference from it.
+/// So a claim that nobody has changed stays as it is, and new claims with the same name are added up. With
+/// context::has_unknown_past, the conflict stays unresolved. If all claims together exceed the available
+/// amount, this amount is divided in proportion to the claims, in whole units. The grants then add up to
+/// exactly the available amount, and none exceeds its claim. The available amount is the entry "available" in the
+/// context's metadata or, without such an entry, the value in `resource_options`. A claim below 1 is invalid and leaves
+/// the conflict unresolved.
+///
+/// A field with this strategy keeps the claims as a CRDT, and omits names that are granted nothing. It rejects a write
+/// whose claims are invalid or exceed the available amount. The next write after a scaling makes the grants final.
 [[nodiscard]] strategy<claims> resource_allocation(const resource_options& options = {});
 
 /// Returns the claims unchanged if their sum is at most `available`. Otherwise, divides that amount in proportion to
@@ -339,21 +326,7 @@ struct resource_options {
 /// and errc::counter_overflow if the sum of the claims exceeds 2^63 - 1.
 [[nodiscard]] claims share(const claims& asked, std::int64_t available);
 
-// Resolves conflicts between states of a state machine, so that the machine follows its paths and never goes back.
-//
-//   const state_machine<std::string> door{.transitions = {{"closed", "open"}, {"closed", "locked"}},
-//                                         .priority = {{"locked", 1}}};
-//   resolve({.siblings = {...}, .current = "closed"}, legal_transition(door));
-//
-// A sibling (one of the concurrent writes) is legal if a path of one or more transitions leads to its state from the
-// current one. If the context has no current state, each state of the machine is legal. A sibling is behind another one
-// if a path leads from its state to the other's, but none leads back. Within a cycle, the same holds for the paths that
-// avoid the current state. Of the legal siblings that are not behind, the one whose state has the highest priority wins,
-// and among equals the last write (conflict/strategy.hpp). States without an entry in `priority` have priority 0. If no
-// sibling is legal, the machine keeps its current state; without one, the conflict stays unresolved.
-//
-// A field with this strategy accepts a write only if it takes one transition, or keeps the state. An empty field is in
-// the state `State()`. If the machine has no such state, the first write may choose any of its states.
+// --- State machines.
 
 template <std::totally_ordered State>
     requires byte_value<State>
@@ -455,6 +428,22 @@ template <class State>
 
 } // namespace detail
 
+/// Resolves conflicts between states of a state machine, so that the machine follows its paths and never goes back.
+///
+///   const state_machine<std::string> door{.transitions = {{"closed", "open"}, {"closed", "locked"}},
+///                                         .priority = {{"locked", 1}}};
+///   resolve({.siblings = {...}, .current = "closed"}, legal_transition(door));
+///
+/// A sibling (one of the concurrent writes) is legal if a path of one or more transitions leads to its state from the
+/// current one. If the context has no current state, each state of the machine is legal. A sibling is behind another
+/// one if a path leads from its state to the other's, but none leads back. Within a cycle, the same holds for the paths
+/// that avoid the current state. Of the legal siblings that are not behind, the one whose state has the highest
+/// priority wins, and among equals the last write. States without an entry in `priority` have priority 0. If no sibling
+/// is legal, the machine keeps its current state; without one, the conflict stays unresolved.
+///
+/// A field with this strategy accepts a write only if it takes one transition, or keeps the state. An empty field is in
+/// the state `State()`. If the machine has no such state, the first write may choose any of its states.
+///
 /// Throws like state_machine::validate().
 template <class State>
 [[nodiscard]] strategy<State> legal_transition(state_machine<State> machine) {
@@ -463,6 +452,8 @@ template <class State>
             std::bind_front(&detail::check_step<State>, machine)};
 }
 
+// --- Counters, sets, maps and lists.
+
 /// Returns the data type that a value's kind implies: "counter", "set", "map", "list" or "register".
 [[nodiscard]] const char* data_type_of(const value& held) noexcept;
 
@@ -470,6 +461,29 @@ namespace detail {
 [[nodiscard]] strategy<value> semantic_merge();
 }
 
+/// Resolves conflicts according to the meaning of the value. context::data_type names this meaning.
+///
+/// A sibling is dropped if another sibling's writer had already seen it. The rest are merged as follows,
+/// relative to their common ancestor (context::ancestor) if it is known:
+///
+/// - "counter": the ancestor plus the sum of the siblings' differences from it. Without an ancestor, the sum of the
+///   siblings. Values are integers or reals. If an integer total exceeds 64 bits, the conflict stays unresolved.
+/// - "set": the elements that any sibling added, plus the ancestor's elements that no sibling removed. Without an
+///   ancestor, the union. A removal wins over a sibling that merely kept the element.
+/// - "map": each key has its own strategy, which sees only the siblings that changed the key. A change wins over a
+///   concurrent removal, and a removal wins if nobody changed the key. If one key stays unresolved, so does the map.
+/// - "list": a three-way merge along longest common subsequences with the ancestor. An item that any sibling removed is
+///   gone. If several siblings insert items at the same place, those of the sibling with the lowest dot come first. If
+///   two siblings insert equal items, both are kept. If the ancestor is unknown, the common subsequence of all siblings
+///   is used instead. If a list differs from the ancestor by more than edits_max removals and insertions, the conflict
+///   stays unresolved.
+/// - "register" and unknown data types: the last writer.
+///
+/// These merges need the value from which all siblings derive, so context::has_unknown_past leaves the conflict
+/// unresolved. A field of an agent has no such limit: it keeps the value as a CRDT, with the data type of its kind.
+///
+/// If any sibling is not of the value::kind that the data type requires, the last writer wins. An ancestor of another
+/// kind is ignored. Source of the list merge: S. Khanna, K. Kunal, B. Pierce, A Formal Investigation of Diff3 (2007).
 template <byte_value Value>
 [[nodiscard]] strategy<Value> semantic() {
     static_assert(
@@ -484,8 +498,8 @@ template <byte_value Value>
 
 struct list_options {
     /// Maximum number of removals and insertions by which a sibling may differ from the ancestor; 1 to 10'000.
-    /// Comparing two lists takes O(length * edits_max) time and O(edits_max^2) memory: up to 16 MB for 2'000. A field of
-    /// an agent has no such limit.
+    /// Comparing two lists takes O(length * edits_max) time and O(edits_max^2) memory: up to 16 MB for 2'000. A field
+    /// of an agent has no such limit.
     std::size_t edits_max = 2'000;
 
     /// Throws errc::invalid_operation and names the invalid field.
@@ -506,14 +520,15 @@ struct map_rules {
 
 [[nodiscard]] strategy<value> map_merge(map_rules rules = {});
 
-// Resolves conflicts by vector clocks: the causally latest write wins.
-//
-//   resolve(about, vector_clock<value>());                         // fallback: semantic
-//   resolve(about, vector_clock(first_writer<std::string>()));     // fallback: the first writer
-//
-// Siblings are the writes in conflict. A sibling is dropped if the writer of another sibling had already seen it. If
-// several siblings are left, the fallback decides. A sibling without a clock counts as concurrent with all others.
+// --- Vector clocks.
 
+/// Resolves conflicts by vector clocks: the causally latest write wins.
+///
+///   resolve(about, vector_clock<value>());                         // fallback: semantic
+///   resolve(about, vector_clock(first_writer<std::string>()));     // fallback: the first writer
+///
+/// A sibling is dropped if the writer of another sibling had already seen it. If several siblings are left, the
+/// fallback decides. A sibling without a clock counts as concurrent with all others.
 template <byte_value Value>
 [[nodiscard]] strategy<Value> vector_clock(strategy<Value> fallback) {
     return {"vector_clock",
@@ -543,18 +558,19 @@ template <byte_value Value>
     }
 }
 
-// Finds strategies by name or by data type, so that a program's configuration can select a strategy.
-//
-//   registry<value> rules;                                                     // has the standard strategies
-//   rules.add(map_merge({.by_key = {{"visits", counter_merge()}}}), "page");
-//   rules.use("page", "page");                                                 // data type, strategy
-//   rules.use("title", "first_writer");
-//   const auto found = rules.resolve(about);                                   // selects by about.data_type
-//
-// A new registry contains `last_writer`, `first_writer` and `vector_clock`. A `registry<value>` also has `semantic`, and
-// `counter`, `set`, `map` and `list`, each used for the data type of the same name. The data type "register" and
-// unknown data types use `last_writer`. Replicas reach the same decisions only if they have the same rules.
+// --- The registry.
 
+/// Finds strategies by name or by data type, so that a program's configuration can select a strategy.
+///
+///   registry<value> rules;                                                     // has the standard strategies
+///   rules.add(map_merge({.by_key = {{"visits", counter_merge()}}}), "page");
+///   rules.use("page", "page");                                                 // data type, strategy
+///   rules.use("title", "first_writer");
+///   const auto found = rules.resolve(about);                                   // selects by about.data_type
+///
+/// A new registry contains `last_writer`, `first_writer` and `vector_clock`. A `registry<value>` also has `semantic`,
+/// and `counter`, `set`, `map` and `list`, each used for the data type of the same name. The data type "register" and
+/// unknown data types use `last_writer`. Replicas reach the same decisions only if they have the same rules.
 template <byte_value Value>
 class registry {
 public:

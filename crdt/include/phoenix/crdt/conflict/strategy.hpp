@@ -13,21 +13,22 @@
 //       }
 //   }
 //
-// A strategy is a name and a function. The function maps a context (conflict/strategy.hpp) to a value, or to the reason why there
+// A strategy is a name and a function. The function maps a context to a value, or to the reason why there
 // is none. A context consists of the siblings, which are the writes in conflict, and of facts about their object.
 // resolve() calls the function, and wraps the result in a `resolution`. Given equal contexts, all replicas agree.
 //
 // | header | strategies |
 // | --- | --- |
-// | `conflict/strategy.hpp` | last_writer, first_writer: the latest or the earliest write, by hybrid time |
-// | `conflict/semantic.hpp` | vector_clock: the causally latest write; a fallback decides between concurrent ones |
-// | `semantic.hpp` | semantic: merges counters, sets, maps (key by key) and lists; else the last writer wins |
+// | this one | last_writer, first_writer: the latest or the earliest write, by hybrid time |
 // | `manual.hpp` | manual: a queue for decisions by a person or a program |
-// | `conflict/semantic.hpp` | configuration: the newest valid value, else the last known good one |
-// | `conflict/semantic.hpp` | metrics: adds counters, merges histograms, unites sets, takes the latest gauge |
-// | `conflict/semantic.hpp` | legal_transition: the state that is furthest along a legal path; else by priority |
-// | `conflict/semantic.hpp` | resource_allocation: grants all claims if they fit, else scales them down |
-// | `conflict/semantic.hpp` | finds a strategy by name or by data type |
+// | `semantic.hpp` | semantic: merges counters, sets, maps (key by key) and lists; else the last writer wins |
+// | `semantic.hpp` | vector_clock: the causally latest write; a fallback decides between concurrent ones |
+// | `semantic.hpp` | configuration: the newest valid value, else the last known good one |
+// | `semantic.hpp` | metrics: adds counters, merges histograms, unites sets, takes the latest gauge |
+// | `semantic.hpp` | legal_transition: the state that is furthest along a legal path; else by priority |
+// | `semantic.hpp` | resource_allocation: grants all claims if they fit, else scales them down |
+//
+// The `registry` in semantic.hpp finds a strategy by name or by data type.
 //
 // The caller may set `ancestor`, `current` and `metadata` in the context. These fields must then be equal on all
 // replicas. Define your own strategy as `strategy<V>{"mine", function}`. The function must depend only on its argument,
@@ -61,16 +62,10 @@
 
 namespace phoenix::crdt::conflict {
 
-// The context, which is the input of a conflict strategy (strategy.hpp). A context consists of the writes in conflict
-// (siblings), and of facts about the object that was written.
-//
-//   context<std::string> title{.object = "page/7", .siblings = {{.by = d1, .time = t1, .value = "Tea"},
-//                                                               {.by = d2, .time = t2, .value = "Teas"}}};
-//
-// Siblings are writes to the same object that have not replaced each other. Each has a dot as its id (replica.hpp), so
-// equal values written by two replicas are two siblings. A `sibling_set` is sorted by dot, so strategies do not depend
-// on the order of arrival.
+// --- Siblings and their context.
 
+/// One of the writes to an object that have not replaced each other. Each has a dot as its id (replica.hpp), so equal
+/// values written by two replicas are two siblings.
 template <byte_value Value>
 struct sibling {
     dot by;
@@ -104,6 +99,7 @@ struct sibling {
     }
 };
 
+/// Siblings, sorted by dot, so that strategies do not depend on the order of arrival.
 template <byte_value Value>
 class sibling_set {
 public:
@@ -185,6 +181,9 @@ template <byte_value Value>
 }
 
 /// A conflict as a strategy sees it. Everything but the siblings is optional.
+///
+///   context<std::string> title{.object = "page/7", .siblings = {{.by = d1, .time = t1, .value = "Tea"},
+///                                                               {.by = d2, .time = t2, .value = "Teas"}}};
 template <byte_value Value>
 struct context {
     /// Name of the object in conflict. A `manual_queue` identifies conflicts by this name.
@@ -259,16 +258,17 @@ template <byte_value Value>
     }
 }
 
-// The outcome of resolving a conflict: a result, or the reason why there is none.
-//
-//   if (const outcome<resolution<std::string>> found = resolve(about, last_writer<std::string>())) {
-//       use(found.result().value);
-//   } else {
-//       log(found.why());       // "queued as number 3 for a decision by hand"
-//   }
-//
-// An unresolved conflict is not an error: the concurrent values stay as they are, and no write is lost.
+// --- Outcomes and resolutions.
 
+/// The outcome of resolving a conflict: a result, or the reason why there is none.
+///
+///   if (const outcome<resolution<std::string>> found = resolve(about, last_writer<std::string>())) {
+///       use(found.result().value);
+///   } else {
+///       log(found.why());       // "queued as number 3 for a decision by hand"
+///   }
+///
+/// An unresolved conflict is not an error: the concurrent values stay as they are, and no write is lost.
 template <class Result>
 class [[nodiscard]] outcome {
 public:
@@ -305,15 +305,14 @@ private:
     std::string why_;
 };
 
-// The result of a resolved conflict, as a value that can be written back, sent and explained.
-//
-//   const auto found = resolve(about, last_writer<std::string>());
-//   if (found) {
-//       to_string(explain(found.result()));   // the winner, the rule, and the writes that lost
-//   }
-//
-// The apply() functions of versioned.hpp and conflict/versioned.hpp write a resolution back into a register.
-
+/// The result of a resolved conflict, as a value that can be written back, sent and explained.
+///
+///   const auto found = resolve(about, last_writer<std::string>());
+///   if (found) {
+///       to_string(explain(found.result()));   // the winner, the rule, and the writes that lost
+///   }
+///
+/// The apply() functions of versioned.hpp write a resolution back into a register.
 template <byte_value Value>
 struct resolution {
     Value value;
@@ -373,6 +372,8 @@ struct resolution {
     }
 };
 
+// --- Strategies.
+
 namespace detail {
 struct merge_plan;
 }
@@ -382,8 +383,8 @@ struct strategy {
     std::string name;
     /// Called with at least one sibling.
     std::function<outcome<Value>(const context<Value>&)> decide;
-    /// Optional. Returns the reason why `after` may not replace `before`, or nothing if it may. A field of an agent asks
-    /// before each write. `before` is null if the write is no step from a value: a manual decision, or a restore.
+    /// Optional. Returns the reason why `after` may not replace `before`, or nothing if it may. A field of an agent
+    /// asks before each write. `before` is null if the write is no step from a value: a manual decision, or a restore.
     std::function<std::optional<std::string>(const Value* before, const Value& after)> check = {};
     /// Set by the strategies that merge changes. A field then keeps its value as a CRDT, and does not call `decide`.
     std::shared_ptr<const detail::merge_plan> plan = {};
@@ -421,13 +422,12 @@ template <byte_value Value>
     return outcome<resolution<Value>>::resolved(std::move(made), std::move(why));
 }
 
-// A total order of writes that is the same on all replicas, and the strategies last_writer and first_writer.
-//
-//   const auto found = resolve(about, last_writer<std::string>());    // or first_writer
-//
-// Writes are ordered by timestamp (hybrid_clock.hpp), then by replica, then by a hash of the value, and finally by the
-// number that the replica gave the write. So there are no ties.
+// --- The last writer and the first writer.
 
+/// A total order of writes that is the same on all replicas.
+///
+/// Writes are ordered by timestamp (hybrid_clock.hpp), then by replica, then by a hash of the value, and finally by the
+/// number that the replica gave the write. So there are no ties.
 struct writer_order {
     timestamp time;
     replica_id replica;

@@ -37,7 +37,7 @@
 
 namespace phoenix::crdt::conflict {
 
-// Resolves conflicts between the siblings (the values of concurrent writes) in a `causal_register`.
+// --- Siblings without clocks, in a `causal_register`.
 //
 //   causal_register<settings> running;
 //   if (in_conflict(running)) {
@@ -52,7 +52,7 @@ namespace phoenix::crdt::conflict {
 //
 // A resolution can be a sibling in a later conflict, like any other write. So once a write has been replaced, the
 // past of the siblings is unknown, and strategies that merge changes leave the conflict unresolved: use these with
-// versioned.hpp. `last_writer`, `first_writer`, `configuration` and `legal_transition` always work.
+// `versioned` values. `last_writer`, `first_writer`, `configuration` and `legal_transition` always work.
 
 /// Returns a copy of `about`, with its siblings replaced by those of the register.
 template <class Value>
@@ -83,6 +83,8 @@ causal_register<Value> apply(causal_register<Value>& stored, const replica_id& h
     }
     return stored.resolve(here, decided.value, time, resolved);
 }
+
+// --- Siblings with clocks, in a register of `versioned` values.
 
 template <byte_value Value>
 struct versioned {
@@ -177,8 +179,8 @@ Register set(Register& stored, const replica_id& here, value_in<Register> value,
 }
 
 /// Returns a copy of the context `about`, filled with the register's siblings. A stored resolution is expanded into the
-/// siblings that it resolved. Outdated siblings are left out (see latest() in conflict/strategy.hpp). If the given context has no
-/// ancestor, that of a stored resolution is used, if its siblings had the same common past.
+/// siblings that it resolved. Outdated siblings are left out (see latest() in strategy.hpp). If the given context has
+/// no ancestor, that of a stored resolution is used, if its siblings had the same common past.
 template <versioned_register Register>
 [[nodiscard]] context<value_in<Register>> context_of(const Register& stored,
                                                      context<value_in<Register>> about = {}) {

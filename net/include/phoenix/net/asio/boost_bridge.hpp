@@ -1,4 +1,5 @@
-// Lets Boost.Asio code await Phoenix tasks, and Phoenix tasks await Boost.Asio operations. The rules of bridge.hpp apply.
+// Lets Boost.Asio code await Phoenix tasks, and Phoenix tasks await Boost.Asio operations. The rules of bridge.hpp
+// apply.
 //
 //   const int answer = co_await co_spawn(l, ask(peer), boost::asio::use_awaitable);     // in a boost::asio::awaitable
 //   co_await timer.async_wait(use_task);                                                // in a task
@@ -49,8 +50,8 @@ auto co_spawn(loop& guest, task<T> work, Token&& token) {
         detail::initiation_on(host, start), token, std::move(work));
 }
 
-/// Makes `host.call(function, callback)` an asynchronous operation with the signatures of co_spawn(). The host, such as a
-/// replication::node_thread, may answer on any thread. The operation cannot be cancelled.
+/// Makes `host.call(function, callback)` an asynchronous operation with the signatures of co_spawn(). The host, such as
+/// a replication::node_thread, may answer on any thread. The operation cannot be cancelled.
 template <class Host, class Function, class Token>
 auto async_call(Host& host, Function function, Token&& token) {
     using value = decltype(host.call(std::move(function)).get());

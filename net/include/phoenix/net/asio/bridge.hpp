@@ -67,8 +67,8 @@ auto co_spawn(loop& guest, task<T> work, Token&& token) {
         detail::initiation_on(host, start), token, std::move(work));
 }
 
-/// Makes `host.call(function, callback)` an asynchronous operation with the signatures of co_spawn(). The host, such as a
-/// replication::node_thread, may answer on any thread. The operation cannot be cancelled.
+/// Makes `host.call(function, callback)` an asynchronous operation with the signatures of co_spawn(). The host, such as
+/// a replication::node_thread, may answer on any thread. The operation cannot be cancelled.
 template <class Host, class Function, class Token>
 auto async_call(Host& host, Function function, Token&& token) {
     using value = decltype(host.call(std::move(function)).get());

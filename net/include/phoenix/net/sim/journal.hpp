@@ -1,6 +1,6 @@
-// A record of all events in a simulated world, for people who investigate a failed run.
+// A record of all events in a simulated world, as text or as a diagram, for people who investigate a failed run.
 //
-//   sim::world all(seed, plan, [](const sim::journal_entry& told) { std::cout << sim::to_line(told); });
+//   sim::world all(seed, plan, [](const sim::journal_entry& entry) { std::cout << sim::to_line(entry); });
 //   sim::node& server = all.add_node(&serve);     // its log becomes part of the journal
 //   server.note("opens");                       // adds a note
 //
@@ -10,7 +10,7 @@
 //       0.002871  2 > 1   arrived       message 7, 120 bytes, connection 1, after 1.667 ms
 //       1.500000  1 > 3   cut
 //
-// A seed gives the same run with and without a journal. sim/journal.hpp draws the journal.
+// A seed gives the same run with and without a journal.
 #pragma once
 
 #include <phoenix/net/sim/plan.hpp>
@@ -23,6 +23,8 @@
 #include <string_view>
 
 namespace phoenix::net::sim {
+
+// --- Events.
 
 enum class happening : std::uint8_t {
     // Events of a node.
@@ -96,15 +98,7 @@ using journal_sink = std::function<void(const journal_entry&)>;
 /// Returns the entry as text, with a final line break. Control characters other than line breaks become '?'.
 [[nodiscard]] std::string to_line(const journal_entry& entry);
 
-// An HTML page that draws the events of a simulated world. Each node has a lane, and time runs from left to right.
-// Messages are arrows, and faults are marks.
-//
-//   std::ofstream file("seed-7.html");
-//   sim::diagram page(file, {.title = "my service, seed 7", .verdict = "node 2 lacks key 3"});
-//   sim::world all(7, plan, [&page](const sim::journal_entry& told) { page.add(told); });
-//
-// The page is one self-contained file, and stays readable even if a crash truncates it. If a run is long, you may omit
-// entries, but a message without an entry for its arrival is drawn as lost. The sources of the page are in page/.
+// --- The diagram.
 
 /// Text above the drawing. Each field may be empty, and may contain any characters.
 struct diagram_heading {
@@ -117,6 +111,16 @@ struct diagram_heading {
     std::string replay{};
 };
 
+/// An HTML page that draws the events of a simulated world. Each node has a lane, and time runs from left to right.
+/// Messages are arrows, and faults are marks.
+///
+///   std::ofstream file("seed-7.html");
+///   sim::diagram page(file, {.title = "my service, seed 7", .verdict = "node 2 lacks key 3"});
+///   sim::world all(7, plan, [&page](const sim::journal_entry& entry) { page.add(entry); });
+///
+/// The page is one self-contained file, and stays readable even if a crash truncates it. If a run is long, you may omit
+/// entries, but a message without an entry for its arrival is drawn as lost. The sources of the page are in
+/// net/src/sim/page/.
 class diagram {
 public:
     /// `out` must outlive the diagram.

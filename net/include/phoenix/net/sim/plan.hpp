@@ -1,4 +1,9 @@
 // The settings of a simulated world: delays, limits and faults.
+//
+//   const sim::plan settings = sim::plan::drawn_from(seed, 60s);      // random delays and faults
+//   sim::world all(seed, settings);
+//   all.run_for(60s);
+//   all.calm();                                                       // ends the random faults
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -9,7 +14,7 @@
 
 namespace phoenix::net::sim {
 
-// The settings of a simulated disk: speed, capacity and faults.
+// --- Disks: speed, capacity and faults.
 
 /// Each rate is a probability per operation, in millionths.
 struct disk_plan {
@@ -55,7 +60,7 @@ struct disk_plan {
     void validate() const;
 };
 
-// Rates and durations of the random faults in a simulated world.
+// --- Rates and durations of random faults.
 
 /// One kind of random fault.
 struct fault_rate {
@@ -108,8 +113,8 @@ struct fault_plan {
     /// Probability that the lookup of a host name fails temporarily (EAI_AGAIN), in millionths.
     std::uint32_t resolve_error_rate = 0;
 
-    /// Probabilities that a UDP datagram between two machines is lost, or arrives twice, in millionths. Each datagram has
-    /// a delay of its own, so plan::jitter and plan::tail reorder them. A cut or clogged link loses them.
+    /// Probabilities that a UDP datagram between two machines is lost, or arrives twice, in millionths. Each datagram
+    /// has a delay of its own, so plan::jitter and plan::tail reorder them. A cut or clogged link loses them.
     std::uint32_t datagram_loss_rate = 0;
     std::uint32_t datagram_repeat_rate = 0;
 
@@ -128,7 +133,7 @@ struct fault_plan {
     void validate() const;
 };
 
-// Numbers of nodes and of their machines.
+// --- The world.
 
 /// The number of a node: 1 for the first that world::add_node() adds, 2 for the second, and so on.
 using node_number = std::uint32_t;
@@ -170,7 +175,8 @@ struct plan {
 
     fault_plan faults;
 
-    /// Draws the delays and faults of a world (fault_plan::drawn_from, disk_plan::drawn_from) for a run of about `length`.
+    /// Draws the delays and faults of a world (fault_plan::drawn_from, disk_plan::drawn_from) for a run of about
+    /// `length`.
     [[nodiscard]] static plan drawn_from(std::uint64_t seed, nanoseconds length);
 
     /// Throws std::system_error(errc::invalid_options) with the name of the field, its value and the allowed range.

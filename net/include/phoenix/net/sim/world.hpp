@@ -34,13 +34,7 @@
 
 namespace phoenix::net::sim {
 
-// A node of a simulated world: a machine, and the process that runs on it.
-//
-//   sim::node& server = all.add_node([](sim::node& self) { return serve(self); });    // returns a task<>
-//   all.kill(server);              // like SIGKILL: the task is cancelled, and has no further effects
-//   all.start(server);             // starts the program again
-//
-// Objects in the program's coroutine are destroyed with the process, in the same order as when a loop stops.
+// --- Nodes.
 
 class node;
 class sim_driver;
@@ -59,6 +53,13 @@ enum class ending : std::uint8_t {
     lost_power ///< the machine is off: peers are not notified, and unsynchronized data may be lost
 };
 
+/// A node of a simulated world: a machine, and the process that runs on it.
+///
+///   sim::node& server = all.add_node([](sim::node& self) { return serve(self); });    // returns a task<>
+///   all.kill(server);              // like SIGKILL: the task is cancelled, and has no further effects
+///   all.start(server);             // starts the program again
+///
+/// Objects in the program's coroutine are destroyed with the process, in the same order as when a loop stops.
 class node {
 public:
     /// Called only by world::add_node().
@@ -137,8 +138,9 @@ private:
     std::string failure_;
 };
 
-// Counters of events and faults in a simulated world.
+// --- Statistics.
 
+/// Counters of events and faults in a simulated world.
 struct statistics {
     std::uint64_t steps = 0;
     std::uint64_t messages = 0;
@@ -168,8 +170,7 @@ struct statistics {
     }
 };
 
-// Counters of operations and faults on simulated disks.
-
+/// Counters of operations and faults on simulated disks.
 struct disk_statistics {
     std::uint64_t reads = 0;
     std::uint64_t writes = 0;
@@ -232,8 +233,9 @@ inline disk_statistics& disk_statistics::operator+=(const disk_statistics& other
     return *this;
 }
 
+// --- The world.
+
 class fault_injector;
-class world_core;
 
 class world {
 public:

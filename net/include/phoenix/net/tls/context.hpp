@@ -1,4 +1,4 @@
-// The credentials and options that TLS connections share, for clients and servers alike.
+// The credentials and options that TLS connections share, for clients and servers alike, and the errors of TLS.
 //
 //   const tls_credentials credentials = co_await read_credentials(files);
 //   tls_context context(credentials);
@@ -24,11 +24,7 @@
 
 namespace phoenix::net {
 
-// Options of TLS. The defaults are strict: TLS 1.3, and certificates on both sides.
-//
-//   tls_options options;
-//   options.client_certificates = tls_client_certificates::ignored;
-//   options.protocols = {"h2", "http/1.1"};
+// --- Options.
 
 enum class tls_version : std::uint8_t { v1_2, v1_3 };
 
@@ -38,15 +34,21 @@ enum class tls_client_certificates : std::uint8_t {
     ignored,  ///< the server asks for none
 };
 
+/// Options of TLS. The defaults are strict: TLS 1.3, and certificates on both sides.
+///
+///   tls_options options;
+///   options.client_certificates = tls_client_certificates::ignored;
+///   options.protocols = {"h2", "http/1.1"};
 struct tls_options {
     /// With TLS 1.2, only ciphers with forward secrecy and authenticated encryption are used.
     tls_version oldest_version = tls_version::v1_3;
     /// Applies to servers. A client always checks its server's certificate.
     tls_client_certificates client_certificates = tls_client_certificates::required;
-    /// Application protocols (ALPN, RFC 7301) of 1 to 255 bytes each, the preferred one first. A server refuses a client
-    /// that offers only others. If either side names none, none is selected: see tls_session::protocol.
+    /// Application protocols (ALPN, RFC 7301) of 1 to 255 bytes each, the preferred one first. A server refuses a
+    /// client that offers only others. If either side names none, none is selected: see tls_session::protocol.
     std::vector<std::string> protocols = {};
-    /// Lets a client that connects again skip the certificates, for two hours after a full handshake. Early data (0-RTT) is never used.
+    /// Lets a client that connects again skip the certificates, for two hours after a full handshake. Early data
+    /// (0-RTT) is never used.
     bool resumes_sessions = true;
     /// 1 ms to 1 h.
     std::chrono::milliseconds handshake_timeout{10'000};
@@ -58,7 +60,7 @@ struct tls_options {
     void validate() const;
 };
 
-// Certificates and keys for TLS, as texts in the PEM format, and the files that hold them.
+// --- Credentials: certificates and keys as texts in the PEM format, and the files that hold them.
 //
 //   tls_files files;
 //   files.identities = {{"node.crt", "node.key"}};
@@ -112,13 +114,10 @@ struct tls_files {
 void verify_credentials(const tls_credentials& credentials, wall_time when,
                         const tls_credentials& present = {});
 
-// The outcome of a TLS handshake.
-//
-//   const tls_session agreed = peer.session();
-//   if (agreed.peer && agreed.peer->has_dns_name("billing.example")) { ... }
+// --- Sessions.
 
-/// A certificate that was verified. Authorize a peer by one kind of name only: an authority may be restricted in the DNS
-/// names that it certifies, and yet be free to certify any URI.
+/// A certificate that was verified. Authorize a peer by one kind of name only: an authority may be restricted in the
+/// DNS names that it certifies, and yet be free to certify any URI.
 struct tls_certificate {
     /// In the form of RFC 4514, such as "CN=node 1,O=Example".
     std::string subject;
@@ -134,6 +133,10 @@ struct tls_certificate {
     }
 };
 
+/// The outcome of a TLS handshake.
+///
+///   const tls_session agreed = peer.session();
+///   if (agreed.peer && agreed.peer->has_dns_name("billing.example")) { ... }
 struct tls_session {
     tls_version version = tls_version::v1_3;
     /// The standard name, such as "TLS_AES_256_GCM_SHA384".
@@ -147,7 +150,7 @@ struct tls_session {
     std::optional<tls_certificate> peer;
 };
 
-// The errors of TLS. They are thrown as std::system_error, like those of net/error.hpp.
+// --- Errors. They are thrown as std::system_error, like those of net/error.hpp.
 //
 //   try {
 //       tls_stream peer = co_await tls_stream::connect(std::move(socket), context, "db.example");
@@ -191,6 +194,8 @@ struct std::is_error_code_enum<phoenix::net::tls_errc> : std::true_type {};
 
 namespace phoenix::net {
 
+// --- The context.
+
 namespace detail {
 class tls_setup;
 }
@@ -212,9 +217,9 @@ public:
     /// The number of times that the credentials were replaced. If it grows, call tls_stream::verify_peer().
     [[nodiscard]] std::uint64_t generation() const noexcept { return generation_; }
 
-    /// Reads the files at intervals, and calls replace() if they have changed and pass verify_credentials(). Logs each change,
-    /// and each error; after an error, the present credentials stay. Runs until it is cancelled. The context must
-    /// outlive the task.
+    /// Reads the files at intervals, and calls replace() if they have changed and pass verify_credentials(). Logs each
+    /// change, and each error; after an error, the present credentials stay. Runs until it is cancelled. The context
+    /// must outlive the task.
     [[nodiscard]] task<> watch(tls_files files, nanoseconds interval);
 
     /// Returns the certificate of the first identity. Throws errc::invalid_options if there is none.

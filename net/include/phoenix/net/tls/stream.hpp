@@ -35,16 +35,18 @@ class tls_stream {
 public:
     class write_awaiter;
 
-    /// Performs the handshake as the client. The server's certificate must have `server_name`, a DNS name or an IP address, among
-    /// its alternative names. With TLS 1.3, a server checks the client's certificate only after this call has returned.
-    /// If it refuses, the first read throws tls_errc::refused_by_peer.
+    /// Performs the handshake as the client. The server's certificate must have `server_name`, a DNS name or an IP
+    /// address, among its alternative names. With TLS 1.3, a server checks the client's certificate only after this
+    /// call has returned. If it refuses, the first read throws tls_errc::refused_by_peer.
     [[nodiscard]] static task<tls_stream> connect(stream socket, const tls_context& context,
                                                   std::string server_name);
 
-    /// Like connect(), but accepts a server with any name, and resumes no session. The caller must check session().peer.
+    /// Like connect(), but accepts a server with any name, and resumes no session. The caller must check
+    /// session().peer.
     [[nodiscard]] static task<tls_stream> connect_to_any(stream socket, const tls_context& context);
 
-    /// Performs the handshake as the server. Call it in the connection's own task, so that a slow client delays no other.
+    /// Performs the handshake as the server. Call it in the connection's own task, so that a slow client delays no
+    /// other.
     [[nodiscard]] static task<tls_stream> accept(stream socket, const tls_context& context);
 
     tls_stream(tls_stream&& other) noexcept = default;
@@ -72,7 +74,8 @@ public:
     [[nodiscard]] task<std::size_t> read(std::span<std::byte> out);
     [[nodiscard]] task<> read_exactly(std::span<std::byte> out);
 
-    /// Like read_some(), but returns std::nullopt instead of waiting. It does not start to receive, so await read_some() then.
+    /// Like read_some(), but returns std::nullopt instead of waiting. It does not start to receive, so await
+    /// read_some() then.
     [[nodiscard]] std::optional<std::span<const std::byte>> try_read_some();
 
     /// The small writes of one turn of the loop share a record. A write that would exceed

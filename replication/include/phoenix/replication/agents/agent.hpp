@@ -1,8 +1,13 @@
-// The state of one agent: a struct of fields, connected to a node.
+// Agents: structs of replicated fields, and the schema that declares them to a node.
 //
-//   agent<worker_state> state = node.open_agent<worker_state>("worker-7");
+//   struct worker_state {
+//       agents::field<agents::counter> request_count{agents::policy::request_count};
+//       agents::field<std::string> region{agents::policy::configuration};
+//   };
+//   replication::node node(loop, options, agents::schema().add<worker_state>("worker"));
+//   agents::agent<worker_state> state = node.open_agent<worker_state>("7");
 //   co_await or_throw(state.region.set("north"));
-//   const result<snapshot<worker_state>> seen = co_await state.snapshot();
+//   const result<agents::snapshot<worker_state>> seen = co_await state.snapshot();
 //   if (seen) { std::cout << seen.value[&worker_state::region]; }
 //
 // Any node can open any agent, and several nodes can update it at the same time. Copies of an agent are handles on the
@@ -41,8 +46,9 @@
 
 namespace phoenix::replication::agents {
 
-// The condition of one node's cache (cache_service.hpp). Counters start at 0 with each process.
+// --- All agents of a node.
 
+/// The condition of one node's cache. Counters start at 0 with each process.
 struct cache_status {
     std::size_t own_entries = 0;
     std::size_t copies = 0;
@@ -66,16 +72,6 @@ struct cache_status {
     std::uint64_t flushes = 0;
 };
 
-// The administration of all agents of a node.
-//
-//   const result<agent_page> page = co_await node.agents().list<worker_state>("eu-");
-//   page.throw_if_failed();
-//   const std::vector<field_conflict> open = co_await node.agents().conflicts();
-//   const auto resolved = co_await node.agents().resolve(open.front(), 0);
-//   resolved.throw_if_failed();
-//
-// The service belongs to its node. Use it only on the loop's thread.
-
 namespace detail {
 class field_slot;
 }
@@ -90,6 +86,15 @@ struct agent_page {
     std::string next = {};
 };
 
+/// The administration of all agents of a node.
+///
+///   const result<agent_page> page = co_await node.agents().list<worker_state>("eu-");
+///   page.throw_if_failed();
+///   const std::vector<field_conflict> open = co_await node.agents().conflicts();
+///   const auto resolved = co_await node.agents().resolve(open.front(), 0);
+///   resolved.throw_if_failed();
+///
+/// The service belongs to its node. Use it only on the loop's thread.
 class agent_service {
 public:
     virtual ~agent_service() = default;
@@ -116,8 +121,8 @@ public:
     /// shard. Throws like field::read().
     [[nodiscard]] virtual net::task<std::vector<field_conflict>> conflicts() = 0;
 
-    /// Calls `callback` for each conflict in the fields of which this node is a replica, whether their agents are open or
-    /// not: for those that are open now, and then whenever one opens or gets other writes. Every replica reports a
+    /// Calls `callback` for each conflict in the fields of which this node is a replica, whether their agents are open
+    /// or not: for those that are open now, and then whenever one opens or gets other writes. Every replica reports a
     /// conflict, and may do so again after a restart or a shard's move. The callback runs on the loop, between updates.
     [[nodiscard]] virtual subscription on_conflict(std::function<void(const field_conflict&)> callback) = 0;
 
@@ -148,8 +153,10 @@ private:
     open_slot(replication::detail::cpp_type state, std::size_t index, std::string_view id) = 0;
 };
 
-/// The result of agent::describe(). It covers the fields in the tiers `crdt`, `persistent` and `consensus`, and is equal
-/// on nodes that have seen the same updates.
+// --- One agent.
+
+/// The result of agent::describe(). It covers the fields in the tiers `crdt`, `persistent` and `consensus`, and is
+/// equal on nodes that have seen the same updates.
 struct agent_description {
     /// The nodes that keep any of these fields, ascending. Without such fields, the nodes that keep the others.
     std::vector<node_id> replicas = {};
@@ -203,6 +210,7 @@ private:
     std::vector<std::shared_ptr<const void>> values_;
 };
 
+/// The state of one agent: a struct of fields, connected to a node.
 template <class State>
 class agent : public State {
 public:
@@ -262,10 +270,10 @@ public:
         return detail::describe_agent(field_slots(), wanted, timeout);
     }
 
-    /// Like node::token(), for the agent's fields in the tiers `crdt` and `persistent`. Call it right after the reads and
-    /// updates that it is to name, and merge it into the client's token. It also names all of this node's updates of the
-    /// open agent since the previous call. Throws errc::unavailable if it cannot, since a shard has left this node,
-    /// until the next update of that field.
+    /// Like node::token(), for the agent's fields in the tiers `crdt` and `persistent`. Call it right after the reads
+    /// and updates that it is to name, and merge it into the client's token. It also names all of this node's updates
+    /// of the open agent since the previous call. Throws errc::unavailable if it cannot, since a shard has left this
+    /// node, until the next update of that field.
     [[nodiscard]] causal_token token() { return detail::token_of_agent(field_slots()); }
 
     /// Like node::reach(), for these fields. If this node is no replica, its calls on the open agent then use only
@@ -325,22 +333,7 @@ private:
     std::shared_ptr<const State> layout_;
 };
 
-// The kinds of agents that a node knows, each with its fields.
-//
-//   struct worker_state {
-//       agents::field<agents::counter> request_count{agents::policy::request_count};
-//       agents::field<std::string> region{agents::policy::configuration};
-//   };
-//   replication::node node(loop, options, agents::schema().add<worker_state>("worker"));
-//   agents::agent<worker_state> worker = node.open_agent<worker_state>("7");
-//
-// Give all nodes of a cluster the same schema. Before fields can use the tier `consensus`, their Raft group must
-// exist: set node_options::bootstrap_expect, or call node_admin::bootstrap().
-//
-// Nodes identify a field by the kind and the member's name, such as "worker.settings", and a type by its unqualified
-// name. So members can be added and reordered. A renamed member is a new, empty field. A renamed type keeps its data if
-// it declares `static constexpr std::string_view type_name` with the old name. A memberwise struct may gain members
-// at its end. Other changes of a type need a new version (agents/agent.hpp).
+// --- The schema.
 
 namespace detail {
 
@@ -353,12 +346,21 @@ struct any_field_version {
 
 } // namespace detail
 
-/// The result of version(), in agents/agent.hpp.
+/// The result of version().
 template <class State>
 struct field_version : detail::any_field_version {
     std::function<const field_base*(const State&)> member;
 };
 
+/// The kinds of agents that a node knows, each with its fields.
+///
+/// Give all nodes of a cluster the same schema. Before fields can use the tier `consensus`, their Raft group must
+/// exist: set node_options::bootstrap_expect, or call node_admin::bootstrap().
+///
+/// Nodes identify a field by the kind and the member's name, such as "worker.settings", and a type by its unqualified
+/// name. So members can be added and reordered. A renamed member is a new, empty field. A renamed type keeps its data
+/// if it declares `static constexpr std::string_view type_name` with the old name. A memberwise struct may gain members
+/// at its end. Other changes of a type need a new version: see version().
 class schema {
 public:
     struct kind {
@@ -374,8 +376,8 @@ public:
     explicit schema(type_registry own_types = {}) : types_(std::move(own_types)) {}
 
     /// Adds a struct of fields. `name` consists of 1 to 64 letters, digits, '_' and '-'. Throws errc::invalid_options
-    /// if the name is invalid, if the name or the struct was added before, or if a runtime_policy or a version is impossible.
-    /// Fields that `versions` does not list have version 1.
+    /// if the name is invalid, if the name or the struct was added before, or if a runtime_policy or a version is
+    /// impossible. Fields that `versions` does not list have version 1.
     template <class State>
     schema& add(const std::string& name, std::initializer_list<field_version<State>> versions = {}) {
         static_assert(std::is_aggregate_v<State>,
@@ -430,7 +432,7 @@ private:
     std::vector<std::shared_ptr<const detail::field_definition>> fields_;
 };
 
-// New versions of fields, for changes other than appended members (docs/guides/upgrading.md).
+// --- New versions of fields, for changes other than appended members (docs/guides/upgrading.md).
 //
 //   schema().add<worker>("worker", {version<int>(&worker::limit, 2, up, down)});      // release 2
 //   schema().add<worker>("worker", {version(&worker::limit, 2)});                     // later releases

@@ -1,4 +1,4 @@
-// A member of an agent's state: a value with a policy.
+// The fields of an agent, their default types, and values that are computed from them.
 //
 //   struct worker_state {
 //       field<counter> request_count{policy::request_count};
@@ -42,22 +42,13 @@
 #include <utility>
 #include <vector>
 
-// A bound on the memory of computed values (agents/field.hpp): by their number, their age or their size.
-//
-//   computed_cache cache(loop, computed_cache_options::lru(1000));
-//   auto report = state.audit.computed(render, cache);
-//   const std::string text = co_await report.read();
-//
-// Any number of computed values, of any fields, agents and types, can share a cache. The limits decide only how long a
-// valid result is kept. An evicted result is computed again by the next read, and a stale one is never returned.
-//
-// Use a cache only on its loop's thread. Destroy it after its computed values, and before the loop.
-
 namespace phoenix::net {
 class loop;
 }
 
 namespace phoenix::replication::agents {
+
+// --- Computed values.
 
 /// The limits can be combined. By default, there are none.
 struct computed_cache_options {
@@ -117,6 +108,16 @@ private:
 
 } // namespace detail
 
+/// A bound on the memory of computed values: by their number, their age or their size.
+///
+///   computed_cache cache(loop, computed_cache_options::lru(1000));
+///   auto report = state.audit.computed(render, cache);
+///   const std::string text = co_await report.read();
+///
+/// Any number of computed values, of any fields, agents and types, can share a cache. The limits decide only how long a
+/// valid result is kept. An evicted result is computed again by the next read, and a stale one is never returned.
+///
+/// Use a cache only on its loop's thread. Destroy it after its computed values, and before the loop.
 class computed_cache : private net::timer {
 public:
     /// Throws errc::invalid_options.
@@ -147,18 +148,6 @@ private:
     std::list<detail::computed_entry*> by_age_;
     std::size_t bytes_ = 0;
 };
-
-// A value that is derived from a field, and cached until the field changes.
-//
-//   auto size = state.tags.computed([](const or_set<std::string>& tags) { return tags.size(); });
-//   auto digest = state.tags.computed([](const auto& tags) { return crdt::bytes_hash(tags); });
-//   const result<std::size_t> found = co_await size.read();
-//   found.throw_if_failed();
-//
-// Each read asks the field's tier, like field::read(). The function runs only if the field has been updated on any
-// node, has expired or has moved since the previous read. The agent must outlive this object, and this object must
-// outlive its tasks. Copies share their result. It stays in memory as long as they do, unless a computed_cache evicts
-// it.
 
 /// Estimates the memory of a result, in bytes: its own size, plus that of the elements of strings, containers, pairs
 /// and optionals. It does not see memory that the members of other classes own.
@@ -204,6 +193,17 @@ private:
     }
 };
 
+/// A value that is derived from a field, and cached until the field changes.
+///
+///   auto size = state.tags.computed([](const or_set<std::string>& tags) { return tags.size(); });
+///   auto digest = state.tags.computed([](const auto& tags) { return crdt::bytes_hash(tags); });
+///   const result<std::size_t> found = co_await size.read();
+///   found.throw_if_failed();
+///
+/// Each read asks the field's tier, like field::read(). The function runs only if the field has been updated on any
+/// node, has expired or has moved since the previous read. The agent must outlive this object, and this object must
+/// outlive its tasks. Copies share their result. It stays in memory as long as they do, unless a computed_cache evicts
+/// it.
 template <class T, class Result>
 class computed {
 public:
@@ -250,7 +250,7 @@ private:
     std::shared_ptr<cached_result> cached_;
 };
 
-// The default types of fields.
+// --- The default types of fields.
 //
 //   struct session_state {
 //       field<counter> visits;
@@ -275,6 +275,8 @@ using flag = crdt::enable_wins_flag;
 template <class Entry, class = typename replication::detail::check_encoding<Entry>::type>
 using log = crdt::append_log<Entry>;
 
+// --- Fields.
+
 /// A conflict, with the values of its writes.
 template <class T>
 struct conflict_of : field_conflict {
@@ -282,6 +284,7 @@ struct conflict_of : field_conflict {
     std::vector<T> values;
 };
 
+/// A member of an agent's state: a value with a policy.
 template <class T>
 class field : public field_base {
     static_assert(std::semiregular<T>, "a field's type must be default-constructible and copyable");
@@ -319,7 +322,8 @@ public:
     /// exceptions propagate. A local field or a CRDT keeps the changes that were made before the exception.
     ///
     /// If `change` leaves a plain value as it was, or makes no delta, nothing is written: the TTL is not renewed, and
-    /// an empty field stays empty. With a level, a plain value is then read at that level, and `change` is called again.
+    /// an empty field stays empty. With a level, a plain value is then read at that level, and `change` is called
+    /// again.
     template <class Change>
     net::task<result<>> update(Change&& change, const consistency_level& wanted = consistency_level::local,
                                net::nanoseconds timeout = default_timeout) {
@@ -355,8 +359,9 @@ public:
         return set(std::forward<Value>(value), consistency_level::local, timeout);
     }
 
-    /// Like object::acquire(), for a crdt::bounded_counter in the tier `crdt` or `persistent`. Only replicas hold rights,
-    /// so this is rejected with errc::invalid_request on other nodes. Use policy::on_all_nodes() if all must sell.
+    /// Like object::acquire(), for a crdt::bounded_counter in the tier `crdt` or `persistent`. Only replicas hold
+    /// rights, so this is rejected with errc::invalid_request on other nodes. Use policy::on_all_nodes() if all must
+    /// sell.
     [[nodiscard]] net::task<result<>> acquire(std::int64_t amount, net::nanoseconds timeout = default_timeout)
         requires gives_rights<T>
     {

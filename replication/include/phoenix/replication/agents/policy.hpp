@@ -38,7 +38,7 @@ enum class conflict_strategy : std::uint8_t {
     first_writer, ///< the write with the earliest hybrid time wins
     vector_clock, ///< the causally latest write wins; `semantic` decides between concurrent ones
     semantic,     ///< merges counters, sets, maps and lists (crdt/conflict/semantic.hpp)
-    manual,       ///< a person or a program decides (conflict.hpp)
+    manual,       ///< a person or a program decides (agent_service::resolve())
     custom,       ///< a crdt::conflict::strategy decides, which is given to the field's constructor
 };
 

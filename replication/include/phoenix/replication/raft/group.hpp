@@ -3,7 +3,7 @@
 //   const result<raft::receipt> sold = co_await stock.propose(encode(order));
 //   if (!sold) { ... sold.outcome, sold.error, sold.reason ... }
 //
-//   co_await or_throw(stock.catch_up());          // then read the state machine before the next co_await: it is up to date
+//   co_await or_throw(stock.catch_up());      // the state machine is up to date: read it before the next co_await
 //
 // All functions work on every member. Requests are forwarded to the leader, and again to its successor if the leader
 // fails. They can be cancelled. If no majority answers, requests end within two election timeouts, with an error that
@@ -35,10 +35,7 @@
 
 namespace phoenix::replication::raft {
 
-// The members of a group, and its quorums.
-//
-// While the voters change, the configuration is joint: a decision then needs a majority of the old voters and a
-// majority of the new ones. Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 4.3.
+// --- Members and quorums.
 
 struct member {
     member_id id;
@@ -60,6 +57,10 @@ void remove_node(std::vector<member>& from, node_id node);
 /// Returns the first member on a node; null if there is none.
 [[nodiscard]] const member* find_node(const std::vector<member>& in, node_id node) noexcept;
 
+/// The members of a group, and its quorums.
+///
+/// While the voters change, the configuration is joint: a decision then needs a majority of the old voters and a
+/// majority of the new ones. Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 4.3.
 struct configuration {
     static constexpr std::size_t members_max = 32;
 
@@ -136,7 +137,7 @@ private:
     }
 };
 
-// The states of the members of a group, and the reasons for a change of leader.
+// --- Status, for operators and for monitoring.
 
 /// The reason for a change of leader. A new leader writes it into the first entry of its term, so all members learn it.
 /// The values are part of the wire protocol.
@@ -171,8 +172,6 @@ enum class role : std::uint8_t { follower, pre_candidate, candidate, leader };
 
 [[nodiscard]] std::string_view to_string(role value) noexcept;
 
-// The state of a Raft group as one node sees it, for operators and for monitoring.
-
 /// Totals since this process started.
 struct group_counters {
     /// Calls of propose() and resolve(), by outcome. The outcome `expired` counts as `unknown`. A call of resolve()
@@ -203,6 +202,7 @@ struct group_event {
     node_id leader = 0;
 };
 
+/// The state of a Raft group as one node sees it.
 struct group_status {
     struct follower {
         member_id id;
@@ -250,6 +250,8 @@ struct group_status {
 
     [[nodiscard]] bool is_leader() const noexcept { return role == raft::role::leader; }
 };
+
+// --- The group and its requests.
 
 class consensus;
 class hosted_group;
@@ -430,7 +432,7 @@ public:
     [[nodiscard]] net::task<> force_bootstrap();
 
     /// Makes the leader add all members of the cluster, let up to `voters_max` of them vote, and remove former members
-    /// (member_plan.hpp). It undoes manual changes that contradict this. The default is hosting_options::voters_max;
+    /// from the group. It undoes manual changes that contradict this. The default is hosting_options::voters_max;
     /// 0 leaves the members to add_member() and remove_member(). Call this on all nodes, right after
     /// node::open_group().
     void follow_members(std::size_t voters_max) noexcept;

@@ -39,17 +39,19 @@
 
 namespace phoenix::replication::raft {
 
-// An ordered map for large state machines. Commands can keep changing the map while a snapshot is written in parts.
-//
-//   snapshot_map<std::string, std::int64_t> stock_;
-//   std::vector<std::byte> apply(const command& next) override { stock_.edit(name) += amount; ... }
-//   std::unique_ptr<snapshot_parts> stream_parts() override { return stock_.stream_parts(); }
-//   void restore(crdt::byte_reader&) override { stock_.clear(); }
-//   void restore_part(crdt::byte_reader& in) override { stock_.restore_part(in); }
-//
-// A snapshot walks through the keys in order. If a command changes a value that the snapshot has not reached yet, the
-// old value is copied first. A snapshot therefore needs memory only for the values that change while it runs.
+// --- Streamed snapshots.
 
+/// An ordered map for large state machines. Commands can keep changing the map while a snapshot is written in parts.
+///
+///   snapshot_map<std::string, std::int64_t> stock_;
+///   std::vector<std::byte> apply(const command& next) override { stock_.edit(name) += amount; ... }
+///   std::unique_ptr<snapshot_parts> stream_parts() override { return stock_.stream_parts(); }
+///   void restore(crdt::byte_reader&) override { stock_.clear(); }
+///   void restore_part(crdt::byte_reader& in) override { stock_.restore_part(in); }
+///
+/// A snapshot walks through the keys in order. If a command changes a value that the snapshot has not reached yet, the
+/// old value is copied first. A snapshot therefore needs memory only for the values that change while it runs.
+///
 /// crdt::write_value() and crdt::read_value() must support both types. Keys can be looked up by any type that is
 /// comparable with `Key`, such as std::string_view.
 template <class Key, class Value>
@@ -195,14 +197,15 @@ private:
     std::vector<cursor*> cursors_;
 };
 
-// Keys in the order of their deadlines on a Raft group's time (command::time), as a part of a state machine.
-//
-//   ends_.reschedule(id, old_end, next.time + 5s);              // in apply(next)
-//   while (const auto id = ends_.pop(now)) { ... }              // in pass_time(now)
+// --- Deadlines.
 
 /// A point in the group's time; nullopt for never.
 using log_deadline = std::optional<std::chrono::microseconds>;
 
+/// Keys in the order of their deadlines on a Raft group's time (command::time), as a part of a state machine.
+///
+///   ends_.reschedule(id, old_end, next.time + 5s);              // in apply(next)
+///   while (const auto id = ends_.pop(now)) { ... }              // in pass_time(now)
 template <class Key>
 class deadline_queue {
 public:
@@ -235,25 +238,26 @@ private:
     std::set<std::pair<std::chrono::microseconds, Key>> keys_;
 };
 
-// Leases and locks, as a part of your own state machine.
-//
-//   const lease_id mine = leases_.grant(next, 5s);                  // in apply(next)
-//   const auto fence = leases_.acquire(next, mine, "printer");      // nullopt if another lease has the key
-//   leases_.renew(next, mine);                                      // in a later command, within 5 s
-//   void pass_time(microseconds now) override { for (const std::string& key : leases_.expire(now)) { ... } }
-//   std::optional<microseconds> next_deadline() const override { return leases_.next_deadline(); }
-//
-// A lease holds any number of keys, and releases all of them when it ends. Leases run on the group's time
-// (command::time), so they never end early. A holder may rely on the lease's full length, counted from when the grant
-// or renewal was proposed. A change of leader extends a lease by at most the duration of an election plus one second.
-//
-// A holder can be paused for longer than its lease without noticing. So it should send its fencing number with each
-// request to a shared resource. The resource should refuse numbers below the highest one it has seen. Source: M.
-// Burrows, "The Chubby lock service for loosely-coupled distributed systems", 2006, section 2.4.
+// --- Leases.
 
 /// Unique within a table, and never 0.
 enum class lease_id : std::uint64_t {};
 
+/// Leases and locks, as a part of your own state machine.
+///
+///   const lease_id mine = leases_.grant(next, 5s);                  // in apply(next)
+///   const auto fence = leases_.acquire(next, mine, "printer");      // nullopt if another lease has the key
+///   leases_.renew(next, mine);                                      // in a later command, within 5 s
+///   void pass_time(microseconds now) override { for (const std::string& key : leases_.expire(now)) { ... } }
+///   std::optional<microseconds> next_deadline() const override { return leases_.next_deadline(); }
+///
+/// A lease holds any number of keys, and releases all of them when it ends. Leases run on the group's time
+/// (command::time), so they never end early. A holder may rely on the lease's full length, counted from when the grant
+/// or renewal was proposed. A change of leader extends a lease by at most the duration of an election plus one second.
+///
+/// A holder can be paused for longer than its lease without noticing. So it should send its fencing number with each
+/// request to a shared resource. The resource should refuse numbers below the highest one it has seen. Source: M.
+/// Burrows, "The Chubby lock service for loosely-coupled distributed systems", 2006, section 2.4.
 class lease_table {
 public:
     struct holding {
@@ -306,6 +310,8 @@ private:
     /// The keys of all leases.
     std::map<std::string, holding, std::less<>> holders_;
 };
+
+// --- Maps of keys to values.
 
 /// The latest deadline, about 140 years after the start of the clock. It does not overflow as nanoseconds.
 inline constexpr std::chrono::milliseconds log_deadline_max{std::int64_t{1} << 42};

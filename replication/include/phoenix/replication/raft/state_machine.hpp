@@ -11,8 +11,8 @@
 // thread.
 //
 // snapshot() writes all of its output in one call. If the state is larger than a megabyte or so, keep the bulk of it in
-// a snapshot_map, and override stream_parts() and restore_part(). The state is then saved, sent and restored in small
-// parts, and is never held twice in memory.
+// a snapshot_map (kv_store.hpp), and override stream_parts() and restore_part(). The state is then saved, sent and
+// restored in small parts, and is never held twice in memory.
 #pragma once
 
 #include <phoenix/crdt/byte_stream.hpp>
@@ -31,7 +31,7 @@
 
 namespace phoenix::replication::raft {
 
-// The identifiers of Raft: terms, log indexes and member ids.
+// --- Terms, log indexes and member ids.
 
 /// A term: a period with at most one leader. Terms are numbered from 1; 0 means "before the first election".
 struct term {
@@ -82,11 +82,12 @@ struct member_id {
     std::uint64_t disk = 0;
 };
 
-// A point-in-time view of a state. The view is written part by part, and the state can keep changing meanwhile.
+// --- Snapshots in parts.
 
 /// A good size for one part, in bytes. Other work on the loop waits while a part is written or restored.
 inline constexpr std::size_t snapshot_part_bytes = 60UL * 1024;
 
+/// A point-in-time view of a state. The view is written part by part, and the state can keep changing meanwhile.
 class snapshot_parts {
 public:
     snapshot_parts() = default;
@@ -102,6 +103,8 @@ public:
     /// refused. Members with different shapes do not compare their states.
     [[nodiscard]] virtual std::string shape() const { return {}; }
 };
+
+// --- The state machine.
 
 struct command {
     /// The command's position in the log. It increases with each command, so it can serve as a fencing number.
@@ -196,7 +199,8 @@ public:
     [[nodiscard]] virtual version_range snapshot_versions() const { return {}; }
 
     /// Returns the version that snapshot() and stream_parts() must write, and that restore() and restore_part() are
-    /// reading. node_admin::finalize_upgrade() raises it at the same entry on all members, so apply() may depend on it, too.
+    /// reading. node_admin::finalize_upgrade() raises it at the same entry on all members, so apply() may depend on it,
+    /// too.
     [[nodiscard]] std::uint32_t snapshot_version() const noexcept { return snapshot_version_; }
 
 private:
