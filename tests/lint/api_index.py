@@ -17,7 +17,7 @@ HEADING = """## All headers and names
 """
 SUPPORTED = re.compile(r"(?:\w+/)?include/phoenix/(?!(?:.*/)?detail/|replication/unstable\.hpp)(.*\.hpp)")
 FOR_USERS = re.compile(r"docs/guides/|docs/tutorial|examples/basics/|tests/guides/|README")
-UNSUPPORTED = re.compile(r"\bdetail(/|::)\w+|\bunstable(::|\.hpp)|\b(net|codec|crdt|replication)/src/")
+UNSUPPORTED = re.compile(r"\bdetail(/|::)\w+|\bunstable(::|\.hpp)|\.\./(net|codec|crdt|replication)/src/")
 NAMESPACE = re.compile(r"(inline )?namespace ([\w:]+) \{$")
 # Matches no forward declaration, specialization, operator or definition of a member.
 DECLARATION = re.compile(

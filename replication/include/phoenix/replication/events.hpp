@@ -1,7 +1,16 @@
 // Notifications about objects and peers, and the subscriptions that deliver them.
+//
+//   subscription one = guests.on_change([](const set<std::string>& all, const auto& event) {
+//       for (const std::string& name : event.removed) { ... }
+//       if (event.kind == change_kind::expired) { ... }
+//   });
+//   subscription any = node.on_change([](const change& seen) { ... seen.state<counter>() ... });
+//
+// docs/guides/events.md describes when callbacks run.
 #pragma once
 
 #include <phoenix/crdt/diff.hpp>
+#include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/detail/store/typed_object.hpp>
 #include <phoenix/replication/type_registry.hpp>
@@ -13,12 +22,13 @@
 #include <string_view>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 namespace phoenix::replication {
 
-// The handle of a callback, which is called until the handle is destroyed.
+// --- Subscriptions.
 
-/// A registered callback. Destruction ends the subscription. May outlive the callback_list.
+/// A registered callback, which is called until this handle is destroyed. May outlive the source of its events.
 class [[nodiscard]] subscription {
 public:
     subscription() = default;
@@ -34,15 +44,7 @@ private:
     std::shared_ptr<void> callback_;
 };
 
-// Notifications that an object has changed.
-//
-//   subscription one = guests.on_change([](const set<std::string>& all, const auto& event) {
-//       for (const std::string& name : event.removed) { ... }
-//       if (event.kind == change_kind::expired) { ... }
-//   });
-//   subscription any = node.on_change([](const change& seen) { ... seen.state<counter>() ... });
-//
-// docs/guides/events.md describes when callbacks run.
+// --- Changes of objects.
 
 /// The effect of a change on an object as a whole.
 enum class change_kind : std::uint8_t {
@@ -97,14 +99,14 @@ struct change {
 
 using change_callback = std::function<void(const change&)>;
 
-// Notifications when a link to a peer starts or ends.
-//
-//   subscription watching = self.admin().on_peer([](const peer_event& seen) { ... seen.peer.node, seen.is_up ... });
-//
-// Events are delivered in the order in which they happened. There is no event if a new connection to the same process
-// replaces the previous one.
+// --- Links to peers.
 
 /// The start or the end of a link to a process.
+///
+///   subscription watching = node.admin().on_peer([](const peer_event& seen) { ... seen.peer.node, seen.is_up ... });
+///
+/// Events are delivered in the order in which they happened. There is no event if a new connection to the same process
+/// replaces the previous one.
 struct peer_event {
     crdt::replica_id peer;
     bool is_up = false;
@@ -118,5 +120,43 @@ enum class presence_event : std::uint8_t {
     updated, ///< the entry has a new value
     left,    ///< the entry was removed or hidden
 };
+
+namespace agents {
+
+/// A conflict that the strategy of a field could not resolve, so that a person or a program must decide.
+///
+///   for (const field_conflict& each : co_await node.agents().conflicts()) {
+///       co_await or_throw(node.agents().resolve(each, 0));      // keeps each.writes[0]
+///   }
+struct field_conflict {
+    struct write {
+        node_id node = 0;
+        crdt::timestamp time;
+        /// The value as readable text. A function `to_string(value)` in the value's namespace supplies it, if there is
+        /// one.
+        std::string value;
+    };
+
+    /// The kind of the agent and the name of the field, such as "worker.owner".
+    std::string field;
+    std::string agent;
+    /// Identifies this set of writes, on all nodes. A decision is refused if the set has changed since.
+    std::uint64_t ticket = 0;
+    /// The reason why the field's strategy found no value.
+    std::string reason;
+    /// The concurrent writes, in the same order on all nodes.
+    std::vector<write> writes;
+};
+
+/// A field that another member declares differently.
+struct dispute {
+    std::string field;
+    /// The member that disagrees with this node.
+    node_id node = 0;
+    /// A text that names the field, both nodes, both declarations and the remedy.
+    std::string reason;
+};
+
+} // namespace agents
 
 } // namespace phoenix::replication

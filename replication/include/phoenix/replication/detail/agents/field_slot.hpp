@@ -12,7 +12,7 @@
 #include <phoenix/replication/agents/policy.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/detail/agents/cell_type.hpp>
-#include <phoenix/replication/inspection.hpp>
+#include <phoenix/replication/events.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
