@@ -360,7 +360,7 @@ void resettable_counter_store::editor::complete_fold(const replica_id& here) {
         former.minus != prepared.value.minus) {
         return erase(&resettable_counter_store::shares_, prepared.under);
     }
-    // A process that was overtaken may still send a higher total, or complete its own fold. With these floors, which
+    // A process that was fenced may still send a higher total, or complete its own fold. With these floors, which
     // stay until the next fold, only the part that was not folded counts.
     counter_floors floors;
     mine_.for_each_share([&](const share_entry& each) {

@@ -10,6 +10,8 @@ import sys
 import tree
 
 HEADER = "replication/include/phoenix/replication/options.hpp"
+TUNING_HEADER = "replication/include/phoenix/replication/detail/tuning.hpp"
+SUPPORTED_HEADER = re.compile(r"\w+/include/(?!.*/detail/).*\.hpp")
 PAGE = "docs/reference/options.md"
 OPTIONS_MAX = 70
 WITHOUT_TUNING = ("README.md", "docs/tutorial.md", "docs/guides/", "examples/basics/", "tests/guides/")
@@ -36,9 +38,15 @@ def check(root, files):
     for option, position in options.items():
         if f"`{option}`" not in page:
             yield tree.Finding(HEADER, tree.line_of(header, position), f"expected `{option}` in {PAGE}")
+    tuning = tree.strip_comments(tree.read(root, TUNING_HEADER)) if TUNING_HEADER in files else ""
+    unstable = set(re.findall(r"(?m)^    \w[^=;\n]* (\w+_\w+) =", tuning))
+    for path in files:
+        if SUPPORTED_HEADER.fullmatch(path):
+            unstable -= set(re.findall(r"\w+", tree.strip_comments(tree.read(root, path))))
+    pattern = re.compile("|".join([TUNING.pattern, *(f"`{name}`" for name in unstable)]))
     for path in files:
         text = tree.read(root, path) if path.startswith(WITHOUT_TUNING) else ""
-        for match in TUNING.finditer(text):
+        for match in pattern.finditer(text):
             yield tree.Finding(path, tree.line_of(text, match.start()), "expected a supported option, found tuning")
 
 

@@ -1,5 +1,6 @@
 #include <peer/backup/backup_command.hpp>
 
+#include <phoenix/net/file.hpp>
 #include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/unstable.hpp>
 
@@ -88,7 +89,8 @@ phoenix::net::task<> answer_backup(replication::node& node, std::string director
                "[OVERWRITE]");
     }
     const std::string path = backup_path(directory, request[2]);
-    const bool is_there = co_await replication::exists(path);
+    const std::vector<std::string> present = co_await phoenix::net::list_directory(directory);
+    const bool is_there = std::ranges::count(present, path.substr(directory.size() + 1)) > 0;
     if (saves && is_there && !overwrites) {
         refuse(fmt::format("ERR {} exists already: choose another name, or ask to overwrite it", path));
     }

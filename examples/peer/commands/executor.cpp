@@ -745,9 +745,8 @@ outcome executor::reply_from(const command& what, std::size_t begin, reply_write
     } catch (...) {
         reply_failure(reply, begin, [](const std::system_error& e) {
             using replication::errc;
-            using replication::error_kind;
             // MISCONF is Redis's error for a server that cannot write to its disk, so clients recognize it.
-            const bool may_retry = e.code() == error_kind::try_later || e.code() == error_kind::stopped;
+            const bool may_retry = e.code() == errc::provisional_time || e.code() == errc::stopping;
             const std::string code = e.code() == errc::storage_full     ? "MISCONF "
                                      : e.code() == errc::reloading      ? "LOADING "
                                      : e.code() == errc::members_absent ? "OOM "

@@ -1,5 +1,6 @@
 #include <peer/commands/operation_commands.hpp>
 
+#include <phoenix/replication/client.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include <string>

@@ -174,7 +174,7 @@ public:
         const codec::state_digest first = co_await first_.digest();
         const codec::state_digest second = co_await second_.digest();
         if (first.scope != second.scope) {
-            throw_error(errc::unsupported_type,
+            throw_error(errc::schema_mismatch,
                         "comparing two nodes: expected both to have the same object types, "
                         "secret and repair method, found different ones");
         }

@@ -151,14 +151,14 @@ std::string list_exchange::bootstrap_obstacle() const {
         }
     }
     // All members see the same candidates, so only one of them bootstraps a list, even if all try at once.
-    node_id founder = self_;
+    node_id lowest = self_;
     for (const auto& [id, link] : links_) {
-        founder = link.theirs && link.theirs->can_vote ? std::min(founder, link.node) : founder;
+        lowest = link.theirs && link.theirs->can_vote ? std::min(lowest, link.node) : lowest;
     }
-    if (founder != self_) {
+    if (lowest != self_) {
         return fmt::format(
-            "only node {} can found the list, since it has the lowest id among the members that can vote",
-            founder);
+            "only node {} can bootstrap the list, since it has the lowest id among the members that can vote",
+            lowest);
     }
     return {};
 }

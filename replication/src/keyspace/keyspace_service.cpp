@@ -131,10 +131,11 @@ struct keyspace_service::parts {
         observed;
 };
 
-keyspace_service::keyspace_service(const keyspace_tuning& options) : parts_(std::make_unique<parts>()) {
-    options.validate();
-    parts_->shared.options = options;
-    parts_->shared.bodies.set_limit(options.large_bytes_max);
+keyspace_service::keyspace_service(const node_options& options) : parts_(std::make_unique<parts>()) {
+    options.tuning.keyspaces.validate();
+    parts_->shared.options = options.tuning.keyspaces;
+    parts_->shared.move_bytes_per_second_max = options.move_bytes_per_second_max;
+    parts_->shared.bodies.set_limit(options.tuning.keyspaces.large_bytes_max);
     parts_->shared.request_tick = [this] {
         request_tick();
     };
@@ -453,7 +454,6 @@ void keyspace_tuning::validate() const {
     constexpr options_check expect("node_options", "tuning.keyspaces.");
     expect(load_timeout >= net::nanoseconds(0), "load_timeout", "0 or more");
     expect(moves_max > 0, "moves_max", "at least 1");
-    expect(move_bytes_per_second_max > 0, "move_bytes_per_second_max", "at least 1");
     expect(requests_max > 0, "requests_max", "at least 1");
     expect(large_bytes_max > 0, "large_bytes_max", "at least 1");
     expect(watches_max > 0, "watches_max", "at least 1");

@@ -22,7 +22,7 @@ namespace phoenix::replication {
 class keyspace_service final : public builtin_protocol {
 public:
     /// The service must outlive its node, and serves only one node. Throws errc::invalid_options.
-    explicit keyspace_service(const keyspace_tuning& options = {});
+    explicit keyspace_service(const node_options& options = {});
     ~keyspace_service() override;
 
     /// Adds a keyspace, which lives as long as the service. Call it at any time, with equal options on all

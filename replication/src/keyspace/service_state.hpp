@@ -35,6 +35,7 @@ struct service_state {
     [[nodiscard]] wire_method method() const noexcept { return {"phoenix.keyspace", options.requests_max}; }
 
     keyspace_tuning options;
+    std::size_t move_bytes_per_second_max = 0;
     shard_settings node;
     std::map<std::uint64_t, operation_body> operations;
     /// One for each type that can expire and has an operation.
@@ -48,7 +49,7 @@ struct service_state {
     const failure_detector* detector = nullptr;
     /// The number of shards for which shard_replica::is_throttled() was true after their last tick.
     std::size_t throttled_shards = 0;
-    /// No move begins before this time, to stay within keyspace_tuning::move_bytes_per_second_max.
+    /// No move begins before this time, to stay within `move_bytes_per_second_max`.
     net::monotonic_time next_move{};
 
     // --- The node, as of the last tick.

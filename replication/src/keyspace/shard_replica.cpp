@@ -322,7 +322,7 @@ void shard_replica::count_moved(net::monotonic_time now, std::size_t bytes) {
     constexpr std::chrono::milliseconds credit(100);
     service_state& shared = space_.shared;
     const std::chrono::duration<double> cost(static_cast<double>(bytes) /
-                                             static_cast<double>(shared.options.move_bytes_per_second_max));
+                                             static_cast<double>(shared.move_bytes_per_second_max));
     shared.next_move = net::later(std::max(shared.next_move, now - credit),
                                   std::chrono::duration_cast<net::nanoseconds>(cost));
     source_->bytes += bytes;

@@ -84,6 +84,7 @@ void node_options::validate() const {
     expect(members.empty() || bootstrap_expect <= members.size(), "bootstrap_expect",
            "at most the number of `members`");
     expect(bootstrap_delay >= net::nanoseconds(0), "bootstrap_delay", "no less than zero");
+    expect(move_bytes_per_second_max > 0, "move_bytes_per_second_max", "at least 1");
     expect(field_shards >= 1 && field_shards <= 4096, "field_shards", "from 1 to 4096");
     expect(tuning.recording_buffer_bytes_max >= 4096, "tuning.recording_buffer_bytes_max", "at least 4 KiB");
     session_options_of(*this).validate();

@@ -159,11 +159,10 @@ void node_impl::add_optional_parts(const node_options& options) {
     }
     if (make_pubsub != nullptr) {
         parts_.channels = make_pubsub(*this, options);
+        add(*parts_.channels);
     } else {
-        parts_.channels = make_pubsub_stand_in(loop_, options.id);
         mesh_.announce_feature(codec::feature::no_pubsub);
     }
-    add(*parts_.channels);
     parts_.clients = make_clients != nullptr ? make_clients(*this, *this, options) : make_clients_stand_in();
     add(*parts_.clients);
 }

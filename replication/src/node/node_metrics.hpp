@@ -9,7 +9,7 @@
 
 namespace phoenix::replication::detail {
 
-/// Writes the metrics of the node as a whole. `status` comes from node::brief_status().
+/// Writes the metrics of the node as a whole. `status` comes from node::status(status_scope::brief).
 void write_node_metrics(telemetry::metric_writer& out, const node_status& status);
 
 /// Writes the metrics that have the label `peer` or `address`.

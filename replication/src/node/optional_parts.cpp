@@ -7,10 +7,8 @@
 #include "base/options_check.hpp"
 #include "transport/protocol_host.hpp"
 
+#include <array>
 #include <chrono>
-#include <functional>
-#include <utility>
-#include <vector>
 
 namespace phoenix::replication {
 
@@ -42,16 +40,14 @@ namespace detail {
 
 namespace {
 
-/// Receives the frames of a part that is not linked. Without it, the node would skip them in silence.
-class part_stand_in final : public builtin_protocol {
-public:
-    part_stand_in(std::string_view name, std::vector<codec::frame_kind> kinds, std::function<void()> on_frame)
-        : name_(name), kinds_(std::move(kinds)), on_frame_(std::move(on_frame)) {}
+/// Without this, a node would skip the frames of a client in silence.
+class clients_stand_in final : public builtin_protocol {
+    [[nodiscard]] std::string_view name() const noexcept override { return "clients"; }
 
-private:
-    [[nodiscard]] std::string_view name() const noexcept override { return name_; }
-
-    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return kinds_; }
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override {
+        static constexpr std::array all{codec::frame_kind::client_subscribe, codec::frame_kind::client_write};
+        return all;
+    }
 
     [[nodiscard]] bool serves_admin_clients() const noexcept override { return true; }
 
@@ -61,35 +57,17 @@ private:
 
     void receive(net::monotonic_time /*now*/, link_id /*link*/,
                  const codec::received_frame& /*frame*/) override {
-        on_frame_();
+        throw_error(errc::invalid_request, "this member serves no clients: call accept_client_reads() or "
+                                           "accept_client_writes() in its program");
     }
 
     void tick(net::monotonic_time /*now*/, protocol_output& /*out*/) override {}
-
-    const std::string_view name_;
-    const std::vector<codec::frame_kind> kinds_;
-    const std::function<void()> on_frame_;
 };
 
 } // namespace
 
-std::unique_ptr<protocol> make_pubsub_stand_in(net::loop& owner, node_id self) {
-    const auto warn = [&owner, self] {
-        owner.log(
-            net::log_level::warning, node_component, "messages_dropped",
-            "published messages for another node were dropped, since this program does not use publish and "
-            "subscribe: call node::channels() to relay them",
-            {{"node", self}});
-    };
-    return std::make_unique<part_stand_in>("pubsub", std::vector{codec::frame_kind::publication}, warn);
-}
-
 std::unique_ptr<protocol> make_clients_stand_in() {
-    using enum codec::frame_kind;
-    return std::make_unique<part_stand_in>("clients", std::vector{client_subscribe, client_write}, [] {
-        throw_error(errc::invalid_request, "this member serves no clients: call accept_client_reads() or "
-                                           "accept_client_writes() in its program");
-    });
+    return std::make_unique<clients_stand_in>();
 }
 
 } // namespace detail

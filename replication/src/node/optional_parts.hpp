@@ -30,7 +30,7 @@ class node_impl;
 struct optional_parts {
     /// The presence_service, or null. Shared with the handles of presence.hpp.
     std::shared_ptr<presence_protocol> rooms = {};
-    /// The pubsub_service, or its stand-in.
+    /// The pubsub_service, or null.
     std::unique_ptr<protocol> channels = {};
     /// The client_server, or its stand-in.
     std::unique_ptr<protocol> clients = {};
@@ -41,9 +41,10 @@ template <class Part, class Base>
 [[nodiscard]] Part& linked_part(Base* part) {
     auto* const found = dynamic_cast<Part*>(part);
     if (found == nullptr) {
-        throw_error(errc::invalid_options,
-                    "expected an optional part of Phoenix that was linked together with phoenix::node, found one "
-                    "that was loaded later: use the part in the main program, too");
+        throw_error(
+            errc::invalid_options,
+            "expected an optional part of Phoenix that was linked together with phoenix::node, found one "
+            "that was loaded later: use the part in the main program, too");
     }
     return *found;
 }
@@ -55,9 +56,6 @@ template <class Part, class Base>
 [[nodiscard]] std::shared_ptr<presence_service> presence_of(const node_impl& core);
 
 [[nodiscard, gnu::weak]] std::unique_ptr<protocol> make_pubsub(node_impl& core, const node_options& options);
-
-/// Returns a protocol that logs each publication that this node was to relay.
-[[nodiscard]] std::unique_ptr<protocol> make_pubsub_stand_in(net::loop& owner, node_id self);
 
 [[nodiscard, gnu::weak]] std::unique_ptr<protocol> make_clients(node_impl& core, client_host& host,
                                                                 const node_options& options);

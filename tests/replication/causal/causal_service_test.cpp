@@ -245,7 +245,7 @@ BOOST_AUTO_TEST_CASE(a_full_queue_refuses_only_operations_that_would_wait) {
     here.ann.say("tea?");
     const crdt::version_vector token = here.ann.service.delivered();
     BOOST_TEST(!refusal_of(here.bob, "yes", token));
-    BOOST_TEST((refusal_of(here.bob, "please", token) == errc::limit_exceeded));
+    BOOST_TEST((refusal_of(here.bob, "please", token) == errc::overloaded));
     BOOST_TEST(!refusal_of(here.bob, "hello"));
 }
 

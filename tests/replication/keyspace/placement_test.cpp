@@ -46,7 +46,7 @@ struct brittle_flag {
 };
 
 struct placed_program {
-    placed_program(const keyspace_options& layout, const keyspace_tuning& limits)
+    placed_program(const keyspace_options& layout, const node_options& limits)
         : service(limits), space(service.add_keyspace(layout)) {}
 
     keyspace_service service;
@@ -207,7 +207,7 @@ public:
 
     /// The options for services that are made from now on.
     keyspace_options layout;
-    keyspace_tuning limits;
+    node_options limits;
 
 private:
     template <class Result>
@@ -557,7 +557,7 @@ BOOST_AUTO_TEST_CASE(a_shard_keeps_its_majority_while_most_of_its_replicas_move)
         placement_lab here(3, factor);
         here.settle();
         here.fill();
-        here.limits.moves_max = 1;
+        here.limits.tuning.keyspaces.moves_max = 1;
         here.limits.move_bytes_per_second_max = 400;
         for (int added = 0; added < 3; ++added) {
             here.add();
@@ -817,7 +817,8 @@ BOOST_AUTO_TEST_CASE(moves_keep_to_their_rate_and_show_their_progress) {
         BOOST_TEST(here.finish(1, here[1].space.update(here[1].add, key, word, consistency_level::local, 1s))
                        .is_ok());
     }
-    here.limits = {.moves_max = 1, .move_bytes_per_second_max = 20'000};
+    here.limits.tuning.keyspaces.moves_max = 1;
+    here.limits.move_bytes_per_second_max = 20'000;
     here.add();
     keyspace_status now;
     here.run_until([&] {

@@ -4,6 +4,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/tls/context.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -94,6 +95,23 @@ BOOST_AUTO_TEST_CASE(a_kind_names_the_remedy) {
     BOOST_TEST(kinds_of(net::make_error(EADDRINUSE)) == "misconfigured");
     BOOST_TEST(kinds_of(net::tls_errc::certificate_expired) == "misconfigured");
     BOOST_TEST(kinds_of(codec::errc::bad_checksum) == "broken");
+}
+
+BOOST_AUTO_TEST_CASE(an_exception_never_asks_to_repeat_a_write_that_may_have_been_applied) {
+    using replication::errc;
+    using status = replication::result<>;
+    const auto thrown_by = [](const status& failed) {
+        try {
+            failed.throw_if_failed();
+        } catch (const std::system_error& e) {
+            return e.code();
+        }
+        return std::error_code();
+    };
+    BOOST_TEST(kinds_of(thrown_by(status::rejected(errc::unavailable, "no leader"))) == "try later");
+    BOOST_TEST(kinds_of(thrown_by(status::unknown(errc::unavailable, "no leader"))) == "outcome unknown");
+    BOOST_TEST(kinds_of(thrown_by(status::unconfirmed(errc::stopping, "no ack"))) == "outcome unknown");
+    BOOST_TEST((thrown_by(status::unconfirmed(errc::level_not_met, "no ack")) == errc::level_not_met));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -226,8 +226,8 @@ BOOST_AUTO_TEST_CASE(only_one_list_is_founded_if_all_nodes_try_at_once) {
     }
     here.all.run_for(3s);
     BOOST_TEST(is_outcome(found[0].value(), ok, ""));
-    BOOST_TEST(is_outcome(found[1].value(), rejected, "only node 2 can found"));
-    BOOST_TEST(is_outcome(found[2].value(), rejected, "only node 2 can found"));
+    BOOST_TEST(is_outcome(found[1].value(), rejected, "only node 2 can bootstrap"));
+    BOOST_TEST(is_outcome(found[2].value(), rejected, "only node 2 can bootstrap"));
     BOOST_TEST(here[4].members->status().voters == (ids{2, 3, 4}));
 }
 

@@ -1,5 +1,5 @@
-#include <phoenix/replication/pubsub.hpp>
 #include <phoenix/replication/detail/builtin_protocol.hpp>
+#include <phoenix/replication/pubsub.hpp>
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/unstable.hpp>
 
@@ -183,6 +183,26 @@ BOOST_AUTO_TEST_CASE(a_peer_without_presence_is_reported_and_is_neither_awaited_
     BOOST_TEST(is_over);
     BOOST_TEST(one.has_said("node 2 relays neither"));
     BOOST_TEST(bare->channels().subscribers(topic_kind::channel, "a") == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(messages_avoid_a_relay_without_publish_and_subscribe) {
+    lacking_parts lacking(codec::feature::no_pubsub);
+    pubsub_lab lab;
+    sim_peer& one = lab.start({});
+    lab.add(sim_lab::options(2, {"10.0.0.1:7000"})).own_protocol = &lacking;
+    sim_peer& three = lab.start({2});
+    lab.all.run_for(2s);
+    reader listening(three, "a");
+    lab.all.run_for(2s);
+    BOOST_TEST(one->channels().publish("a", "unreachable") == 0U);
+
+    // This path is longer, so heartbeats still arrive first through node 2.
+    lab.start({1});
+    lab.start({3, 4});
+    lab.all.run_for(3s);
+    BOOST_TEST(one->channels().publish("a", "tea") == 1U);
+    lab.all.run_for(1s);
+    BOOST_TEST(listening.take() == "a=tea ");
 }
 
 BOOST_FIXTURE_TEST_CASE(the_wait_for_a_confirmation_ends_with_the_last_subscription, line_of_three) {

@@ -110,7 +110,7 @@ public:
 
     /// Creates the first list from this node's present members. Rejected if this node cannot vote, or if there is a
     /// list already. Also rejected unless all members and dialled peers are linked to this node and have a
-    /// member_service. Of the members that can vote, only the one with the lowest id may found the list. Waits until
+    /// member_service. Of the members that can vote, only the one with the lowest id may create the list. Waits until
     /// node_options::bootstrap_delay has passed since node::run() began; the timeout begins then.
     /// With `bootstrap_expect`, only waits for the list. node_admin::bootstrap() includes this step.
     [[nodiscard]] net::task<result<std::uint64_t>> bootstrap(net::nanoseconds timeout = default_timeout);

@@ -157,8 +157,9 @@ public:
     /// handler. Operations are delivered in the order of the calls, except that later ones can overtake an operation
     /// that waits for `after`.
     ///
-    /// Throws errc::limit_exceeded if the queue is full, or if the operation does not fit into a frame that all members
-    /// accept. Throws errc::compacted while this node cannot load (causal_status::failure). Also throws errc::fenced
+    /// Throws errc::overloaded if the queue is full, and errc::limit_exceeded if the operation does not fit into a frame
+    /// that all members accept.
+    /// Throws errc::compacted while this node cannot load (causal_status::failure). Also throws errc::fenced
     /// and errc::stopping; the latter also while the node leaves its cluster. Propagates the exceptions of
     /// handler::prepare(). After an exception, nothing was published.
     ///

@@ -279,9 +279,12 @@ void offer_field(node& member, agents::field<T> State::* field, decltype(client_
 /// The nodes of a program without clients and keyspaces turn clients away.
 void accept_client_reads(node& member);
 
+/// A request of a client. Its `key` names the object, and apply_client_write() understands the rest.
+using client_write = codec::client_write;
+
 /// Applies a client's write to an object of type T. Throws std::system_error if the write is refused.
 template <crdt::delta_crdt T, class PreviousOperation = void>
-void apply_client_write(node& member, const codec::client_write& write) {
+void apply_client_write(node& member, const client_write& write) {
     detail::apply_client_action<T, PreviousOperation>(detail::node_access::objects(member),
                                                       member.open<T>(write.key), write);
 }
@@ -290,7 +293,7 @@ void apply_client_write(node& member, const codec::client_write& write) {
 /// makes the write, or rejects it by throwing std::system_error before any change. Another exception closes the
 /// client's link. An empty handler makes the type read-only again. Throws errc::unknown_type if T is not registered.
 template <crdt::delta_crdt T>
-void set_client_handler(node& member, std::function<void(const codec::client_write&)> handler) {
+void set_client_handler(node& member, std::function<void(const client_write&)> handler) {
     const object_type& type = detail::node_access::objects(member).types().at<stored_type<T>>();
     detail::node_access::set_client_handler(member, type, std::move(handler));
 }

@@ -62,8 +62,8 @@ enum class errc : int {
 /// The remedy for an error: `code == error_kind::try_later`. Each code of replication, net, codec and crdt, and each
 /// errno, has exactly one kind. The exception is a cancellation, which has none, so that no handler swallows it.
 ///
-/// A kind describes the cause. Only result::outcome says whether a write was applied: a Raft group that becomes
-/// unavailable, for example, may still commit a command that it has accepted.
+/// An exception of any kind but `outcome_unknown` means that the write was not applied. In a result, the kind only
+/// describes the cause, so test result::outcome first: a Raft group that becomes unavailable may still commit a command.
 enum class error_kind : int {
     try_later = 1, ///< the cause can pass, by itself or with an operator's help: retry after a pause
     stopped,       ///< this node accepts no more work until it is restarted: use another node

@@ -163,7 +163,7 @@ struct comparison : compared_objects {
 /// therefore fetched again after a second, and reported only if they still differ.
 ///
 /// The arguments must outlive the returned task. For objects whose type is not in `types`, the result does not tell
-/// which node is behind. Throws errc::unsupported_type if the nodes have different types or secrets, and
+/// which node is behind. Throws errc::schema_mismatch if the nodes have different types or secrets, and
 /// errc::invalid_options if both clients are connected to the same node. Passes on the errors of admin_client::ask().
 /// Throws errc::unavailable if a shard moves while it is compared.
 [[nodiscard]] net::task<comparison> compare_nodes(admin_client* first, admin_client* second,

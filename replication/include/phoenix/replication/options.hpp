@@ -393,6 +393,9 @@ struct node_options {
     /// the objects get the remainder (node_status::memory). While they exceed it, local writes that may add data
     /// throw errc::memory_full.
     std::size_t memory_max = 0;
+    /// Maximum average rate at which this node receives the shards of all keyspaces, in bytes per second; at least 1.
+    /// The node pauses between shards; a shard that has begun to move is not slowed down.
+    std::size_t move_bytes_per_second_max = 64UL * 1024 * 1024;
     /// Number of local writes that recent_updates() remembers, at 128 bytes each: 0 for none, at most 100,000.
     std::size_t updates_kept = 1000;
 

@@ -57,11 +57,17 @@ struct [[nodiscard("the operation can fail: check its result")]] result<void> {
 
     explicit operator bool() const noexcept { return is_ok(); }
 
-    /// Throws std::system_error with `error` and `reason`, unless the outcome is `ok`.
+    /// Throws std::system_error with `error` and `reason`, unless the outcome is `ok`. An exception has no outcome, so
+    /// its kind stands in for that: if the change may have been applied, the kind is error_kind::outcome_unknown.
+    /// An `error` of another kind is then replaced by errc::interrupted.
     void throw_if_failed() const {
-        if (!is_ok()) {
-            throw std::system_error(error, reason);
+        if (is_ok()) {
+            return;
         }
+        if (outcome != outcome::rejected && error != error_kind::outcome_unknown) {
+            throw std::system_error(errc::interrupted, reason + ": " + error.message());
+        }
+        throw std::system_error(error, reason);
     }
 };
 

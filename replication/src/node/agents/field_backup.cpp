@@ -167,7 +167,7 @@ private:
     }
     std::unique_ptr<field_operation> write = slot.write_again(state);
     if (write == nullptr) {
-        throw refusal(errc::unsupported_type, "its type needs restore_traits");
+        throw refusal(errc::invalid_request, "its type needs restore_traits");
     }
     return write;
 }

@@ -15,7 +15,7 @@ namespace phoenix::replication {
 
 keyspace& node::open_keyspace(const keyspace_options& layout) {
     if (services_->keyspaces == nullptr) {
-        const auto added = std::make_shared<keyspace_service>(services_->options().tuning.keyspaces);
+        const auto added = std::make_shared<keyspace_service>(services_->options());
         services_->keep(added);
         services_->add_at_any_time(*added);
         services_->keyspaces = added.get();

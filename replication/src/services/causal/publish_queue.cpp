@@ -10,9 +10,9 @@ namespace phoenix::replication::causal::detail {
 void publish_queue::push(std::vector<std::byte> payload, const crdt::version_vector& after) {
     const std::size_t bytes = memory_bytes(after, payload.size());
     if (bytes > shared_.options.queue_bytes_max - bytes_) {
-        throw_error(errc::limit_exceeded,
+        throw_error(errc::overloaded,
                     fmt::format("queueing an operation: expected at most {} bytes in the queue, found {}: "
-                                "try again later, or raise tuning.causal.queue_bytes_max",
+                                "try again later",
                                 shared_.options.queue_bytes_max, bytes_ + bytes));
     }
     operations_.push_back({std::move(payload), after});

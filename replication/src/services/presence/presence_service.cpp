@@ -7,8 +7,6 @@
 #include <phoenix/replication/error.hpp>
 
 #include "base/pacing.hpp"
-#include "cluster/failure_detector.hpp"
-#include "cluster/membership.hpp"
 
 #include <fmt/format.h>
 
@@ -481,10 +479,15 @@ void presence_service::receive_row(net::monotonic_time now, link_id link, const 
         return;
     }
     owner->offers[link] = {row.offered_version, row.offered_bytes};
-    if (owner->route != link &&
-        (row.heartbeat > owner->heartbeat || (!owner->route && links_.at(link).peer.replica == id))) {
-        owner->route = link;
-        ++revision_;
+    const link_peer& sender = links_.at(link).peer;
+    // A node without publish and subscribe relays heartbeats, but no messages.
+    if (sender.replica == id || (sender.features & codec::feature::no_pubsub) == 0) {
+        const bool is_first =
+            row.heartbeat > owner->routed_heartbeat || (!owner->route && sender.replica == id);
+        if (is_first && std::exchange(owner->route, link) != link) {
+            ++revision_;
+        }
+        owner->routed_heartbeat = std::max(owner->routed_heartbeat, row.heartbeat);
     }
     // Each heartbeat counts only once. Otherwise, nodes could keep a dead owner alive by passing its row around.
     if (row.heartbeat > owner->heartbeat) {

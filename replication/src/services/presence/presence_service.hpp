@@ -15,6 +15,8 @@
 #include <phoenix/replication/protocol.hpp>
 #include <phoenix/replication/telemetry.hpp>
 
+#include "cluster/failure_detector.hpp"
+#include "cluster/membership.hpp"
 #include "services/presence/entry_table.hpp"
 #include "services/presence/presence_feed.hpp"
 #include "services/presence/presence_protocol.hpp"
@@ -105,6 +107,8 @@ private:
         /// The link that was the first to bring the latest heartbeat. Such routes have no loops: C. Perkins, P. Bhagwat,
         /// Highly Dynamic Destination-Sequenced Distance-Vector Routing (1994).
         std::optional<link_id> route;
+        /// The latest heartbeat from any link that can carry messages.
+        std::uint64_t routed_heartbeat = 0;
         /// The link and the number of the unanswered fetch.
         std::optional<link_id> asked;
         std::uint64_t fetch_number = 0;

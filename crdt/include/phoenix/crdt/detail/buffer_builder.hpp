@@ -1,6 +1,6 @@
 // Fills a large buffer in small steps, and later returns its memory to the system in small steps.
 //
-//   buffer_allocator buffers;                           // or node::buffers()
+//   buffer_allocator buffers;                           // or unstable::buffers(node)
 //   buffer_builder value(announced_size, &buffers);
 //   while (value.missing() > 0) { value.append(next_part()); }
 //   shared_bytes whole = value.finish();

@@ -88,9 +88,15 @@ private:
 class handshake_refused : public session_closed {
 public:
     handshake_refused(close_reason reason, const std::string& text, std::uint64_t highest_incarnation = 0)
-        : session_closed(errc::refused, reason, text, highest_incarnation, false) {}
+        : session_closed(code_of(reason), reason, text, highest_incarnation, false) {}
 
-    explicit handshake_refused(const codec::bye& received) : session_closed(errc::refused, received) {}
+    explicit handshake_refused(const codec::bye& received)
+        : session_closed(code_of(static_cast<close_reason>(received.code)), received) {}
+
+private:
+    [[nodiscard]] static errc code_of(close_reason reason) noexcept {
+        return reason == close_reason::too_many_admin_clients ? errc::overloaded : errc::refused;
+    }
 };
 
 /// Returns the exception if it is an `Expected`; nothing if it has another type, or if `failure` is null.

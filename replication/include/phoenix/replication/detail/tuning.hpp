@@ -293,10 +293,6 @@ struct keyspace_tuning {
     /// Maximum number of shards of one keyspace that this node receives at the same time.
     std::size_t moves_max = 4;
 
-    /// Maximum average rate at which this node receives the shards of all keyspaces, in bytes per second. The node
-    /// pauses between shards; a shard that has begun to move is not slowed down.
-    std::size_t move_bytes_per_second_max = 64UL * 1024 * 1024;
-
     /// Maximum size of each shard's log of batches (delta_tuning::buffer_bytes_max). It is raised to the size of a
     /// frame.
     std::size_t log_bytes_max = 1024UL * 1024;
