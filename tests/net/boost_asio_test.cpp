@@ -1,5 +1,5 @@
 // All uses of Boost.Asio in the tests of net. The headers of Boost 1.91 and standalone Asio cannot share a source.
-#include <phoenix/net/asio/boost_bridge.hpp>
+#include <phoenix/net/asio/boost.hpp>
 
 #include "conformance/hosted_world.hpp"
 

@@ -147,7 +147,7 @@ CLI::Option* add_snapshot_compression(CLI::App& app, phoenix::codec::compression
     std::map<std::string, compression> available;
     for (const compression each :
          {compression::none, compression::zlib, compression::lz4, compression::snappy, compression::zstd}) {
-        if (is_available(each)) {
+        if (phoenix::codec::is_available(each)) {
             available.emplace(to_string(each), each);
         }
     }

@@ -1,6 +1,6 @@
 // service ID PORT PEER_PORT: adds its id to a replicated counter, and ends when the counter has reached 3.
 #ifdef SERVICE_BOOST
-#include <phoenix/net/asio/boost_driver.hpp>
+#include <phoenix/net/asio/boost.hpp>
 namespace asio = boost::asio;
 constexpr int asio_version = BOOST_ASIO_VERSION;
 #else

@@ -544,8 +544,8 @@ BOOST_AUTO_TEST_CASE(of_two_voters_that_leave_at_the_same_moment_one_succeeds) {
 
 BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_of_an_interrupted_transfer) {
     lab here;
-    here.tuning.delta.buffer_batches_max = 2;
-    here.tuning.delta.transfer_window_bytes = 1;
+    here.delta.buffer_batches_max = 2;
+    here.delta.transfer_window_bytes = 1;
     here.bootstrap({memory});
     const host& absent = here[2];
     const auto key = [](int i) {

@@ -12,7 +12,7 @@
 // After a fork, each process must call asio::io_context::notify_fork before it uses or destroys the loop. Only one of
 // the processes may run the loop. loop::stop() must not be called from a signal handler; use asio::signal_set.
 //
-// This header uses the program's own Asio, with the program's macros. For Boost.Asio, see boost_driver.hpp.
+// This header uses the program's own Asio, with the program's macros. For Boost.Asio, see boost.hpp.
 #pragma once
 
 #include <phoenix/net/detail/asio/basic_reactor.hpp>

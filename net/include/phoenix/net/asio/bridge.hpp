@@ -23,7 +23,7 @@
 // As everywhere in Asio, a coroutine that may be cancelled needs a strand if its executor has several threads.
 //
 // Phoenix's co_spawn needs a loop inside an io_context, and must be called on the thread that runs that context. To
-// cancel the task, bind a cancellation slot to the completion token. For Boost.Asio, see boost_bridge.hpp.
+// cancel the task, bind a cancellation slot to the completion token. For Boost.Asio, see boost.hpp.
 #pragma once
 
 #include <phoenix/net/asio/asio_driver.hpp>

@@ -1,4 +1,4 @@
-// The parts of bridge.hpp and boost_bridge.hpp that are the same for standalone Asio and Boost.Asio.
+// The parts of bridge.hpp and boost.hpp that are the same for standalone Asio and Boost.Asio.
 #pragma once
 
 #include <phoenix/net/detail/asio/frame_allocator.hpp>

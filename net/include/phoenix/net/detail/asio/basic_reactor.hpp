@@ -1,4 +1,4 @@
-// The reactor for an io_context of standalone Asio or Boost.Asio. Programs include asio_driver.hpp or boost_driver.hpp.
+// The reactor for an io_context of standalone Asio or Boost.Asio. Programs include asio_driver.hpp or boost.hpp.
 #pragma once
 
 #include <phoenix/net/detail/asio/frame_allocator.hpp>

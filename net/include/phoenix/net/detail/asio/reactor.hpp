@@ -1,4 +1,4 @@
-// The boundary between the Asio driver and an io_context. Programs include asio_driver.hpp or boost_driver.hpp instead.
+// The boundary between the Asio driver and an io_context. Programs include asio_driver.hpp or boost.hpp instead.
 //
 // No type of Asio crosses this boundary. The driver is compiled into the library, and each reactor is compiled with the
 // Asio of its io_context (basic_reactor.hpp). So a program may use another version of Asio than the library, other
