@@ -1,4 +1,6 @@
 // The writes of replication clients follow the rules of the commands.
+#include <phoenix/replication/client.hpp>
+
 #include "command_bench.hpp"
 #include <peer/commands/operation_commands.hpp>
 

@@ -4,6 +4,7 @@
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/unstable.hpp>
 
 #include <peer/keyspace/redis_value.hpp>
 
@@ -25,7 +26,7 @@ constexpr std::size_t bits_a_counter = 24;
 /// Changes a key as phoenix-peer does.
 template <class Edit>
 void edit_key(replication::node& on, const std::string& key, Edit edit) {
-    on.objects().edit<redis_value>(key, [&](redis_value::editor& value) {
+    replication::unstable::objects(on).edit<redis_value>(key, [&](redis_value::editor& value) {
         if (value.value().is_removed()) {
             value.start_anew();
         }
@@ -63,7 +64,7 @@ replication::type_registry ledger::types() {
 }
 
 std::set<std::size_t> ledger::read(replication::node& on, const std::string& key, kind what) {
-    const redis_value& value = on.objects().read<redis_value>(key);
+    const redis_value& value = replication::unstable::objects(on).read<redis_value>(key);
     resp::scalar::digits room;
     switch (what) {
     case kind::set:
@@ -90,7 +91,8 @@ void ledger::add(replication::node& on, const std::string& key, kind what, std::
     case kind::set:
         return edit_key(on, key, [&](auto& value) { value.add_member(name); });
     case kind::string:
-        return on.objects().edit<redis_value>(key, [&](auto& value) { value.set_string(name, on.stamp()); });
+        return replication::unstable::objects(on).edit<redis_value>(
+            key, [&](auto& value) { value.set_string(name, on.stamp()); });
     case kind::counter:
         return edit_key(on, key, [&](auto& value) { static_cast<void>(value.count(bit)); });
     case kind::field:
@@ -121,7 +123,8 @@ void ledger::remove(replication::node& on, const std::string& key, kind what) {
 void ledger::set_deadline(replication::node& on, const std::string& key, kind what) {
     if (what == kind::timed_set) {
         on.open<timed_set>(key).expire_after(std::chrono::milliseconds(random_.below(2'000)));
-    } else if (what != kind::tally && !on.objects().read<redis_value>(key).is_removed()) {
+    } else if (what != kind::tally &&
+               !replication::unstable::objects(on).read<redis_value>(key).is_removed()) {
         // These deadlines never pass, but all nodes must agree on them.
         const resp::unix_milliseconds at = resp::last_deadline - random_.below(1'000);
         edit_key(on, key, [&](auto& value) { value.set_deadline(at); });
@@ -183,7 +186,8 @@ std::string ledger::describe(replication::node& on, const std::string& error) co
         for (const std::size_t each : read(on, key, record.what)) {
             text += " " + std::to_string(each);
         }
-        text += "; deadline " + std::to_string(on.objects().read<redis_value>(key).deadline());
+        text += "; deadline " +
+                std::to_string(replication::unstable::objects(on).read<redis_value>(key).deadline());
     }
     return text;
 }
