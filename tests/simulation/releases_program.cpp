@@ -7,8 +7,8 @@
 #include <phoenix/crdt/record.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/agents/field.hpp>
-#include <phoenix/replication/raft/kv_store.hpp>
 #include <phoenix/replication/raft/kv.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 #include <phoenix/replication/unstable.hpp>
 
 #include <fmt/format.h>

@@ -6,6 +6,10 @@
 
 namespace phoenix::replication {
 
+net::task<> service::run() {
+    co_return;
+}
+
 void protocol_output::send(link_id link, codec::frame frame) {
     frames.push_back({link, std::move(frame)});
 }

@@ -90,7 +90,7 @@ public:
 
     /// Does the background work. Starts with node::run(), and is cancelled when the node begins to stop. An exception
     /// stops the node, and node::run() throws it.
-    [[nodiscard]] virtual net::task<> run() { co_return; }
+    [[nodiscard]] virtual net::task<> run();
 
     /// Called for each scrape of node_admin::metrics(). Must not block.
     virtual void write_metrics(telemetry::metric_writer& /*out*/) const {}

@@ -61,14 +61,13 @@ struct [[nodiscard("the operation can fail: check its result")]] result<void> {
     /// its kind stands in for that: if the change may have been applied, the kind is error_kind::outcome_unknown.
     /// An `error` of another kind is then replaced by errc::interrupted.
     void throw_if_failed() const {
-        if (is_ok()) {
-            return;
+        if (!is_ok()) [[unlikely]] {
+            throw_failure();
         }
-        if (outcome != outcome::rejected && error != error_kind::outcome_unknown) {
-            throw std::system_error(errc::interrupted, reason + ": " + error.message());
-        }
-        throw std::system_error(error, reason);
     }
+
+private:
+    [[noreturn]] void throw_failure() const;
 };
 
 template <class T>
@@ -95,10 +94,7 @@ struct [[nodiscard("the operation can fail: check its result")]] result : result
 };
 
 /// Awaits an operation, and calls throw_if_failed() on its result: `co_await or_throw(node.until_durable());`.
-[[nodiscard]] inline net::task<> or_throw(net::task<result<>> operation) {
-    const result<> status = co_await std::move(operation);
-    status.throw_if_failed();
-}
+[[nodiscard]] net::task<> or_throw(net::task<result<>> operation);
 
 [[nodiscard]] constexpr std::string_view to_string(outcome kind) noexcept {
     constexpr std::string_view names[] = {"ok", "unconfirmed", "rejected", "unknown"};
