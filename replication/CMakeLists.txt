@@ -23,6 +23,9 @@ foreach(part IN ITEMS admin agents causal client keyspace presence pubsub thread
   target_link_libraries(phoenix_${part} PUBLIC phoenix_node)
   target_link_libraries(phoenix_replication INTERFACE phoenix_${part})
 endforeach()
+# In a batch, these would link a part into a program that only is a client, or only calls matches_glob().
+set_source_files_properties(src/node/client/open_clients.cpp src/node/client/client_writes.cpp
+  src/services/pubsub/glob.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(phoenix_pubsub PUBLIC phoenix_presence)
 target_link_libraries(phoenix_keyspace PUBLIC phoenix_client)
 target_link_libraries(phoenix_agents PRIVATE phoenix_keyspace)

@@ -342,7 +342,7 @@ private:
         const std::string address = "10.0.0." + std::to_string(gone.index + 1) + ":7000";
         for (machine& each : machines_) {
             if (each.peer && each.peer->is_loading()) {
-                run_inside(each, [&] { each.peer->admin().stop_dialling(address); });
+                run_inside(each, [&each, address] { each.peer->admin().stop_dialling(address); });
             }
         }
     }

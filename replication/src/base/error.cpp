@@ -242,6 +242,14 @@ public:
 
 } // namespace
 
+std::optional<error_kind> kind_of(const std::error_code& code) noexcept {
+    return kind_of_error(code);
+}
+
+std::string to_string(error_kind kind) {
+    return make_error_condition(kind).message();
+}
+
 const std::error_category& kind_category() noexcept {
     static const error_kind_category instance;
     return instance;

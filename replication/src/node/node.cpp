@@ -6,6 +6,7 @@
 #include <phoenix/replication/raft/kv_store.hpp>
 #include <phoenix/replication/type_registry.hpp>
 
+#include "base/number_max.hpp"
 #include "base/options_check.hpp"
 #include "node/backup/kv_restorer.hpp"
 #include "node/node_impl.hpp"
@@ -72,6 +73,9 @@ void node_options::validate() const {
     constexpr options_check expect("node_options");
     expect(id > 0, "id", "at least 1");
     expect(!codec::is_admin_client(id), "id", "at most 2^64 - 3");
+    expect(incarnation <= usual_incarnation_max, "incarnation", "at most 4.2e15");
+    expect(software.size() <= tuning.delta.frames.text_bytes_max, "software", "at most 1,024 bytes long");
+    expect(links.compression <= link_compression::zstd, "links.compression", "a value of link_compression");
     expect(members.empty() || std::ranges::find(members, id) != members.end(), "members",
            "empty, or to contain this node's id");
     expect(std::ranges::find(members, node_id()) == members.end(), "members", "ids above 0");

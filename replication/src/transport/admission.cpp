@@ -108,13 +108,14 @@ std::string find_objection(const admission_party& judge, const admission_party& 
     }
     const std::string name = fmt::format("node {}", judge.node);
     const std::string option = "set admits_restrictive_nodes (--admit-restrictive-nodes) on ";
-    const std::string advice = is_other_program(judge.welcome, applicant.welcome)
-                                   ? "the nodes have no type in common, so check the address and the cluster "
-                                     "name. To link them anyway, which stops all writes, " +
-                                         option + "both"
-                                   : "use the same types and limits (type_registry::add declares a type that "
-                                     "a program does not open), or " +
-                                         option + name;
+    const std::string advice =
+        is_other_program(judge.welcome, applicant.welcome)
+            ? "the nodes have no type in common, so check the address, or give the newcomer the "
+              "cluster's types. To link them anyway, which stops all writes, " +
+                  option + "both"
+            : "use the same types and limits (type_registry::add declares a type that "
+              "a program does not open), or " +
+                  option + name;
     return fmt::format("{} refuses node {}: {}: {}", name, applicant.node, restriction, advice);
 }
 

@@ -32,7 +32,7 @@ void handshake_options::validate(const char* owner) const {
     expect(self.node != 0, "self.node", "at least 1");
     expect(self.incarnation != 0, "self.incarnation", "at least 1");
     expect(!cluster.empty() && cluster.size() <= frames.name_bytes_max, "cluster",
-           "a name of 1 to frames.name_bytes_max bytes");
+           "a name of 1 to 255 bytes");
     security.validate(owner);
     const bool needs_secret =
         security.tls != tls_mode::required || !secret.empty() || !secret_fallbacks.empty();

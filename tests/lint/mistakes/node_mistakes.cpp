@@ -60,6 +60,13 @@ int wrong_contents(node& here) {
     return prices->find("tea")->x;
 }
 
+void habits_of_plain_containers(node& here) {
+    // says: * and -> only read an object: change it with update(
+    here.open<counter>("hits")->increment();
+    // says: a map has no []: use put(key, value)
+    here.open<map<std::string, int>>("stock").update([](auto map) { map["tea"] = 1; });
+}
+
 // --- The types of objects.
 
 struct settings {

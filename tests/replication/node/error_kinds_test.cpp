@@ -2,6 +2,7 @@
 #include <phoenix/codec/error.hpp>
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/net/tls/context.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/result.hpp>
@@ -86,6 +87,8 @@ BOOST_AUTO_TEST_CASE(success_cancellation_and_foreign_codes_have_no_kind) {
 }
 
 BOOST_AUTO_TEST_CASE(a_kind_names_the_remedy) {
+    BOOST_TEST(to_string(replication::kind_of(replication::errc::busy).value()) == "try later");
+    BOOST_TEST(!replication::kind_of(net::errc::canceled).has_value());
     BOOST_TEST(kinds_of(replication::errc::overloaded) == "try later");
     BOOST_TEST(kinds_of(replication::errc::fenced) == "stopped");
     BOOST_TEST(kinds_of(crdt::errc::insufficient_rights) == "conflict");
@@ -112,6 +115,17 @@ BOOST_AUTO_TEST_CASE(an_exception_never_asks_to_repeat_a_write_that_may_have_bee
     BOOST_TEST(kinds_of(thrown_by(status::unknown(errc::unavailable, "no leader"))) == "outcome unknown");
     BOOST_TEST(kinds_of(thrown_by(status::unconfirmed(errc::stopping, "no ack"))) == "outcome unknown");
     BOOST_TEST((thrown_by(status::unconfirmed(errc::level_not_met, "no ack")) == errc::level_not_met));
+}
+
+BOOST_AUTO_TEST_CASE(or_throw_returns_the_value_of_a_result) {
+    using number = replication::result<int>;
+    const auto answer = [](number given) -> net::task<number> {
+        co_return given;
+    };
+    net::loop loop;
+    BOOST_TEST(loop.run(replication::or_throw(answer(number::ok(7)))) == 7);
+    const number refused = replication::result<>::rejected(replication::errc::busy, "busy");
+    BOOST_CHECK_THROW((void)loop.run(replication::or_throw(answer(refused))), std::system_error);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

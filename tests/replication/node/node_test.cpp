@@ -419,6 +419,12 @@ BOOST_AUTO_TEST_CASE(invalid_options_are_refused_and_the_error_names_the_option)
     refused([](node_options& options) { options.raft.voters_max = 2; }, "expected raft.voters_max");
     refused([](node_options& options) { options.presence.timeout = 1ms; }, "expected presence.timeout");
     refused([](node_options& options) { options.field_shards = 0; }, "expected field_shards");
+    refused([](node_options& options) { options.incarnation = ~std::uint64_t{0}; }, "expected incarnation");
+    refused([](node_options& options) { options.software.assign(1025, 'x'); }, "expected software");
+    refused([](node_options& options) { options.links.compression = link_compression{9}; },
+            "expected links.compression");
+    refused([](node_options& options) { options.move_bytes_per_second_max = 0; },
+            "expected move_bytes_per_second_max");
     refused([](node_options& options) { options.tuning.raft.log.journal.segment_bytes = 1; },
             "expected tuning.raft.log.journal.segment_bytes");
 }

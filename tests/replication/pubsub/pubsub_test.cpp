@@ -191,18 +191,24 @@ BOOST_AUTO_TEST_CASE(messages_avoid_a_relay_without_publish_and_subscribe) {
     sim_peer& one = lab.start({});
     lab.add(sim_lab::options(2, {"10.0.0.1:7000"})).own_protocol = &lacking;
     sim_peer& three = lab.start({2});
+    sim_peer& behind = lab.start({1});
     lab.all.run_for(2s);
     reader listening(three, "a");
     lab.all.run_for(2s);
     BOOST_TEST(one->channels().publish("a", "unreachable") == 0U);
+    BOOST_TEST(behind->channels().publish("a", "unreachable") == 0U);
 
     // This path is longer, so heartbeats still arrive first through node 2.
     lab.start({1});
-    lab.start({3, 4});
+    lab.start({3, 5});
     lab.all.run_for(3s);
-    BOOST_TEST(one->channels().publish("a", "tea") == 1U);
-    lab.all.run_for(1s);
-    BOOST_TEST(listening.take() == "a=tea ");
+    for (const sim_peer* const from : {&one, &behind}) {
+        for (int round = 0; round < 20; ++round) {
+            BOOST_TEST((*from)->channels().publish("a", "tea") == 1U);
+            lab.all.run_for(130ms);
+            BOOST_TEST(listening.take() == "a=tea ");
+        }
+    }
 }
 
 BOOST_FIXTURE_TEST_CASE(the_wait_for_a_confirmation_ends_with_the_last_subscription, line_of_three) {

@@ -69,8 +69,10 @@ json::object parse_line(std::string_view line) {
     json::value parsed = json::parse(line, failed);
     if (failed || !parsed.is_object()) {
         constexpr std::size_t shown = 60;
-        throw std::runtime_error("expected a line with a JSON object, as phoenix-bench sends it, found '" +
-                                 printable(line.substr(0, shown)) + "'");
+        throw std::runtime_error(
+            "expected a line with a JSON object, as phoenix-bench sends it, found '" +
+            printable(line.substr(0, shown)) + "'" +
+            (line.starts_with("-ERR") ? ": for a Redis port, choose the workload resp" : ""));
     }
     return std::move(parsed.as_object());
 }

@@ -11,6 +11,7 @@
 // Invalid bytes are reported with the error codes of `codec` and `crdt`. Broken connections use the codes of `net`.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <system_error>
 #include <type_traits>
@@ -62,8 +63,9 @@ enum class errc : int {
 /// The remedy for an error: `code == error_kind::try_later`. Each code of replication, net, codec and crdt, and each
 /// errno, has exactly one kind. The exception is a cancellation, which has none, so that no handler swallows it.
 ///
-/// An exception of any kind but `outcome_unknown` means that the write was not applied. In a result, the kind only
-/// describes the cause, so test result::outcome first: a Raft group that becomes unavailable may still commit a command.
+/// An exception of any kind but `outcome_unknown` means that the failing call has changed nothing. Earlier calls stay,
+/// even those within the same update() or batch(). In a result, the kind only describes the cause, so test
+/// result::outcome first: a Raft group that becomes unavailable may still commit a command.
 enum class error_kind : int {
     try_later = 1, ///< the cause can pass, by itself or with an operator's help: retry after a pause
     stopped,       ///< this node accepts no more work until it is restarted: use another node
@@ -73,6 +75,12 @@ enum class error_kind : int {
     misconfigured, ///< options, types or releases are invalid, or differ between nodes: correct them
     broken,        ///< data is damaged, or a peer or a device is faulty: tell an operator
 };
+
+/// Returns nothing for success, for a cancellation, and for the codes of other libraries.
+[[nodiscard]] std::optional<error_kind> kind_of(const std::error_code& code) noexcept;
+
+/// Returns a text for a log, such as "try later".
+[[nodiscard]] std::string to_string(error_kind kind);
 
 [[nodiscard]] const std::error_category& category() noexcept;
 

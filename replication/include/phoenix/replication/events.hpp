@@ -73,7 +73,7 @@ struct change_event : detail::event_diff<Value> {
 
 /// A change of an object of any type. Valid during the callback.
 struct change {
-    /// The object as it is now.
+    /// The object as it is now. Of its members, only key() and type() are supported.
     const stored_object& object;
     /// True if a local write changed the object.
     bool here = false;

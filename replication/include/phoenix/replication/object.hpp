@@ -102,7 +102,7 @@ public:
     /// Calls change(editor), whose methods change the object. Alternatively, and for types without an editor, calls
     /// change(state, self), which changes the state and returns the delta. If the node cannot accept the change, throws
     /// errc::stopping, `fenced`, `reloading`, `storage_full`, `members_absent`, `unsupported_type`, `limit_exceeded`,
-    /// `memory_full` or `provisional_time`.
+    /// `memory_full` or `provisional_time`. If change() throws, the changes that its editor has made until then stay.
     template <class Change>
     void update(Change&& change) {
         store_->check_memory();

@@ -354,7 +354,8 @@ struct node_options {
 
     /// Id of this node, unique in the cluster; 1 to 2^64 - 3.
     node_id id = {};
-    /// Must increase with each start of the node. The value 0 selects the wall-clock time, in microseconds since 1970.
+    /// Must increase with each start of the node; at most 4.2e15. The value 0 selects the wall-clock time, in
+    /// microseconds since 1970.
     std::uint64_t incarnation = 0;
     /// Name of the cluster, not empty. Nodes of other clusters are refused.
     std::string cluster = {};

@@ -96,6 +96,13 @@ struct [[nodiscard("the operation can fail: check its result")]] result : result
 /// Awaits an operation, and calls throw_if_failed() on its result: `co_await or_throw(node.until_durable());`.
 [[nodiscard]] net::task<> or_throw(net::task<result<>> operation);
 
+/// Like the function above, and returns the value of the result.
+template <class T>
+[[nodiscard]] net::task<T> or_throw(net::task<result<T>> operation) {
+    result<T> status = co_await std::move(operation);
+    co_return std::move(status).value_or_throw();
+}
+
 [[nodiscard]] constexpr std::string_view to_string(outcome kind) noexcept {
     constexpr std::string_view names[] = {"ok", "unconfirmed", "rejected", "unknown"};
     return names[static_cast<std::uint8_t>(kind)];

@@ -54,6 +54,14 @@ public:
 
     counter(folding_counter state) noexcept : folding_counter(std::move(state)) {}
 
+    using folding_counter::increment;
+
+    template <bool IsEditor = false>
+    void increment(std::int64_t /*amount*/ = 1) const {
+        static_assert(IsEditor,
+                      "* and -> only read an object: change it with update([](auto count) { ... })");
+    }
+
     // --- The concepts of crdt/ require these functions to return the type itself.
 
     counter apply(const crdt::replica_id& here, const operation& what) {
@@ -166,6 +174,11 @@ public:
         template <std::invocable<Value&> Edit>
         void update(key_view key, Edit&& edit) {
             editor_.update(key, [&](auto entry) { entry.update(std::forward<Edit>(edit), time_); });
+        }
+
+        template <bool HasReferences = false>
+        Value& operator[](key_view /*key*/) {
+            static_assert(HasReferences, "a map has no []: use put(key, value), or update(key, function)");
         }
 
         /// Does nothing if the key is absent.

@@ -20,8 +20,9 @@ client_server& detail::clients_of(const node_impl& core) {
     return linked_part<client_server>(core.parts().clients.get());
 }
 
-void accept_client_reads(node& /*member*/) {
-    // The call has linked make_clients(), so the node has its server already.
+void accept_client_reads(node& member) {
+    // The call has linked make_clients(), so the node has its server already, unless this library was loaded later.
+    static_cast<void>(detail::clients_of(detail::node_access::impl(member)));
 }
 
 void node::set_client_handler(const object_type& type,

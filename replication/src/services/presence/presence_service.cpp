@@ -479,16 +479,7 @@ void presence_service::receive_row(net::monotonic_time now, link_id link, const 
         return;
     }
     owner->offers[link] = {row.offered_version, row.offered_bytes};
-    const link_peer& sender = links_.at(link).peer;
-    // A node without publish and subscribe relays heartbeats, but no messages.
-    if (sender.replica == id || (sender.features & codec::feature::no_pubsub) == 0) {
-        const bool is_first =
-            row.heartbeat > owner->routed_heartbeat || (!owner->route && sender.replica == id);
-        if (is_first && std::exchange(owner->route, link) != link) {
-            ++revision_;
-        }
-        owner->routed_heartbeat = std::max(owner->routed_heartbeat, row.heartbeat);
-    }
+    const bool is_newly_routed = update_route(link, row, *owner);
     // Each heartbeat counts only once. Otherwise, nodes could keep a dead owner alive by passing its row around.
     if (row.heartbeat > owner->heartbeat) {
         owner->heartbeat = row.heartbeat;
@@ -498,7 +489,26 @@ void presence_service::receive_row(net::monotonic_time now, link_id link, const 
             owner->version_to_show = std::max<std::uint64_t>(owner->version, 1);
         }
         relay_heartbeat(id, *owner, link);
+    } else if (is_newly_routed) {
+        relay_heartbeat(id, *owner, link);
     }
+}
+
+bool presence_service::update_route(link_id link, const codec::presence_owner& row, owner_state& owner) {
+    const link_peer& sender = links_.at(link).peer;
+    const bool is_direct = sender.replica == from_wire(row.owner);
+    // A node without publish and subscribe relays heartbeats, but no messages.
+    if (!is_direct && ((sender.features & codec::feature::no_pubsub) != 0 ||
+                       (row.flags & codec::presence_owner::no_route) != 0)) {
+        return false;
+    }
+    const bool is_first = row.heartbeat > owner.routed_heartbeat;
+    if (owner.route != link && (is_first || (is_direct && !owner.route))) {
+        owner.route = link;
+        ++revision_;
+    }
+    owner.routed_heartbeat = std::max(owner.routed_heartbeat, row.heartbeat);
+    return is_first;
 }
 
 void presence_service::reset_if_refuted(net::monotonic_time now, const codec::presence_owner& row,
@@ -707,6 +717,7 @@ void presence_service::send_rows(net::monotonic_time now, link_id link, link_sta
         if (owner.is_refused && !owner.has_left) {
             continue; // the peer could not update its copy, and must not show it forever
         }
+        const bool is_routed = id == self_ || owner.routed_heartbeat >= owner.heartbeat;
         message.rows.push_back(
             {.owner = to_wire(id),
              .heartbeat = owner.heartbeat,
@@ -714,7 +725,8 @@ void presence_service::send_rows(net::monotonic_time now, link_id link, link_sta
              .offered_version = owner.entries.is_complete() ? owner.entries.version() : 0,
              .offered_bytes = owner.entries.bytes(),
              .age_ms = static_cast<std::uint32_t>((now - owner.heard) / std::chrono::milliseconds(1)),
-             .flags = owner.has_left ? codec::presence_owner::has_left : 0});
+             .flags = (owner.has_left ? codec::presence_owner::has_left : 0) |
+                      (is_routed ? 0 : codec::presence_owner::no_route)});
         if (message.rows.size() == codec::presence_rows_max) {
             out.send(link, codec::encode(std::exchange(message, {}), frames_));
         }

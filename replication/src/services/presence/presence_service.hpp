@@ -189,6 +189,8 @@ private:
     [[nodiscard]] owner_state* find_or_add(const crdt::replica_id& id);
     /// Schedules an owner's row for all peers that need it, apart from `except`.
     void spread(const crdt::replica_id& id, std::optional<link_id> except = {});
+    /// Returns true if the row is the first to bring its heartbeat by a route that can carry messages.
+    bool update_route(link_id link, const codec::presence_owner& row, owner_state& owner);
     void relay_heartbeat(const crdt::replica_id& id, owner_state& owner, link_id from);
     [[nodiscard]] static bool hears_directly(const link_state& link, const crdt::replica_id& id) noexcept;
     void schedule_row(link_state& to, const crdt::replica_id& id) const;

@@ -28,6 +28,8 @@ inline constexpr std::size_t presence_overhead_bytes = 192;
 struct presence_owner {
     /// A bit of `flags`: the owner has stopped, and its entries are to be deleted.
     static constexpr std::uint32_t has_left = 1;
+    /// A bit of `flags`: this heartbeat has reached the sender only through a node that relays no messages.
+    static constexpr std::uint32_t no_route = 2;
 
     identity owner = {};
     /// The number of the owner's latest heartbeat.
