@@ -1,7 +1,7 @@
 # phoenix-sim, and a sample of seeds as tests. The simulated clusters replicate resp::redis_value, a type from
 # the RESP example.
 phoenix_sources(sources)
-add_executable(phoenix_sim ${sources} ../net/test_authority.cpp)
+add_executable(phoenix_sim ${sources} ../net/test_authority.cpp ../support/test_cluster.cpp)
 set_target_properties(phoenix_sim PROPERTIES OUTPUT_NAME phoenix-sim)
 target_link_libraries(phoenix_sim PRIVATE phoenix_warnings example_peer phoenix::replication phoenix::sim_runner OpenSSL::SSL)
 phoenix_link_libraries_first(phoenix_sim)

@@ -1,0 +1,218 @@
+#include "test_cluster.hpp"
+
+#include <phoenix/crdt/grow_counter.hpp>
+#include <phoenix/crdt/or_set.hpp>
+#include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/net/file.hpp>
+#include <phoenix/replication/agents/agent.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
+
+#include <algorithm>
+#include <stdexcept>
+#include <system_error>
+
+namespace phoenix::replication::testing {
+
+namespace {
+
+[[nodiscard]] bool any_contains(const std::vector<std::string>& lines, std::string_view text) {
+    return std::ranges::any_of(lines,
+                               [text](const std::string& each) { return each.find(text) != each.npos; });
+}
+
+[[nodiscard]] net::task<> create_directories(node_options options) {
+    const std::vector<std::string> paths{options.directory, options.raft.directory};
+    for (const std::string& path : paths) {
+        if (path.size() > 1) {
+            co_await ensure_directory(path);
+        }
+    }
+}
+
+[[nodiscard]] bool has_settled(const test_node& each) {
+    if (!each.is_running()) {
+        return !each.machine().is_up();
+    }
+    const cluster_lag lag = each->admin().lag();
+    const auto is_current = [](const member_lag& member) {
+        return member.reached == member_route::unreachable || member.is_up_to_date();
+    };
+    return !each->is_loading() && !lag.is_incomplete && lag.missing_batches == 0 &&
+           std::ranges::all_of(lag.members, is_current) &&
+           std::ranges::all_of(each->status().keyspaces, &keyspace_status::is_settled);
+}
+
+} // namespace
+
+net::task<> ensure_directory(std::string path) {
+    try {
+        co_await net::create_directory(std::move(path));
+    } catch (const std::system_error& e) {
+        if (e.code() != std::errc::file_exists) {
+            throw;
+        }
+    }
+    co_await net::sync_directory("/");
+}
+
+// --- A node.
+
+bool test_node::has_said(std::string_view text) const {
+    return any_contains(said, text);
+}
+
+bool test_node::has_event(std::string_view json) const {
+    return any_contains(events, json);
+}
+
+std::string test_node::address() const {
+    return machine_->address().with_port(options.listen.at(0).port()).to_string();
+}
+
+std::size_t test_node::links() const {
+    return is_running() ? running_->status().links.size() : 0;
+}
+
+bool test_node::is_linked(node_id peer) const {
+    return is_running() && std::ranges::any_of(running_->status().links, [peer](const link_status& each) {
+               return each.peer.node == peer;
+           });
+}
+
+net::task<> test_node::run(net::sim::node& machine) {
+    try {
+        net::task<> preparing = prepare ? prepare() : create_directories(options);
+        co_await std::move(preparing);
+        co_await run_node(machine.here());
+    } catch (const std::exception& e) {
+        if (on_failure) {
+            on_failure(e);
+        }
+        throw;
+    }
+}
+
+net::task<> test_node::run_node(net::loop& here) {
+    agents::schema kinds;
+    std::optional<node> self;
+    if (declare) {
+        declare(kinds);
+        self.emplace(here, options, kinds);
+    } else {
+        self.emplace(here, types, options);
+    }
+    running_ = &*self;
+    const scope_exit at_end([this] {
+        if (on_end) {
+            on_end();
+        }
+        running_ = nullptr;
+        while (!kept_.empty()) {
+            kept_.pop_back();
+        }
+    });
+    if (on_start) {
+        on_start(*self);
+    }
+    net::task<> serving = serve ? serve(*self) : self->run();
+    co_await std::move(serving);
+}
+
+// --- The cluster.
+
+test_cluster::test_cluster(std::uint64_t seed, const net::sim::plan& plan, net::sim::journal_sink journal)
+    : world(seed, plan, std::move(journal)) {}
+
+node_options test_cluster::options(node_id id, std::vector<std::string> peers) {
+    node_options made{.id = id, .cluster = "lab", .secret = "a secret of some length"};
+    made.listen = net::endpoint::any_v4(7000);
+    made.peers = std::move(peers);
+    return made;
+}
+
+std::vector<std::string> test_cluster::addresses(std::size_t count) {
+    std::vector<std::string> all;
+    while (all.size() < count) {
+        all.push_back("10.0.0." + std::to_string(all.size() + 1) + ":7000");
+    }
+    return all;
+}
+
+test_node& test_cluster::add(node_options options, const std::optional<net::loop_options>& loop) {
+    test_node& added = nodes_.emplace_back();
+    added.options = std::move(options);
+    added.types.add<crdt::grow_counter>("counter");
+    added.types.add<crdt::or_set<std::string>>("set");
+    added.types.add<crdt::pn_counter>("note", 1, durability::memory);
+    net::loop_options logged;
+    logged.log.sink = [&added](const net::log_record& each) {
+        added.said.emplace_back(each.message);
+        added.events.push_back(to_json_line(each));
+        added.warnings += each.level >= net::log_level::warning ? 1 : 0;
+    };
+    added.machine_ = &world.add_node([&added](net::sim::node& machine) { return added.run(machine); },
+                                     loop.value_or(logged));
+    return added;
+}
+
+test_node& test_cluster::add() {
+    return add(options(node_id(nodes_.size() + 1), addresses(nodes_.size())));
+}
+
+void test_cluster::restart(const test_node& which, net::sim::ending ending, net::nanoseconds pause) {
+    net::sim::node& machine = which.machine();
+    if (ending == net::sim::ending::stopped) {
+        world.stop(machine);
+        await([&machine] { return !machine.is_up(); });
+    } else if (ending == net::sim::ending::lost_power) {
+        world.lose_power(machine);
+    } else {
+        world.kill(machine);
+    }
+    world.run_for(pause);
+    world.start(machine);
+}
+
+void test_cluster::partition(const std::vector<std::size_t>& side) {
+    for (const std::size_t inside : side) {
+        for (std::size_t outside = 1; outside <= nodes_.size(); ++outside) {
+            if (std::ranges::find(side, outside) == side.end()) {
+                cuts_.emplace_back(&(*this)[inside].machine(), &(*this)[outside].machine());
+                world.cut(*cuts_.back().first, *cuts_.back().second);
+            }
+        }
+    }
+}
+
+void test_cluster::heal() {
+    for (const auto& [one, other] : std::exchange(cuts_, {})) {
+        world.heal(*one, *other);
+    }
+}
+
+void test_cluster::await(const std::function<bool()>& is_done, net::nanoseconds at_most,
+                         std::source_location caller) {
+    if (!world.run_until(is_done, at_most)) {
+        throw std::runtime_error(std::string(caller.file_name()) + ":" + std::to_string(caller.line()) +
+                                 ": expected the wait to end within " +
+                                 std::to_string(at_most / std::chrono::milliseconds(1)) + " ms");
+    }
+}
+
+void test_cluster::settle(std::source_location caller) {
+    // A status is too expensive to take after each event.
+    const net::nanoseconds deadline = world.elapsed() + patience;
+    do {
+        world.run_for(std::chrono::milliseconds(100));
+    } while (world.elapsed() < deadline && !std::ranges::all_of(nodes_, has_settled));
+    await([this] { return std::ranges::all_of(nodes_, has_settled); }, net::nanoseconds(0), caller);
+}
+
+void test_cluster::shut_down() {
+    for (const test_node& each : nodes_) {
+        world.kill(each.machine());
+    }
+    await([this] { return std::ranges::none_of(nodes_, &test_node::is_running); });
+}
+
+} // namespace phoenix::replication::testing
