@@ -63,10 +63,10 @@ private:
 net::task<> talk(node_lab& here, node_log& /*log*/) {
     echo one;
     echo two;
-    test_node& a = here.start(options_of_node(1), node_types(), {&one});
+    loopback_node& a = here.start(options_of_node(1), node_types(), {&one});
     node_options options = options_of_node(2);
     options.peers = {a.address()};
-    const test_node& b = here.start(options, node_types(), {&two});
+    const loopback_node& b = here.start(options, node_types(), {&two});
     here.expect("the nodes are linked", [&] { return a.links() == 1 && b.links() == 1; });
     co_await here.expected();
     one.say("good morning");

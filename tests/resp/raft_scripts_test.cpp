@@ -3,6 +3,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 
+#include "../support/test_cluster.hpp"
 #include "command_bench.hpp"
 #include <peer/consensus/raft_connection.hpp>
 
@@ -36,35 +37,16 @@ texts count() {
 }
 
 struct peer_process {
-    peer_process(net::loop& here, const replication::node_options& options, const executor_options& limits)
-        : commands({options.id, 10}, limits), node(here, {}, options), group(node.open_group("keys", keys)) {
+    peer_process(replication::node& running, const executor_options& limits)
+        : commands({running.self().node, 10}, limits), node(running), group(node.open_group("keys", keys)) {
         keys->run_scripts_with(commands.run);
     }
 
     bench commands;
     std::shared_ptr<raft_keys> keys = std::make_shared<raft_keys>();
-    replication::node node;
+    replication::node& node;
     raft::group group;
 };
-
-net::task<> run_peer(net::loop* here, node_id id, peer_process** running) {
-    replication::node_options options;
-    options.id = id;
-    options.cluster = "lab";
-    options.secret = "a secret of some length";
-    options.listen = {net::endpoint::any_v4(7000)};
-    options.peers = {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"};
-    options.bootstrap_expect = 3;
-    options.bootstrap_delay = 1s;
-    options.raft.directory = "/";
-    executor_options limits;
-    limits.scripts.steps_max = 1'000'000;
-    limits.scripts.time_max = 1min;
-    peer_process own(*here, options, limits);
-    *running = &own;
-    const replication::scope_exit guard([running] { *running = nullptr; });
-    co_await own.node.run();
-}
 
 /// Sends the requests as one pipeline, `rounds` times, and collects the replies.
 net::task<> talk(peer_process* to, requests all, int rounds, texts* replies) {
@@ -92,19 +74,24 @@ net::task<> talk(peer_process* to, requests all, int rounds, texts* replies) {
     }
 }
 
-struct three_peers {
-    three_peers() {
-        net::loop_options quiet;
-        quiet.log.level = net::log_level::error;
-        for (std::size_t index = 0; index < 3; ++index) {
-            machines[index] = &world.add_node(
-                [this, index](net::sim::node& machine) {
-                    return run_peer(&machine.here(), node_id(index + 1), &peers[index]);
-                },
-                quiet);
+struct three_peers : replication::testing::test_cluster {
+    three_peers() : test_cluster(1, plan()) {
+        executor_options limits;
+        limits.scripts.steps_max = 1'000'000;
+        limits.scripts.time_max = 1min;
+        for (replication::testing::test_node& each : add_mesh(3)) {
+            each.options.bootstrap_expect = 3;
+            each.options.bootstrap_delay = 1s;
+            each.options.raft.directory = "/";
+            each.types = {};
+            each.on_start = [this, limits](replication::node& self) {
+                peers.at(self.self().node - 1) = std::make_unique<peer_process>(self, limits);
+            };
         }
         world.run_for(3s);
     }
+
+    ~three_peers() { shut_down(); }
 
     static net::sim::plan plan() {
         net::sim::plan made;
@@ -115,18 +102,19 @@ struct three_peers {
     [[nodiscard]] std::size_t leader() const { return peers[0]->group.status().leader.node - 1; }
 
     const texts& begin(std::size_t peer, requests all, int rounds = 1) {
-        machines[peer]->here().spawn(talk(peers[peer], std::move(all), rounds, &replies.emplace_back()));
+        machine(peer + 1).here().spawn(
+            talk(peers[peer].get(), std::move(all), rounds, &replies.emplace_back()));
         return replies.back();
     }
 
-    void await(const texts& found, std::size_t size) {
-        BOOST_TEST_REQUIRE(world.run_until([&] { return found.size() == size; }, 20s));
+    void await_replies(const texts& found, std::size_t size) {
+        await([&] { return found.size() == size; }, 20s);
     }
 
     /// Asks a follower.
     texts ask(const requests& all) {
         const texts& found = begin((leader() + 1) % 3, all);
-        await(found, all.size());
+        await_replies(found, all.size());
         return found;
     }
 
@@ -136,7 +124,7 @@ struct three_peers {
     std::string value() {
         world.run_for(1500ms);
         std::set<std::string> found;
-        for (const peer_process* each : peers) {
+        for (const auto& each : peers) {
             const raft_value* const stored = each->keys->find("raft:k");
             found.insert(stored != nullptr ? *stored->string().written : "none");
             BOOST_TEST(each->keys->uploads().empty());
@@ -148,10 +136,9 @@ struct three_peers {
     const texts multi = {"MULTI"};
     const texts exec = {"EXEC"};
     const texts incr = {"INCR", "raft:k"};
-    std::array<peer_process*, 3> peers{};
-    std::array<net::sim::node*, 3> machines{};
+    /// The latest process of each node. Its executor must outlive the node.
+    std::array<std::unique_ptr<peer_process>, 3> peers;
     std::deque<texts> replies;
-    net::sim::world world{1, plan()};
 };
 
 boost::unit_test::precondition needs_lua() {
@@ -162,9 +149,9 @@ boost::unit_test::precondition needs_lua() {
 } // namespace
 
 BOOST_FIXTURE_TEST_CASE(a_hot_key_starves_nobody, three_peers, *needs_lua()) {
-    const net::monotonic_time start = machines[0]->here().now();
-    await(begin((leader() + 1) % 3, {incr}, 10), 10);
-    const net::nanoseconds alone = machines[0]->here().now() - start;
+    const net::monotonic_time start = machine(1).here().now();
+    await_replies(begin((leader() + 1) % 3, {incr}, 10), 10);
+    const net::nanoseconds alone = machine(1).here().now() - start;
     for (std::size_t client = 0; client < 36; ++client) {
         begin(client % 3, {client % 4 == 0 ? incr : count()}, 10);
     }
@@ -185,9 +172,9 @@ BOOST_FIXTURE_TEST_CASE(scripts_count_once_and_in_order_while_leaders_die, three
             begin((victim + 1 + client % 2) % 3, {count(), incr, count()}, 10);
         }
         world.run_for(60ms + round * 5ms);
-        world.kill(*machines[victim]);
+        world.kill(machine(victim + 1));
         for (const texts& each : replies) {
-            await(each, 30);
+            await_replies(each, 30);
             int last = 0;
             for (const std::string& reply : each) {
                 BOOST_TEST_REQUIRE(reply.starts_with(':'), reply);
@@ -196,7 +183,7 @@ BOOST_FIXTURE_TEST_CASE(scripts_count_once_and_in_order_while_leaders_die, three
                 counts.insert(last = number);
             }
         }
-        world.start(*machines[victim]);
+        world.start(machine(victim + 1));
         BOOST_TEST(value() == std::to_string(120 * round));
     }
     BOOST_TEST(counts.size() == 600U);
@@ -274,12 +261,12 @@ BOOST_FIXTURE_TEST_CASE(a_large_block_survives_the_death_of_the_leader, three_pe
     const std::size_t victim = leader();
     const raft_keys& keys = *peers[(victim + 1) % 3]->keys;
     const texts& found = begin((victim + 1) % 3, block);
-    BOOST_TEST_REQUIRE(world.run_until([&] { return !keys.uploads().empty(); }, 5s));
+    await([&] { return !keys.uploads().empty(); }, 5s);
     BOOST_TEST(keys.size() == 0U);
-    world.kill(*machines[victim]);
-    await(found, block.size());
+    world.kill(machine(victim + 1));
+    await_replies(found, block.size());
     BOOST_TEST(found.back().starts_with("*16\r\n:1\r\n+OK"));
-    world.start(*machines[victim]);
+    world.start(machine(victim + 1));
     BOOST_TEST(value() == "1");
 }
 

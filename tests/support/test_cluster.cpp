@@ -1,8 +1,5 @@
 #include "test_cluster.hpp"
 
-#include <phoenix/crdt/grow_counter.hpp>
-#include <phoenix/crdt/or_set.hpp>
-#include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
@@ -56,6 +53,12 @@ net::task<> ensure_directory(std::string path) {
 }
 
 // --- A node.
+
+void test_node::start_with(service& added) {
+    on_start = [&added](node& self) {
+        self.admin().add_service(added);
+    };
+}
 
 bool test_node::has_said(std::string_view text) const {
     return any_contains(said, text);
@@ -159,6 +162,21 @@ test_node& test_cluster::add() {
     return add(options(node_id(nodes_.size() + 1), addresses(nodes_.size())));
 }
 
+test_node& test_cluster::add_dialling(const std::vector<std::size_t>& numbers) {
+    test_node& added = add(options(node_id(nodes_.size() + 1)));
+    for (const std::size_t number : numbers) {
+        added.options.peers.push_back(addresses(number).back());
+    }
+    return added;
+}
+
+std::deque<test_node>& test_cluster::add_mesh(std::size_t count) {
+    for (node_id id = 1; id <= count; ++id) {
+        add(options(id, addresses(count)));
+    }
+    return nodes_;
+}
+
 void test_cluster::restart(const test_node& which, net::sim::ending ending, net::nanoseconds pause) {
     net::sim::node& machine = which.machine();
     if (ending == net::sim::ending::stopped) {
@@ -171,6 +189,15 @@ void test_cluster::restart(const test_node& which, net::sim::ending ending, net:
     }
     world.run_for(pause);
     world.start(machine);
+}
+
+void test_cluster::restart_at_once(const test_node& which, net::sim::ending ending) {
+    if (ending == net::sim::ending::lost_power) {
+        world.lose_power(which.machine());
+    } else {
+        world.kill(which.machine());
+    }
+    world.start(which.machine());
 }
 
 void test_cluster::partition(const std::vector<std::size_t>& side) {
@@ -197,6 +224,10 @@ void test_cluster::await(const std::function<bool()>& is_done, net::nanoseconds 
                                  ": expected the wait to end within " +
                                  std::to_string(at_most / std::chrono::milliseconds(1)) + " ms");
     }
+}
+
+result<> test_cluster::forget(const test_node& on, node_id gone, departure kind, removal_mode mode) {
+    return await(on, on->admin().remove_member(gone, kind, member_service::default_timeout, mode));
 }
 
 void test_cluster::settle(std::source_location caller) {

@@ -10,13 +10,17 @@
 //   cluster.heal();
 //   cluster.restart(one);
 //
-// Time passes only in await(), settle() and restart(), and in the functions of `world`, which has the other faults.
+// Time passes only in await(), forget(), settle() and restart(), and in the functions of `world`, which has the other faults.
 // A wait that takes too long throws std::runtime_error.
 #pragma once
 
+#include <phoenix/crdt/grow_counter.hpp>
+#include <phoenix/crdt/or_set.hpp>
+#include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/protocol.hpp>
 
 #include <chrono>
 #include <cstdint>
@@ -39,6 +43,17 @@ class test_cluster;
 /// Creates a directory at the root of a simulated disk, unless it exists, and syncs its name.
 [[nodiscard]] net::task<> ensure_directory(std::string path);
 
+/// The result of a task; empty until the task has returned.
+template <class T>
+using pending = std::shared_ptr<std::optional<T>>;
+
+/// Runs a task, and stores its result in the std::optional to which `into` points.
+template <class T, class Pointer>
+[[nodiscard]] net::task<> keep_result(net::task<T> work, Pointer into) {
+    T value = co_await std::move(work);
+    into->emplace(std::move(value));
+}
+
 /// A machine, and the node of its present process.
 class test_node {
 public:
@@ -59,6 +74,9 @@ public:
     std::function<void()> on_end = {};
     /// Gets the exception that ends a process, including its cancellation.
     std::function<void(const std::exception&)> on_failure = {};
+
+    /// Sets `on_start`, so that it adds a service. The service must outlive the node.
+    void start_with(service& added);
 
     // --- The log of all processes, from the level `info` on.
 
@@ -134,10 +152,23 @@ public:
     /// Adds a node with the next id, which dials all earlier ones.
     test_node& add();
 
+    /// Adds a node with the next id, which dials the machines with these numbers.
+    test_node& add_dialling(const std::vector<std::size_t>& numbers);
+
+    /// Adds nodes with the ids 1 to `count`, which all dial each other, to an empty cluster. Returns nodes().
+    std::deque<test_node>& add_mesh(std::size_t count);
+
     /// Returns the machine with this number, which counts from 1.
     [[nodiscard]] test_node& operator[](std::size_t number) { return nodes_.at(number - 1); }
 
     [[nodiscard]] const test_node& operator[](std::size_t number) const { return nodes_.at(number - 1); }
+
+    /// Like operator[], for use in fixtures.
+    [[nodiscard]] test_node& at(std::size_t number) { return (*this)[number]; }
+
+    [[nodiscard]] const test_node& at(std::size_t number) const { return (*this)[number]; }
+
+    [[nodiscard]] net::sim::node& machine(std::size_t number) const { return at(number).machine(); }
 
     [[nodiscard]] std::deque<test_node>& nodes() noexcept { return nodes_; }
 
@@ -146,6 +177,9 @@ public:
     /// Ends a process, and starts the next one after `pause`. That one runs when further time passes.
     void restart(const test_node& which, net::sim::ending ending = net::sim::ending::killed,
                  net::nanoseconds pause = std::chrono::milliseconds(10));
+
+    /// Kills a process or cuts its power, and starts the next one. No time passes.
+    void restart_at_once(const test_node& which, net::sim::ending ending = net::sim::ending::killed);
 
     /// Cuts the machines with these numbers off from all others, until heal().
     void partition(const std::vector<std::size_t>& side);
@@ -173,6 +207,38 @@ public:
         }
     }
 
+    /// Like the function above, for the machine with this number. Waits for at most `task_patience`.
+    template <class T>
+    T await(std::size_t number, net::task<T> work,
+            std::source_location caller = std::source_location::current()) {
+        return await(at(number), std::move(work), task_patience, caller);
+    }
+
+    /// Returns the result of a task from spawn(). Waits for at most `task_patience`.
+    template <class T>
+    T await(const pending<T>& started, std::source_location caller = std::source_location::current()) {
+        await([&started] { return started->has_value(); }, task_patience, caller);
+        return started->value();
+    }
+
+    /// Starts a task on a machine, and does not wait. An exception counts as a failure of the machine.
+    template <class T>
+    pending<T> spawn(const test_node& on, net::task<T> work) {
+        auto started = std::make_shared<std::optional<T>>();
+        on.machine().here().spawn(keep_result(std::move(work), started));
+        return started;
+    }
+
+    /// Like the function above, but stores the result in `*into`.
+    template <class T>
+    void spawn(const test_node& on, net::task<T> work, std::optional<T>* into) {
+        on.machine().here().spawn(keep_result(std::move(work), into));
+    }
+
+    /// Runs node_admin::remove_member() on a node, and returns its result.
+    result<> forget(const test_node& on, node_id gone, departure kind = departure::for_now,
+                    removal_mode mode = removal_mode::checked);
+
     /// Lets time pass until each process has loaded, has the changes of all members that it can reach, and holds
     /// exactly its shards.
     void settle(std::source_location caller = std::source_location::current());
@@ -181,6 +247,7 @@ public:
     void shut_down();
 
     net::sim::world world;
+    net::nanoseconds task_patience = patience;
 
 private:
     template <class T>

@@ -48,11 +48,11 @@ struct backup_lab : testing::state_lab<State> {
         this->bootstrap();
     }
 
-    backup_summary save() { return this->finish(1, write_backup(this->node(1), "/monday")); }
+    backup_summary save() { return this->await(1, write_backup(this->node(1), "/monday")); }
 
     restore_result restore(restore_options options = {}) {
-        restore_result done = this->finish(1, restore_backup(this->node(1), "/monday", std::move(options)));
-        this->settle();
+        restore_result done = this->await(1, restore_backup(this->node(1), "/monday", std::move(options)));
+        this->propagate();
         return done;
     }
 };
@@ -80,7 +80,7 @@ struct order_lab : backup_lab<order> {
                 history.append(2);
             }));
         }
-        settle();
+        propagate();
     }
 
     void expect_filled() {
@@ -136,7 +136,7 @@ BOOST_AUTO_TEST_CASE(overwrite_replaces_values_and_deadlines_but_no_consensus_fi
     order_lab lab;
     lab.fill();
     lab.value_of(1, lab[1].name.expire_after(1min));
-    lab.settle();
+    lab.propagate();
     lab.save();
     lab.value_of(1, lab[1].name.persist());
     lab.apply(1, lab[1].name.set("coffee"));
@@ -159,10 +159,10 @@ BOOST_AUTO_TEST_CASE(a_new_cluster_gets_the_values) {
         order_lab lost;
         lost.fill();
         BOOST_TEST(lost.save().fields == order_count * saved_fields);
-        file = lost.finish(1, load_whole_file("/monday"));
+        file = lost.await(1, load_whole_file("/monday"));
     }
     order_lab lab;
-    lab.finish(1, store_whole_file("/monday", file));
+    lab.await(1, store_whole_file("/monday", file));
     BOOST_TEST(lab.restore().restored == order_count * restored_fields);
     lab.expect_filled();
 }
@@ -173,10 +173,10 @@ BOOST_AUTO_TEST_CASE(another_release_gets_the_fields_that_it_can_read) {
         order_lab lost;
         lost.fill();
         lost.save();
-        file = lost.finish(1, load_whole_file("/monday"));
+        file = lost.await(1, load_whole_file("/monday"));
     }
     backup_lab<later_order> lab;
-    lab.finish(1, store_whole_file("/monday", file));
+    lab.await(1, store_whole_file("/monday", file));
     const restore_result done = lab.restore();
     BOOST_TEST(done.restored == order_count * 2U);
     BOOST_TEST(lab.value_of(2, lab[2].agreed.read()) == 7);
@@ -211,21 +211,21 @@ BOOST_AUTO_TEST_CASE(two_restores_at_once_double_no_counter_and_no_log) {
     order_lab lab(network);
     lab.fill();
     lab.save();
-    lab.finish(2, store_whole_file("/monday", lab.finish(1, load_whole_file("/monday"))));
+    lab.await(2, store_whole_file("/monday", lab.await(1, load_whole_file("/monday"))));
     for (int number = 0; number < order_count; ++number) {
         lab.apply(2, lab.open<order>(2, std::to_string(number)).remove());
     }
     for (const bool overwrite : {false, true}) {
         for (const char* const prefix : {"worker.history", "worker.hits", ""}) {
-            lab.settle();
+            lab.propagate();
             int finished = 0;
             for (node_id id = 1; id <= 2; ++id) {
                 lab.machine(id).here().spawn(
                     restore_and_count(&lab.node(id), {prefix, overwrite}, &finished));
             }
-            lab.run_until([&] { return finished == 2; });
+            lab.await([&] { return finished == 2; });
         }
-        lab.settle();
+        lab.propagate();
         lab.expect_filled();
     }
 }
@@ -250,13 +250,13 @@ BOOST_AUTO_TEST_CASE(backups_restores_and_listings_name_all_shards_without_a_maj
                                          "missing nodes: " + std::to_string(lost)};
     BOOST_TEST(says(error_of([&] { lab.save(); }), names));
     BOOST_TEST(says(error_of([&] { lab.restore(); }), names));
-    BOOST_TEST(says(lab.finish(1, lab.node(1).agents().list<pair_of_copies>()).reason, names));
+    BOOST_TEST(says(lab.await(1, lab.node(1).agents().list<pair_of_copies>()).reason, names));
     const backup_options partial{.allows_partial = true};
-    BOOST_TEST(lab.finish(1, write_backup(lab.node(1), "/monday", partial)).fields == order_count + 1U);
+    BOOST_TEST(lab.await(1, write_backup(lab.node(1), "/monday", partial)).fields == order_count + 1U);
 
     lab.world.isolate(lab.machine(1));
     lab.world.run_for(10s);
-    const backup_summary alone = lab.finish(1, write_backup(lab.node(1), "/monday", partial));
+    const backup_summary alone = lab.await(1, write_backup(lab.node(1), "/monday", partial));
     BOOST_TEST(alone.fields == lab.cells_on(1) + 1);
     BOOST_TEST(says(alone.omitted.back(), {"recent writes of the consensus fields"}));
 }
@@ -264,14 +264,13 @@ BOOST_AUTO_TEST_CASE(backups_restores_and_listings_name_all_shards_without_a_maj
 BOOST_AUTO_TEST_CASE(a_group_that_does_not_exist_is_no_omission_but_an_absent_majority_is) {
     testing::any_state_lab lab(3, [](schema&) {});
     static_cast<void>(lab.node(1).open_kv("unused"));
-    lab.settle();
-    BOOST_TEST(lab.finish(1, write_backup(lab.node(1), "/monday")).omitted.empty());
+    lab.propagate();
+    BOOST_TEST(lab.await(1, write_backup(lab.node(1), "/monday")).omitted.empty());
     lab.world.isolate(lab.machine(1));
     lab.world.run_for(10s);
     BOOST_TEST(
-        says(error_of([&] { lab.finish(1, write_backup(lab.node(1), "/monday")); }), {"1 of 3 members"}));
-    const backup_summary stale =
-        lab.finish(1, write_backup(lab.node(1), "/monday", {.allows_partial = true}));
+        says(error_of([&] { lab.await(1, write_backup(lab.node(1), "/monday")); }), {"1 of 3 members"}));
+    const backup_summary stale = lab.await(1, write_backup(lab.node(1), "/monday", {.allows_partial = true}));
     BOOST_TEST(says(stale.omitted.at(0), {"recent writes", "1 of 3 members"}));
 }
 
@@ -282,20 +281,20 @@ BOOST_AUTO_TEST_CASE(a_type_without_removal_is_joined_and_any_other_needs_traits
         lost.apply(1, lost[1].total.update([](auto total) { total.increment(4); }));
         lost.apply(1, lost[1].members.update([](auto members) { members.add(1); }));
         lost.save();
-        file = lost.finish(1, load_whole_file("/monday"));
+        file = lost.await(1, load_whole_file("/monday"));
     }
     backup_lab<tally> lab;
-    lab.finish(1, store_whole_file("/monday", file));
+    lab.await(1, store_whole_file("/monday", file));
     BOOST_TEST(lab.restore().skipped.at("field worker.members: its type needs restore_traits") == 1U);
     lab.apply(2, lab[2].total.update([](auto total) { total.increment(); }));
-    lab.settle();
+    lab.propagate();
     BOOST_TEST(lab.value_of(3, lab[3].total.read()).value() == 5);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_field_whose_type_has_no_removal_is_overwritten, backup_lab<tally>) {
     const auto add = [&](node_id id, int amount) {
         apply(id, (*this)[id].total.update([amount](auto total) { total.increment(amount); }));
-        settle();
+        propagate();
     };
     add(2, 4);
     save();

@@ -2,8 +2,8 @@
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "../from_environment.hpp"
-#include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"
 #include "agents/cache/cache_service.hpp"
 
@@ -11,7 +11,6 @@
 
 #include <deque>
 #include <map>
-#include <memory>
 #include <optional>
 #include <random>
 
@@ -31,49 +30,36 @@ namespace {
 }
 
 /// Machines 1, 2, ... in a full mesh. Each process has a new cache_service.
-class cache_lab {
+class cache_lab : public testing::test_cluster {
 public:
-    struct member {
-        /// The options for the next process. Without `cache`, it has no cache.
-        node_options options;
-        std::optional<cache_options> cache;
-        net::sim::node* machine = nullptr;
-        node* running = nullptr;
-        std::vector<std::unique_ptr<cache_service>> services = {};
-    };
-
-    template <class Result>
-    using pending = std::shared_ptr<std::optional<Result>>;
-
-    explicit cache_lab(std::uint64_t nodes = 3, const cache_options& options = {}, std::uint64_t seed = 1,
+    explicit cache_lab(std::uint64_t count = 3, const cache_options& cache = {}, std::uint64_t seed = 1,
                        const net::sim::plan& network = {})
-        : world(seed, network), initial_members_(nodes) {
-        while (members_.size() < nodes) {
-            add(node_id(members_.size() + 1), options);
+        : test_cluster(seed, network), initial_members_(count) {
+        task_patience = 30s;
+        while (nodes().size() < count) {
+            add_cache(node_id(nodes().size() + 1), cache);
         }
     }
 
-    void add(node_id id, const cache_options& options = {}) {
-        std::vector<std::string> addresses;
-        for (std::uint64_t other = 1; other <= initial_members_; ++other) {
-            addresses.push_back("10.0.0." + std::to_string(other) + ":7000");
-        }
-        member& added = members_.emplace_back(member{testing::sim_lab::options(id, addresses), options});
-        added.machine = &world.add_node([&added](net::sim::node& self) { return run(self, added); });
+    ~cache_lab() { shut_down(); }
+
+    void add_cache(node_id id, const cache_options& cache = {}) {
+        testing::test_node& added = add(options(id, addresses(initial_members_)));
+        const std::size_t number = nodes().size();
+        caches[number] = cache;
+        added.types = {};
+        added.on_start = [this, number](node& self) {
+            if (caches[number]) {
+                self.admin().add_service(
+                    services_[number].emplace_back(machine(number).here(), *caches[number]));
+            }
+        };
     }
 
-    [[nodiscard]] member& at(node_id id) { return members_.at(id - 1); }
-
-    [[nodiscard]] net::sim::node& machine(node_id id) { return *at(id).machine; }
-
-    [[nodiscard]] cache_service& operator[](node_id id) { return *at(id).services.back(); }
+    [[nodiscard]] cache_service& operator[](node_id id) { return services_.at(id).back(); }
 
     /// Lets the nodes link, load, and pass their grace periods.
-    void settle() { world.run_for(5s); }
-
-    void run_until(const std::function<bool()>& is_done) {
-        BOOST_TEST_REQUIRE(world.run_until(is_done, 30s));
-    }
+    void warm_up() { world.run_for(5s); }
 
     /// Returns a key that this node owns, according to its own list.
     [[nodiscard]] std::string key_of(node_id id, int skipped = 0) {
@@ -86,36 +72,23 @@ public:
         throw std::logic_error("the node owns no key");
     }
 
-    template <class Result>
-    [[nodiscard]] pending<Result> begin(node_id id, net::task<Result> work) {
-        auto result = std::make_shared<std::optional<Result>>();
-        machine(id).here().spawn(keep(std::move(work), result));
-        return result;
-    }
-
-    template <class Result>
-    [[nodiscard]] Result finish(const pending<Result>& result) {
-        run_until([&] { return result->has_value(); });
-        return **result;
-    }
-
     [[nodiscard]] std::string put(node_id id, const std::string& key, std::string_view value,
                                   net::nanoseconds ttl = 0s, net::nanoseconds timeout = 5s) {
-        return to_string(finish(begin(id, (*this)[id].put(key, cached_bytes(value), ttl, timeout))));
+        return to_string(await(id, (*this)[id].put(key, cached_bytes(value), ttl, timeout)));
     }
 
     [[nodiscard]] std::string put_if(node_id id, const std::string& key, std::uint64_t version,
                                      std::string_view value) {
-        const auto result = finish(begin(id, (*this)[id].put_if(key, version, cached_bytes(value), 0s, 5s)));
+        const auto result = await(id, (*this)[id].put_if(key, version, cached_bytes(value), 0s, 5s));
         return result.error == errc::conflict ? "conflict" : to_string(result);
     }
 
     [[nodiscard]] std::string remove(node_id id, const std::string& key) {
-        return to_string(finish(begin(id, (*this)[id].remove(key, 5s))));
+        return to_string(await(id, (*this)[id].remove(key, 5s)));
     }
 
     [[nodiscard]] std::string get(node_id id, const std::string& key) {
-        return cached_text(finish(begin(id, (*this)[id].get(key, 100ms))));
+        return cached_text(await(id, (*this)[id].get(key, 100ms)));
     }
 
     [[nodiscard]] std::string find(node_id id, const std::string& key) {
@@ -125,7 +98,7 @@ public:
 
     /// Stores "old" under a key of node 1, gives node 3 a copy, and returns the key.
     [[nodiscard]] std::string lease_to_third() {
-        settle();
+        warm_up();
         std::string key = key_of(1);
         BOOST_TEST_REQUIRE(put(1, key, "old") == "ok");
         BOOST_TEST_REQUIRE(get(3, key) == "old");
@@ -133,32 +106,11 @@ public:
         return key;
     }
 
-private:
-    template <class Result>
-    [[nodiscard]] static net::task<> keep(net::task<Result> work, pending<Result> result) {
-        Result found = co_await std::move(work);
-        result->emplace(std::move(found));
-    }
-
-    [[nodiscard]] static net::task<> run(net::sim::node& machine, member& own) {
-        const type_registry types;
-        node self(machine.here(), types, own.options);
-        if (own.cache) {
-            self.admin().add_service(
-                *own.services.emplace_back(std::make_unique<cache_service>(machine.here(), *own.cache)));
-        }
-        own.running = &self;
-        const scope_exit guard([&own] { own.running = nullptr; });
-        co_await self.run();
-    }
-
-    // Declared before `world`, whose tasks use the services until they have ended.
-    std::deque<member> members_;
-
-public:
-    net::sim::world world;
+    /// The cache of the next process on each machine; empty for none.
+    std::map<std::size_t, std::optional<cache_options>> caches;
 
 private:
+    std::map<std::size_t, std::deque<cache_service>> services_;
     std::uint64_t initial_members_;
 };
 
@@ -256,16 +208,16 @@ BOOST_AUTO_TEST_SUITE(cache_tier)
 
 BOOST_AUTO_TEST_CASE(concurrent_misses_share_a_request_and_leave_a_copy) {
     cache_lab lab(5);
-    lab.settle();
+    lab.warm_up();
     BOOST_TEST(lab[1].owner_of("price") == 2U); // the example in docs/reference/wire.md
     const std::string key = lab.key_of(1);
     BOOST_TEST(lab.put(2, key, "tea") == "ok");
-    const auto first = lab.begin(3, lab[3].get(key, 1s));
-    const auto second = lab.begin(3, lab[3].get(key, 1s));
-    BOOST_TEST(cached_text(lab.finish(first)) == "tea");
-    BOOST_TEST(cached_text(lab.finish(second)) == "tea");
+    const auto first = lab.spawn(lab.at(3), lab[3].get(key, 1s));
+    const auto second = lab.spawn(lab.at(3), lab[3].get(key, 1s));
+    BOOST_TEST(cached_text(lab.await(first)) == "tea");
+    BOOST_TEST(cached_text(lab.await(second)) == "tea");
     BOOST_TEST(lab.get(3, key) == "tea");
-    const testing::scrape metrics(*lab.at(3).running);
+    const testing::scrape metrics(*lab.at(3));
     BOOST_TEST(metrics.value("phoenix_cache_requests_total") == 1);
     BOOST_TEST(metrics.value("phoenix_cache_reads_total", {{"outcome", "hit"}}) == 3);
 
@@ -290,7 +242,7 @@ BOOST_AUTO_TEST_CASE(an_update_removes_all_copies_without_waiting_for_their_leas
 // Hazelcast issue 11671: a client missed an invalidation while it was disconnected, and kept the old value.
 BOOST_AUTO_TEST_CASE(updates_wait_for_the_lease_of_a_disconnected_holder) {
     cache_lab lab;
-    lab.at(3).cache->lease = 1h; // the shorter lease of the owner applies
+    lab.caches[3]->lease = 1h; // the shorter lease of the owner applies
     const std::string key = lab.lease_to_third();
     lab.world.isolate(lab.machine(3));
     BOOST_TEST(lab.world.reset_connection(lab.machine(1), lab.machine(3)));
@@ -304,36 +256,36 @@ BOOST_AUTO_TEST_CASE(updates_wait_for_the_lease_of_a_disconnected_holder) {
 // Lettuce issue 3481: the reply to a read crossed an invalidation, and its value stayed in the client's cache.
 BOOST_AUTO_TEST_CASE(a_late_reply_serves_no_read_that_began_after_an_update) {
     cache_lab lab;
-    lab.settle();
+    lab.warm_up();
     const std::string key = lab.key_of(1);
     BOOST_TEST(lab.put(1, key, "old") == "ok");
     lab.world.clog(lab.machine(1), lab.machine(3));
-    const auto early = lab.begin(3, lab[3].get(key, 5s));
-    lab.run_until([&] { return lab[1].status().leases == 1; });
+    const auto early = lab.spawn(lab.at(3), lab[3].get(key, 5s));
+    lab.await([&] { return lab[1].status().leases == 1; }, 30s);
     BOOST_TEST(lab.put(2, key, "new") == "ok");
-    const auto late = lab.begin(3, lab[3].get(key, 5s));
+    const auto late = lab.spawn(lab.at(3), lab[3].get(key, 5s));
     lab.world.run_for(1ms);
     lab.world.unclog(lab.machine(1), lab.machine(3));
-    BOOST_TEST(cached_text(lab.finish(early)) == "old");
-    BOOST_TEST(cached_text(lab.finish(late)) == "new");
+    BOOST_TEST(cached_text(lab.await(early)) == "old");
+    BOOST_TEST(cached_text(lab.await(late)) == "new");
 }
 
 // Hazelcast issue 9669: a near cache served an entry after its TTL.
 BOOST_AUTO_TEST_CASE(a_ttl_ends_on_all_nodes_and_frees_the_memory) {
     cache_lab lab;
-    lab.settle();
+    lab.warm_up();
     BOOST_TEST((lab[1].next_tick() == net::no_deadline));
     const std::string key = lab.key_of(1);
     BOOST_TEST(lab.put(1, key, "tea", 300ms) == "ok");
     BOOST_TEST(lab.get(3, key) == "tea");
     lab.world.clog(lab.machine(1), lab.machine(2));
-    const auto delayed = lab.begin(2, lab[2].get(key, 5s));
+    const auto delayed = lab.spawn(lab.at(2), lab[2].get(key, 5s));
     lab.world.run_for(300ms);
     BOOST_TEST(lab.find(1, key) == "miss");
     BOOST_TEST(lab.find(3, key) == "miss");
     lab.world.unclog(lab.machine(1), lab.machine(2));
-    BOOST_TEST(cached_text(lab.finish(delayed)) == "miss");
-    lab.settle();
+    BOOST_TEST(cached_text(lab.await(delayed)) == "miss");
+    lab.warm_up();
     for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(lab[id].status().bytes == 0U);
         BOOST_TEST((lab[id].next_tick() == net::no_deadline));
@@ -347,7 +299,7 @@ BOOST_AUTO_TEST_CASE(a_restarted_owner_outwaits_the_leases_that_it_forgot) {
     // Node 1 gets its next promise from node 2, which must not remember the previous one.
     for (const node_id id : {1, 2}) {
         lab.world.kill(lab.machine(id));
-        lab.at(id).cache = {.lease = 100ms, .previous_lease = 4s};
+        lab.caches[id] = {.lease = 100ms, .previous_lease = 4s};
     }
     lab.world.run_for(1ms);
     lab.world.start(lab.machine(1));
@@ -362,11 +314,11 @@ BOOST_AUTO_TEST_CASE(leases_grow_with_the_round_trip_and_a_restarted_owner_outwa
     net::sim::plan network;
     network.latency = 150ms;
     cache_lab lab(3, {.lease = 100ms, .lease_max = 10s}, 1, network);
-    lab.settle();
+    lab.warm_up();
     const std::string key = lab.key_of(1);
     BOOST_TEST_REQUIRE(lab.put(1, key, "old", 0s, 15s) == "ok");
     lab.world.run_for(5s);
-    BOOST_TEST(cached_text(lab.finish(lab.begin(3, lab[3].get(key, 1s)))) == "old");
+    BOOST_TEST(cached_text(lab.await(3, lab[3].get(key, 1s))) == "old");
     BOOST_TEST(lab.find(3, key) == "old");
 
     lab.world.kill(lab.machine(1));
@@ -381,10 +333,10 @@ BOOST_AUTO_TEST_CASE(a_restarted_owner_outwaits_the_grown_lease_of_a_removed_hol
     net::sim::plan network;
     network.latency = 150ms;
     cache_lab lab(2, {.lease = 100ms}, 1, network);
-    lab.settle();
+    lab.warm_up();
     const std::string key = lab.key_of(1);
     BOOST_TEST_REQUIRE(lab.put(1, key, "old") == "ok");
-    BOOST_TEST(cached_text(lab.finish(lab.begin(2, lab[2].get(key, 1s)))) == "old");
+    BOOST_TEST(cached_text(lab.await(2, lab[2].get(key, 1s))) == "old");
 
     lab.world.isolate(lab.machine(2));
     lab.world.kill(lab.machine(1));
@@ -403,18 +355,16 @@ BOOST_AUTO_TEST_CASE(a_removed_owner_serves_nothing_and_returns_empty) {
     cache_lab lab;
     const std::string key = lab.lease_to_third();
     lab.world.isolate(lab.machine(1));
-    lab.run_until([&] { return lab.at(2).running->status().links.size() == 1; });
+    lab.await([&] { return lab.at(2)->status().links.size() == 1; }, 30s);
     lab.world.run_for(2s);
-    BOOST_TEST_REQUIRE(
-        testing::await_removal(lab.world, lab.machine(2), lab.at(2).running->admin().remove_member(1))
-            .is_ok());
+    BOOST_TEST_REQUIRE(lab.forget(lab.at(2), 1).is_ok());
     BOOST_TEST(lab.put(2, key, "new") == "ok");
     BOOST_TEST(lab[1].owner_of(key) == 1U);
     BOOST_TEST(lab.find(1, key) == "miss");
     BOOST_TEST(lab.put(1, key, "lost", 0s, 100ms).starts_with("rejected"));
 
     lab.world.rejoin(lab.machine(1));
-    lab.run_until([&] { return lab[2].owner_of(key) == 1 && lab[3].owner_of(key) == 1; });
+    lab.await([&] { return lab[2].owner_of(key) == 1 && lab[3].owner_of(key) == 1; }, 30s);
     BOOST_TEST(lab.put(2, lab.key_of(1, 1), "other", 0s, 20s) == "ok");
     for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(lab.get(id, key) == "miss");
@@ -441,7 +391,7 @@ BOOST_AUTO_TEST_CASE(a_new_member_takes_over_a_key_only_after_its_former_owner_h
         BOOST_TEST(lab.put(1, keys.emplace_back(lab.key_of(1, number)), "old") == "ok");
     }
     lab.world.isolate(lab.machine(1));
-    lab.add(4, {.lease = 100ms});
+    lab.add_cache(4, {.lease = 100ms});
     lab.world.cut(lab.machine(1), lab.machine(4));
     lab.world.run_for(1s);
     const auto moved =
@@ -456,7 +406,7 @@ BOOST_AUTO_TEST_CASE(a_fenced_process_stops_serving_before_its_successor_begins)
     cache_lab lab(3, {.lease = 20s});
     lab.world.run_for(20s);
     const std::string key = lab.lease_to_third();
-    lab.add(1, {.lease = 100ms});
+    lab.add_cache(1, {.lease = 100ms});
     // Node 1 hears nothing of its successor, and relies on the promises that it already has.
     for (const node_id id : {2, 3, 4}) {
         lab.world.clog(lab.machine(id), lab.machine(1));
@@ -482,7 +432,7 @@ BOOST_AUTO_TEST_CASE(a_lease_outlives_its_evicted_entry) {
 
 BOOST_AUTO_TEST_CASE(the_least_recently_used_entry_makes_room) {
     cache_lab lab(1, {.bytes_max = 4096, .value_bytes_max = 1024});
-    lab.settle();
+    lab.warm_up();
     const std::string large(1024, 'x');
     for (const char* const key : {"a", "b", "c"}) {
         BOOST_TEST(lab.put(1, key, large) == "ok");
@@ -510,9 +460,9 @@ BOOST_AUTO_TEST_CASE(a_conflict_drops_the_outdated_copy) {
 
 BOOST_AUTO_TEST_CASE(an_update_that_fails_says_why) {
     cache_lab lab;
-    lab.at(1).cache->value_bytes_max = 10;
-    lab.at(3).cache.reset();
-    lab.settle();
+    lab.caches[1]->value_bytes_max = 10;
+    lab.caches[3].reset();
+    lab.warm_up();
     const std::string key = lab.key_of(1);
     BOOST_TEST(lab.put(2, key, "a long value") ==
                "rejected: the key's owner, node 1, has a lower cache_options::value_bytes_max");
@@ -529,7 +479,7 @@ BOOST_AUTO_TEST_CASE(an_update_that_fails_says_why) {
     lab.world.cut(lab.machine(1), lab.machine(2));
     BOOST_TEST(lab.put(2, key, "", 0s, 100ms) == "unknown: node 1 did not answer in time");
     const auto error = [&](node_id id, const std::string& at, std::string_view value) {
-        return lab.finish(lab.begin(id, lab[id].put(at, cached_bytes(value), 0s, 100ms))).error;
+        return lab.await(id, lab[id].put(at, cached_bytes(value), 0s, 100ms)).error;
     };
     BOOST_TEST((error(2, key, "") == net::errc::timed_out));
     BOOST_TEST((error(1, key, "a long value") == errc::limit_exceeded));
@@ -541,11 +491,11 @@ BOOST_AUTO_TEST_CASE(a_cancelled_get_keeps_its_request_for_other_calls) {
     cache_lab lab(3, {.requests_max = 1});
     const std::string key = lab.lease_to_third();
     lab.world.clog(lab.machine(1), lab.machine(2));
-    BOOST_TEST(lab.finish(lab.begin(2, cancel_cache_call(lab[2].get(key, 1s)))));
+    BOOST_TEST(lab.await(2, cancel_cache_call(lab[2].get(key, 1s))));
     BOOST_TEST(lab.get(2, lab.key_of(1, 1)) == "miss");
-    const auto second = lab.begin(2, lab[2].get(key, 1s));
+    const auto second = lab.spawn(lab.at(2), lab[2].get(key, 1s));
     lab.world.unclog(lab.machine(1), lab.machine(2));
-    BOOST_TEST(cached_text(lab.finish(second)) == "old");
+    BOOST_TEST(cached_text(lab.await(second)) == "old");
     BOOST_TEST(lab[2].status().requests == 1U);
 }
 
@@ -553,10 +503,10 @@ BOOST_AUTO_TEST_CASE(a_stopping_owner_finishes_its_waiting_updates) {
     cache_lab lab(3, {.lease = 500ms});
     const std::string key = lab.lease_to_third();
     lab.world.clog(lab.machine(1), lab.machine(3));
-    const auto update = lab.begin(2, lab[2].remove(key, 5s));
-    lab.run_until([&] { return lab[1].status().waiting_updates == 1; });
+    const auto update = lab.spawn(lab.at(2), lab[2].remove(key, 5s));
+    lab.await([&] { return lab[1].status().waiting_updates == 1; }, 30s);
     lab.world.stop(lab.machine(1));
-    BOOST_TEST(to_string(lab.finish(update)) == "ok");
+    BOOST_TEST(to_string(lab.await(update)) == "ok");
     BOOST_TEST(lab.find(3, key) == "miss");
 }
 
@@ -569,10 +519,10 @@ BOOST_AUTO_TEST_CASE(no_read_is_stale_under_random_faults) {
         cache_lab lab(4, {.entries_max = 8}, seed);
         for (const node_id id : {1, 2, 3, 4}) {
             lab.at(id).options.members = {1, 2, 3};
-            lab.at(id).cache->lease = 100ms * (1 + random() % 4);
+            lab.caches[id]->lease = 100ms * (1 + random() % 4);
         }
         lab.at(4).options.members.push_back(4);
-        lab.settle();
+        lab.warm_up();
         cache_history history{lab.world};
         for (int step = 0; step < 3000; ++step) {
             // A rolling restart adds node 4 to the lists, so the nodes disagree about owners for a long time.
@@ -586,14 +536,14 @@ BOOST_AUTO_TEST_CASE(no_read_is_stale_under_random_faults) {
             const std::uint64_t choice = random() % 100;
             if (choice == 0) {
                 disturb_cache(lab, random);
-            } else if (lab.at(id).running != nullptr) {
+            } else if (lab.at(id).is_running()) {
                 lab.machine(id).here().spawn(
                     choice < 15 ? history.write(lab[id], key, choice < 5 ? 150ms : 0ms, choice < 12)
                                 : history.read(lab[id], key));
             }
             lab.world.run_for(5ms);
         }
-        lab.settle();
+        lab.warm_up();
         BOOST_TEST(history.violations == 0);
         BOOST_TEST(history.hits > 100);
         BOOST_TEST(history.done > 50);

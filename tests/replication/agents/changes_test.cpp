@@ -60,7 +60,7 @@ BOOST_AUTO_TEST_CASE(a_release_that_drops_a_type_is_told_how_to_keep_the_other_f
     lab.apply(1, lab[1].hits.update([](auto hits) { hits.increment(); }));
     lab.apply(1, lab[1].limit.set(5, consistency_level::all.durable()));
     replace_release<without_counter>(lab);
-    lab.settle();
+    lab.propagate();
     BOOST_TEST(says(lab.machine(1).failure(), {"last field", "policy::local", "new name"}));
     replace_release<with_unused_counter>(lab);
     BOOST_TEST(lab.value_of(1, lab.open<with_unused_counter>(1).limit.read()) == 5);
@@ -90,7 +90,7 @@ struct history {
 BOOST_AUTO_TEST_CASE(a_struct_with_another_member_is_the_same_type) {
     state_lab<history<tuning>> lab;
     install<history<wider_tuning>>(lab, 3);
-    lab.settle();
+    lab.propagate();
     auto& newer = lab.open<history<wider_tuning>>(3);
     lab.apply(3, newer.changes.update([](auto all) { all.append({}); }, consistency_level::all));
     BOOST_TEST(lab.value_of(1, lab[1].changes.read()).size() == 1U);
@@ -118,14 +118,14 @@ struct deployment {
 
 BOOST_AUTO_TEST_CASE(a_conflict_can_be_listed_and_resolved_even_if_its_values_are_unreadable) {
     state_lab<deployment<1>> lab;
-    lab.settle();
+    lab.propagate();
     lab.world.isolate(lab.machine(1));
     lab.apply(1, lab[1].version.set(version_number<1>{{1}}));
     lab.apply(2, lab[2].version.set(version_number<1>{{2}}));
     lab.world.rejoin(lab.machine(1));
     lab.world.run_for(10s);
     replace_release<deployment<2>>(lab);
-    const std::vector<field_conflict> listed = lab.finish(3, lab.node(3).agents().conflicts());
+    const std::vector<field_conflict> listed = lab.await(3, lab.node(3).agents().conflicts());
     BOOST_TEST_REQUIRE(listed.size() == 1U);
     BOOST_TEST(says(listed[0].writes.at(0).value, {"unreadable"}));
     lab.apply(3, lab.open<deployment<2>>(3).version.resolve(listed[0], {{2, 1}}));
@@ -166,17 +166,17 @@ struct listed_lab : state_lab<second_release> {
     explicit listed_lab(std::uint64_t nodes) : state_lab(nodes) {
         for (node_id id = 1; id <= nodes; ++id) {
             at(id).options.members = {};
-            at(id).options.raft_members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
+            at(id).options.raft_members = member_options{.address = at(id).address()};
         }
-        settle();
-        BOOST_TEST_REQUIRE(finish(1, node(1).admin().members()->bootstrap()).is_ok());
+        propagate();
+        BOOST_TEST_REQUIRE(await(1, node(1).admin().members()->bootstrap()).is_ok());
         bootstrap();
-        settle();
+        propagate();
         apply(1, (*this)[1].limit.set(9));
     }
 
     [[nodiscard]] result<std::uint64_t> leave(node_id id) {
-        return finish(id, node(id).admin().members()->leave());
+        return await(id, node(id).admin().members()->leave());
     }
 };
 
@@ -211,18 +211,18 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) 
     for (node_id id = 1; id <= 6; ++id) {
         lab.at(id).options.members = {};
         lab.at(id).options.directory = id == 1 || id == 4 || id == 5 ? "" : "/";
-        lab.at(id).options.raft_members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
+        lab.at(id).options.raft_members = member_options{.address = lab.at(id).address()};
     }
-    lab.settle();
-    BOOST_TEST_REQUIRE(lab.finish(2, lab.node(2).admin().members()->bootstrap()).is_ok());
+    lab.propagate();
+    BOOST_TEST_REQUIRE(lab.await(2, lab.node(2).admin().members()->bootstrap()).is_ok());
     lab.bootstrap(); // on node 1, which has no disk
-    lab.settle();
+    lab.propagate();
     lab.apply(1, lab[1].limit.set(9));
     for (const node_id id : {2, 3}) {
-        BOOST_TEST(lab.finish(id, lab.node(id).admin().members()->leave()).reason == "");
+        BOOST_TEST(lab.await(id, lab.node(id).admin().members()->leave()).reason == "");
         lab.world.kill(lab.machine(id));
     }
-    lab.settle();
+    lab.propagate();
     const std::vector<raft::member> voters = lab.node(6).agents().group().status().members.voters;
     BOOST_TEST((voters.size() == 1 && voters.front().id.node == 6));
 }
@@ -232,16 +232,16 @@ BOOST_AUTO_TEST_CASE(founders_that_start_one_after_the_other_create_the_list_and
     lab.at(1).options.life.starts_leniently = true;
     for (node_id id = 1; id <= 4; ++id) {
         lab.at(id).options.members = {};
-        lab.at(id).options.raft_members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
+        lab.at(id).options.raft_members = member_options{.address = lab.at(id).address()};
         lab.at(id).options.bootstrap_expect = 3;
         lab.world.kill(lab.machine(id));
     }
     for (node_id id = 1; id <= 4; ++id) {
         lab.world.start(lab.machine(id));
         const node& started = lab.node(id);
-        lab.run_until([&] { return !started.is_loading(); });
+        lab.await([&] { return !started.is_loading(); });
     }
-    lab.settle();
+    lab.propagate();
     lab.apply(4, lab[4].limit.set(9));
     BOOST_TEST(lab.node(4).admin().members()->status().voters.size() == 4U);
     BOOST_TEST(lab.node(4).agents().group().status().members.voters.size() == 4U);

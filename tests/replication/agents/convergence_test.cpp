@@ -24,23 +24,23 @@ struct worker {
 
 enum class home { keyspace, agent };
 
-constexpr std::uint32_t nodes = 4;
+constexpr std::uint32_t node_count = 4;
 
 /// Four nodes, with a counter on two of them: `first` and `second`. A `bystander` has no copy of its shard.
 struct counter_lab : testing::state_lab<worker> {
-    explicit counter_lab(home chosen) : state_lab(nodes), where(chosen) {
-        for (node_id id = 1; id <= nodes; ++id) {
+    explicit counter_lab(home chosen) : state_lab(node_count), where(chosen) {
+        for (node_id id = 1; id <= node_count; ++id) {
             spaces[id] = &node(id).open_keyspace({.name = "stock", .shards = 2, .factor = 2});
             adders.emplace(id, spaces[id]->define<counter, int>(
                                    "add", [](auto count, int amount) { count.increment(amount); }));
             fields[id] = &(*this)[id].hits;
         }
         bootstrap();
-        settle();
+        propagate();
         add(1, 5);
         world.run_for(65s);
         std::vector<node_id> replicas;
-        for (node_id id = 1; id <= nodes; ++id) {
+        for (node_id id = 1; id <= node_count; ++id) {
             if (cells_on(id) > 0) {
                 replicas.push_back(id);
             } else {
@@ -56,7 +56,7 @@ struct counter_lab : testing::state_lab<worker> {
         if (where == home::agent) {
             apply(id, fields[id]->update([amount](auto count) { count.increment(amount); }));
         } else {
-            finish(id, spaces[id]->update(adders.at(id), "tea", amount, consistency_level::local, 5s))
+            await(id, spaces[id]->update(adders.at(id), "tea", amount, consistency_level::local, 5s))
                 .throw_if_failed();
         }
     }
@@ -85,7 +85,7 @@ struct counter_lab : testing::state_lab<worker> {
     }
 
     void expect_converged(bool is_expected) {
-        for (node_id id = 1; id <= nodes; ++id) {
+        for (node_id id = 1; id <= node_count; ++id) {
             const convergence_status status = status_of(id);
             BOOST_TEST((status.converged_ratio() == 1) == is_expected, "the ratio of node " << id);
             BOOST_TEST((status.converged_shards == status.shards) == is_expected,
@@ -144,9 +144,9 @@ BOOST_AUTO_TEST_CASE(a_difference_in_a_shard_shows_until_it_is_repaired) {
     for (const home where : {home::keyspace, home::agent}) {
         counter_lab lab(where);
         lab.lose_on(lab.second);
-        lab.settle();
+        lab.propagate();
         lab.node(lab.first).admin().repair_now();
-        lab.run_until([&] {
+        lab.await([&] {
             return std::ranges::any_of(lab.status_of(lab.first).peers, [&](const peer_convergence& row) {
                 return row.peer.node == lab.second && row.state == agreement::different &&
                        row.differing_objects == 1 && row.differing_ratio == 1;
@@ -178,11 +178,11 @@ BOOST_AUTO_TEST_CASE(a_full_sync_fetches_the_shards_that_both_nodes_have) {
 
 BOOST_AUTO_TEST_CASE(a_replica_without_its_copy_has_not_converged_and_fails_a_full_sync) {
     counter_lab lab(home::keyspace);
-    (void)lab.node(lab.first).open_keyspace({.name = "late", .shards = 1, .factor = nodes});
+    (void)lab.node(lab.first).open_keyspace({.name = "late", .shards = 1, .factor = node_count});
     lab.world.run_for(65s);
     BOOST_TEST(lab.status_of(lab.first).converged_ratio() == 0);
     const result<transfer_status> synced =
-        lab.finish(lab.first, lab.node(lab.first).admin().request_full_sync(lab.second));
+        lab.await(lab.first, lab.node(lab.first).admin().request_full_sync(lab.second));
     BOOST_TEST((synced.error == errc::not_ready));
     BOOST_TEST(says(synced.reason, {"shard 0 of 'late'", "open the keyspace on both"}));
 }

@@ -77,13 +77,13 @@ struct sharing_lab : worker_lab {
     }
 
     void expect(const texts& expected) {
-        run_until([this] { return std::ranges::count(outcomes, "") == 0; });
+        await([this] { return std::ranges::count(outcomes, "") == 0; });
         BOOST_TEST(outcomes == expected, boost::test_tools::per_element());
     }
 
     /// Lets the first update of node 1 end, and holds up the next commit.
     void stall_second_commit(net::nanoseconds time) {
-        run_until([this] { return !outcomes.front().empty(); });
+        await([this] { return !outcomes.front().empty(); });
         for (const node_id id : {2, 3}) {
             world.stall_disk(machine(id), time);
         }
@@ -140,7 +140,7 @@ BOOST_AUTO_TEST_CASE(a_value_that_follows_a_removal_does_not_inherit_the_deadlin
     begin(1, on(1).sequence.remove());
     begin(1, on(1).sequence.update(add_one));
     expect({"ok", "ok", "ok"});
-    settle();
+    propagate();
     BOOST_TEST(value_of(2, on(2).sequence.read()) == 1);
 }
 
@@ -173,11 +173,11 @@ BOOST_AUTO_TEST_CASE(full_disks_reject_only_the_updates_that_need_them) {
         apply(1, on(1).audit.update(append_entry));
         world.change_disk(machine(id), {.capacity_bytes = 1});
         for (int round = 0; round < 20 && !testing::store_of(on(id).audit).is_disk_full(); ++round) {
-            (void)finish(id, on(id).on_disk.set(std::string(50'000, 'x'), 100ms));
+            (void)await(id, on(id).on_disk.set(std::string(50'000, 'x'), 100ms));
         }
         BOOST_TEST_REQUIRE(testing::store_of(on(id).audit).is_disk_full());
     }
-    settle();
+    propagate();
     BOOST_TEST(says(text_of(1, on(1).audit.update(append_entry)), {"rejected", "is full"}));
     BOOST_TEST(value_of(1, on(1).audit.read()).size() == 3U);
     apply(1, on(1).name.set("ann"));
@@ -199,7 +199,7 @@ BOOST_AUTO_TEST_CASE(an_update_that_may_still_be_committed_is_unknown) {
     BOOST_TEST(says(text_of(1, on(1).sequence.set(2, 50ms)), {"unknown: worker.sequence/7"}));
     world.unclog(machine(2), machine(1));
     world.unclog(machine(3), machine(1));
-    settle();
+    propagate();
     BOOST_TEST(value_of(2, on(2).sequence.read()) == 2);
     BOOST_TEST(says(metrics_of(node(1)), {R"({outcome="unknown",tier="consensus"} 1)",
                                           R"({outcome="rejected",tier="consensus"} 0)"}));
@@ -245,7 +245,7 @@ BOOST_AUTO_TEST_CASE(a_computed_value_follows_a_local_field) {
 
 BOOST_AUTO_TEST_CASE(a_member_of_the_group_does_not_found_it_again) {
     apply(1, on(1).sequence.set(1));
-    BOOST_TEST(error_of([&] { finish(2, found_again(&node(2))); }) == "no error");
+    BOOST_TEST(error_of([&] { await(2, found_again(&node(2))); }) == "no error");
     BOOST_TEST(value_of(2, on(2).sequence.read()) == 1);
 }
 
@@ -285,8 +285,8 @@ BOOST_AUTO_TEST_CASE(a_snapshot_of_the_group_keeps_deadlines) {
     for (const std::uint64_t before = group.status().applied.value; group.status().snapshot.value < before;) {
         lab.apply(1, lab[1].sequence.update(add_one));
     }
-    lab.restart(1);
-    lab.settle();
+    lab.restart(lab.at(1), net::sim::ending::lost_power);
+    lab.propagate();
     BOOST_TEST(lab.value_of(1, lab[1].lease.read()) == "ann");
     lab.world.run_for(15s);
     BOOST_TEST(!lab.value_of(1, lab[1].lease.find()));
@@ -299,16 +299,15 @@ BOOST_AUTO_TEST_CASE(a_former_member_leaves_the_group) {
     }
     lab.bootstrap();
     lab.world.kill(lab.machine(3));
-    lab.settle();
-    BOOST_TEST_REQUIRE(
-        testing::await_removal(lab.world, lab.machine(1), lab.node(1).admin().remove_member(3)).is_ok());
-    lab.settle();
+    lab.propagate();
+    BOOST_TEST_REQUIRE(lab.await(1, lab.node(1).admin().remove_member(3)).is_ok());
+    lab.propagate();
     BOOST_TEST(lab.node(1).agents().group().status().members.all().size() == 2U);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_is_not_running_or_lacks_its_directory_says_so) {
     net::loop here;
-    node_options options = testing::sim_lab::options(1, {"127.0.0.1:1"});
+    node_options options = testing::test_cluster::options(1, {"127.0.0.1:1"});
     options.listen = {};
     options.directory = "/no/such/directory";
     replication::node self(here, options, schema().add<worker>("worker"));

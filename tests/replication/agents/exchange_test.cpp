@@ -5,7 +5,7 @@
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/inspection.hpp>
 
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 #include "../telemetry/scrape.hpp"
 #include "agents/exchange/commit_exchange.hpp"
 #include "agents/exchange/conflict_server.hpp"
@@ -76,120 +76,76 @@ struct scripted_source final : conflict_source {
     int most_at_once = 0;
 };
 
-struct agent_process;
-
-/// A machine. Changes of the first four members take effect at the next start of its process.
-struct agent_host {
-    node_options options;
-    std::vector<field_description> fields;
-    bool has_group = true;
-    bool has_disk = true;
-
-    scripted_source source;
-    std::vector<std::string> errors;
-    std::vector<std::string> infos;
-    net::sim::node* machine = nullptr;
-    agent_process* running = nullptr;
-
-    agent_process* operator->() const noexcept { return running; }
-};
-
-node_options with_raft_options(const agent_host& host) {
-    node_options options = host.options;
-    options.raft.directory = host.has_disk ? "/" : "";
-    options.tuning.raft.log.journal.segment_bytes = 65'536;
-    return options;
-}
-
 struct agent_process {
-    agent_process(net::loop& here, agent_host& host)
-        : schema(host.fields), server(host.source), self(here, type_registry(), with_raft_options(host)),
-          group(self.open_group("state", std::make_shared<empty_machine>())),
-          commits(
-              std::make_shared<commit_exchange>(here, host.has_group ? std::optional(group) : std::nullopt)) {
+    agent_process(net::loop& here, node& running, const std::vector<field_description>& fields,
+                  conflict_source& source, bool has_group)
+        : self(running), server(source), group(self.open_group("state", std::make_shared<empty_machine>())),
+          commits(std::make_shared<commit_exchange>(here, has_group ? std::optional(group) : std::nullopt)),
+          owned_schema(std::make_shared<schema_exchange>(fields)) {
         group.follow_members(0);
         self.admin().add_service(commits);
-        self.admin().add_service(schema);
+        self.admin().add_service(owned_schema);
         server.serve(self.rpc());
     }
 
-    static net::task<> run(net::sim::node* on, agent_host* host) {
-        agent_process own(on->here(), *host);
-        host->running = &own;
-        const scope_exit leave([host] { host->running = nullptr; });
-        co_await own.self.run();
-    }
-
-    schema_exchange schema;
+    node& self;
     conflict_server server;
-    node self;
     raft::group group;
     std::shared_ptr<commit_exchange> commits;
+    std::shared_ptr<schema_exchange> owned_schema;
+    schema_exchange& schema = *owned_schema;
 };
 
-template <class Result>
-using pending = std::shared_ptr<std::optional<Result>>;
+/// A node with the protocols. Changes of `fields` and `has_group` take effect at the next start of its process.
+struct agent_host {
+    testing::test_node& site;
+    std::vector<field_description> fields;
+    bool has_group = true;
+    scripted_source source = {};
+    agent_process* running = nullptr;
 
-class exchange_lab {
-public:
-    /// Adds a node that dials all earlier ones. Its process starts when time passes.
-    agent_host& add(std::vector<field_description> fields = {}) {
-        agent_host& host = hosts_.emplace_back();
-        host.options = replication::testing::sim_lab::options(node_id(hosts_.size()));
-        for (std::size_t id = 1; id < hosts_.size(); ++id) {
-            host.options.peers.push_back("10.0.0." + std::to_string(id) + ":7000");
+    agent_process* operator->() const noexcept { return running; }
+
+    /// Counts the errors in the log that contain `part`, or else the other records that do.
+    [[nodiscard]] std::size_t count_lines(std::string_view part, bool are_errors) const {
+        std::size_t count = 0;
+        for (std::size_t line = 0; line < site.said.size(); ++line) {
+            const bool is_error = has_text(site.events[line], R"("level":"error")");
+            count += is_error == are_errors && has_text(site.said[line], part) ? 1 : 0;
         }
-        host.fields = std::move(fields);
-        net::loop_options logged;
-        logged.log.sink = [&host](const net::log_record& each) {
-            (each.level == net::log_level::error ? host.errors : host.infos).emplace_back(each.message);
+        return count;
+    }
+
+    [[nodiscard]] std::size_t errors(std::string_view part = "") const { return count_lines(part, true); }
+
+    [[nodiscard]] std::size_t infos(std::string_view part) const { return count_lines(part, false); }
+};
+
+class exchange_lab : public testing::test_cluster {
+public:
+    ~exchange_lab() { shut_down(); }
+
+    /// Adds a node that dials all earlier ones. Its process starts when time passes.
+    agent_host& add_host(std::vector<field_description> fields = {}) {
+        agent_host& host = hosts_.emplace_back(agent_host{add(), std::move(fields)});
+        host.site.options.raft.directory = "/";
+        host.site.options.tuning.raft.log.journal.segment_bytes = 65'536;
+        host.site.types = {};
+        host.site.on_start = [&host](node& self) {
+            host.running = &host.site.keep<agent_process>(host.site.machine().here(), self, host.fields,
+                                                          host.source, host.has_group);
         };
-        host.machine =
-            &all.add_node([&host](net::sim::node& on) { return agent_process::run(&on, &host); }, logged);
         return host;
     }
 
-    void restart(agent_host& host) {
-        all.kill(*host.machine);
-        all.start(*host.machine);
-        all.run_for(5s);
-    }
-
-    template <class Result>
-    pending<Result> begin(agent_host& on, net::task<Result> work) {
-        auto result = std::make_shared<std::optional<Result>>();
-        on.machine->here().spawn(store(std::move(work), result));
-        return result;
-    }
-
-    template <class Result>
-    Result finish(const pending<Result>& result) {
-        BOOST_TEST_REQUIRE(all.run_until([&] { return result->has_value(); }, 60s));
-        return **result;
-    }
-
-    template <class Result>
-    Result await(agent_host& on, net::task<Result> work) {
-        return finish(begin(on, std::move(work)));
+    void restart_and_link(const agent_host& host) {
+        restart_at_once(host.site);
+        world.run_for(5s);
     }
 
 private:
-    template <class Result>
-    static net::task<> store(net::task<Result> work, pending<Result> result) {
-        *result = co_await std::move(work);
-    }
-
-    // Declared before `all`, because the simulated nodes use the hosts until `all` is destroyed.
     std::deque<agent_host> hosts_;
-
-public:
-    net::sim::world all{1};
 };
-
-std::size_t count_lines(const std::vector<std::string>& lines, std::string_view part) {
-    return static_cast<std::size_t>(
-        std::ranges::count_if(lines, [&](const std::string& each) { return has_text(each, part); }));
-}
 
 const field_description raft_settings{"worker.settings", "configuration", "consensus"};
 const field_description merged_settings{"worker.settings", "configuration", "crdt"};
@@ -201,54 +157,54 @@ const field_description request_count{"worker.requests", "pn_counter", "crdt"};
 
 BOOST_AUTO_TEST_CASE(nodes_with_the_same_fields_know_each_other_and_have_no_dispute) {
     exchange_lab here;
-    agent_host& one = here.add({raft_settings, request_count});
-    agent_host& two = here.add({request_count, raft_settings});
-    agent_host& three = here.add({request_count, raft_settings});
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return two.running != nullptr; }, 1s));
+    agent_host& one = here.add_host({raft_settings, request_count});
+    agent_host& two = here.add_host({request_count, raft_settings});
+    agent_host& three = here.add_host({request_count, raft_settings});
+    here.await([&] { return two.site.is_running(); }, 1s);
     BOOST_TEST(two->schema.members() == ids{2});
     BOOST_TEST(!two->schema.knows_members());
 
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     BOOST_TEST(one->schema.has_links());
     BOOST_TEST((two->schema.members() == ids{1, 2, 3} && two->schema.knows_members()));
-    BOOST_TEST((one->schema.disputes().empty() && one->schema.why_disputed(0).empty() && one.errors.empty()));
+    BOOST_TEST((one->schema.disputes().empty() && one->schema.why_disputed(0).empty() && one.errors() == 0));
 
-    here.all.kill(*three.machine);
-    here.all.run_for(1s);
+    here.world.kill(three.site.machine());
+    here.world.run_for(1s);
     BOOST_TEST((one->schema.members() == ids{1, 2, 3}));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_has_met_none_of_its_peers_does_not_take_itself_for_the_only_member) {
     exchange_lab here;
-    const agent_host& one = here.add({request_count});
-    agent_host& two = here.add({request_count});
-    two.options.life.starts_leniently = true;
-    here.all.isolate(*two.machine);
-    here.all.run_for(15s);
+    const agent_host& one = here.add_host({request_count});
+    agent_host& two = here.add_host({request_count});
+    two.site.options.life.starts_leniently = true;
+    here.world.isolate(two.site.machine());
+    here.world.run_for(15s);
     BOOST_TEST_REQUIRE(!two->self.is_loading());
     BOOST_TEST(!two->schema.knows_members());
 
-    here.all.rejoin(*two.machine);
-    here.all.run_for(15s);
+    here.world.rejoin(two.site.machine());
+    here.world.run_for(15s);
     BOOST_TEST((one->schema.knows_members() && two->schema.knows_members()));
 }
 
 BOOST_AUTO_TEST_CASE(a_field_is_disputed_if_it_differs_or_is_missing_unless_it_is_local_everywhere) {
     exchange_lab here;
-    agent_host& one = here.add({{"w.same", "int", "crdt"},
-                                {"w.type", "int", "crdt"},
-                                {"w.policy", "int", "crdt"},
-                                {"w.only_one", "int", "crdt"},
-                                {"w.local", "int", "local", true},
-                                {"w.local_on_one", "int", "local", true},
-                                {"w.shared_on_two", "int", "local", true}});
-    agent_host& two = here.add({{"w.same", "int", "crdt"},
-                                {"w.type", "string", "crdt"},
-                                {"w.policy", "int", "consensus"},
-                                {"w.only_two", "int", "crdt"},
-                                {"w.local", "string", "local, ttl", true},
-                                {"w.shared_on_two", "int", "crdt"}});
-    here.all.run_for(5s);
+    agent_host& one = here.add_host({{"w.same", "int", "crdt"},
+                                     {"w.type", "int", "crdt"},
+                                     {"w.policy", "int", "crdt"},
+                                     {"w.only_one", "int", "crdt"},
+                                     {"w.local", "int", "local", true},
+                                     {"w.local_on_one", "int", "local", true},
+                                     {"w.shared_on_two", "int", "local", true}});
+    agent_host& two = here.add_host({{"w.same", "int", "crdt"},
+                                     {"w.type", "string", "crdt"},
+                                     {"w.policy", "int", "consensus"},
+                                     {"w.only_two", "int", "crdt"},
+                                     {"w.local", "string", "local, ttl", true},
+                                     {"w.shared_on_two", "int", "crdt"}});
+    here.world.run_for(5s);
 
     const std::vector<std::string> expected{"w.only_one", "w.only_two", "w.policy", "w.shared_on_two",
                                             "w.type"};
@@ -256,8 +212,8 @@ BOOST_AUTO_TEST_CASE(a_field_is_disputed_if_it_differs_or_is_missing_unless_it_i
         std::vector<std::string> found;
         for (const dispute& each : (*host)->schema.disputes()) {
             found.push_back(each.field);
-            BOOST_TEST(each.node == 3 - host->options.id);
-            BOOST_TEST(count_lines(host->errors, each.reason) == 1U);
+            BOOST_TEST(each.node == 3 - host->site.options.id);
+            BOOST_TEST(host->errors(each.reason) == 1U);
         }
         BOOST_TEST(found == expected, boost::test_tools::per_element());
         for (std::size_t field = 0; field < host->fields.size(); ++field) {
@@ -277,44 +233,43 @@ BOOST_AUTO_TEST_CASE(a_field_is_disputed_if_it_differs_or_is_missing_unless_it_i
 
 BOOST_AUTO_TEST_CASE(a_dispute_outlasts_the_link_and_ends_when_the_peer_announces_the_same_field) {
     exchange_lab here;
-    agent_host& one = here.add({raft_settings});
-    agent_host& two = here.add({merged_settings});
-    here.all.run_for(5s);
-    here.all.kill(*two.machine);
-    here.all.run_for(60s);
+    agent_host& one = here.add_host({raft_settings});
+    agent_host& two = here.add_host({merged_settings});
+    here.world.run_for(5s);
+    here.world.kill(two.site.machine());
+    here.world.run_for(60s);
     BOOST_TEST((one->schema.is_disputed(0) && !one->schema.has_links()));
-    here.restart(two);
+    here.restart_and_link(two);
     BOOST_TEST((one->schema.is_disputed(0) && two->schema.is_disputed(0)));
-    BOOST_TEST(count_lines(one.errors, "worker.settings is disputed") == 1U);
-    BOOST_TEST(count_lines(one.infos, "about field worker.settings has ended") == 0U);
+    BOOST_TEST(one.errors("worker.settings is disputed") == 1U);
+    BOOST_TEST(one.infos("about field worker.settings has ended") == 0U);
 
     two.fields = {raft_settings};
-    here.restart(two);
+    here.restart_and_link(two);
     BOOST_TEST((!one->schema.is_disputed(0) && !two->schema.is_disputed(0)));
-    BOOST_TEST(count_lines(one.infos, "the dispute with node 2 about field worker.settings has ended") == 1U);
+    BOOST_TEST(one.infos("the dispute with node 2 about field worker.settings has ended") == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(a_dispute_ends_when_the_last_node_that_disagrees_is_no_longer_a_member) {
     exchange_lab here;
-    agent_host& one = here.add({raft_settings});
-    agent_host& two = here.add({merged_settings});
-    agent_host& three = here.add();
-    here.all.run_for(5s);
-    here.all.kill(*two.machine);
-    here.all.kill(*three.machine);
-    here.all.run_for(60s);
+    agent_host& one = here.add_host({raft_settings});
+    agent_host& two = here.add_host({merged_settings});
+    agent_host& three = here.add_host();
+    here.world.run_for(5s);
+    here.world.kill(two.site.machine());
+    here.world.kill(three.site.machine());
+    here.world.run_for(60s);
     const auto forget = [&](node_id gone) {
-        return testing::await_removal(
-            here.all, *one.machine,
-            one->self.admin().remove_member(gone, departure::for_now, 1s, removal_mode::forced));
+        return here.await(
+            one.site, one->self.admin().remove_member(gone, departure::for_now, 1s, removal_mode::forced));
     };
     BOOST_TEST_REQUIRE(forget(2).is_ok());
-    here.all.run_for(1ms);
+    here.world.run_for(1ms);
     BOOST_TEST((one->schema.is_disputed(0) && has_text(one->schema.why_disputed(0), "node 3 does not")));
     BOOST_TEST_REQUIRE(forget(3).is_ok());
-    here.all.run_for(1ms);
+    here.world.run_for(1ms);
     BOOST_TEST((!one->schema.is_disputed(0) && one->schema.members() == ids{1}));
-    BOOST_TEST(count_lines(one.infos, "about field worker.settings has ended") == 2U);
+    BOOST_TEST(one.infos("about field worker.settings has ended") == 2U);
 }
 
 BOOST_AUTO_TEST_CASE(the_log_counts_the_disputes_that_it_does_not_name) {
@@ -323,12 +278,12 @@ BOOST_AUTO_TEST_CASE(the_log_counts_the_disputes_that_it_does_not_name) {
         many.push_back({"w.field" + std::to_string(number), "int", "crdt"});
     }
     exchange_lab here;
-    agent_host& one = here.add();
-    here.add(many);
-    here.all.run_for(5s);
+    agent_host& one = here.add_host();
+    here.add_host(many);
+    here.world.run_for(5s);
     BOOST_TEST(one->schema.disputes().size() == many.size());
-    BOOST_TEST(count_lines(one.errors, "is disputed") == schema_exchange::logged_max);
-    BOOST_TEST(count_lines(one.errors, "further fields in dispute with node 2: 100") == 1U);
+    BOOST_TEST(one.errors("is disputed") == schema_exchange::logged_max);
+    BOOST_TEST(one.errors("further fields in dispute with node 2: 100") == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(fields_that_cannot_be_announced_are_refused_at_the_start) {
@@ -350,20 +305,19 @@ namespace {
 
 /// Three voters. Node 1 leads.
 struct commit_lab : exchange_lab {
-    static net::task<bool> found(raft::group group) {
+    static net::task<> found(raft::group group) {
         co_await group.bootstrap();
         co_await group.add_member(2);
         co_await group.add_member(3);
-        co_return true;
     }
 
     void start() {
-        all.run_for(5s);
-        await(one, found(one->group));
+        world.run_for(5s);
+        await(one.site, found(one->group));
     }
 
     raft::log_index write() {
-        const result<raft::receipt> done = await(one, one->group.propose({std::byte{1}}));
+        const result<raft::receipt> done = await(one.site, one->group.propose({std::byte{1}}));
         BOOST_TEST_REQUIRE(done.is_ok());
         return done.value.index;
     }
@@ -373,9 +327,9 @@ struct commit_lab : exchange_lab {
             .value("phoenix_protocol_frames_total", {{"direction", "out"}, {"protocol", "rpc"}});
     }
 
-    agent_host& one = add();
-    agent_host& two = add();
-    agent_host& three = add();
+    agent_host& one = add_host();
+    agent_host& two = add_host();
+    agent_host& three = add_host();
 };
 
 } // namespace
@@ -385,14 +339,14 @@ BOOST_AUTO_TEST_CASE(a_writer_is_woken_as_soon_as_the_members_have_applied_its_e
     here.start();
     const raft::log_index next = here.write().next();
     const auto everywhere =
-        here.begin(here.two, here.two->commits->until_applied(next, consistency_level::all, 10s));
+        here.spawn(here.two.site, here.two->commits->until_applied(next, consistency_level::all, 10s));
     const auto locally =
-        here.begin(here.three, here.three->commits->until_applied(next, consistency_level::local, 10s));
-    here.all.run_for(1500ms);
+        here.spawn(here.three.site, here.three->commits->until_applied(next, consistency_level::local, 10s));
+    here.world.run_for(1500ms);
     BOOST_TEST((!everywhere->has_value() && !locally->has_value()));
 
     BOOST_TEST_REQUIRE(here.write().value == next.value);
-    here.all.run_for(20ms);
+    here.world.run_for(20ms);
     BOOST_TEST_REQUIRE((everywhere->has_value() && locally->has_value()));
     BOOST_TEST(to_string((*everywhere)->value_or_throw()) == "acknowledged by 1, 2, 3; missing none");
     BOOST_TEST(((*everywhere)->value.others == 2U && (*locally)->is_ok()));
@@ -401,33 +355,34 @@ BOOST_AUTO_TEST_CASE(a_writer_is_woken_as_soon_as_the_members_have_applied_its_e
 BOOST_AUTO_TEST_CASE(an_unreachable_member_is_missing_and_is_asked_again_when_it_returns) {
     commit_lab here;
     here.start();
-    here.all.isolate(*here.three.machine);
+    here.world.isolate(here.three.site.machine());
     const raft::log_index index = here.write();
     const auto patient =
-        here.begin(here.one, here.one->commits->until_applied(index, consistency_level::all, 50s));
-    BOOST_TEST(here.await(here.one, here.one->commits->until_applied(index, consistency_level::majority, 1s))
-                   .is_ok());
+        here.spawn(here.one.site, here.one->commits->until_applied(index, consistency_level::all, 50s));
+    BOOST_TEST(
+        here.await(here.one.site, here.one->commits->until_applied(index, consistency_level::majority, 1s))
+            .is_ok());
 
-    const net::nanoseconds began = here.all.elapsed();
+    const net::nanoseconds began = here.world.elapsed();
     const result<acknowledgements> late =
-        here.await(here.one, here.one->commits->until_applied(index, consistency_level::all, 10s));
+        here.await(here.one.site, here.one->commits->until_applied(index, consistency_level::all, 10s));
     BOOST_TEST(to_string(late) == "unconfirmed: level not met: acknowledged by 1, 2; missing 3");
-    BOOST_TEST((here.all.elapsed() - began >= 10s && here.all.elapsed() - began < 10100ms));
+    BOOST_TEST((here.world.elapsed() - began >= 10s && here.world.elapsed() - began < 10100ms));
 
-    here.all.rejoin(*here.three.machine);
-    BOOST_TEST(here.finish(patient).is_ok());
+    here.world.rejoin(here.three.site.machine());
+    BOOST_TEST(here.await(patient).is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(a_durable_level_counts_only_nodes_with_a_directory) {
     commit_lab here;
-    here.three.has_disk = false;
+    here.three.site.options.raft.directory = "";
     here.start();
     const raft::log_index index = here.write();
     for (agent_host* const host : {&here.one, &here.three}) {
         commit_exchange& commits = *(*host)->commits;
-        BOOST_TEST(here.await(*host, commits.until_applied(index, consistency_level::all, 1s)).is_ok());
+        BOOST_TEST(here.await(host->site, commits.until_applied(index, consistency_level::all, 1s)).is_ok());
         BOOST_TEST(to_string(here.await(
-                       *host, commits.until_applied(index, consistency_level::all.durable(), 1s))) ==
+                       host->site, commits.until_applied(index, consistency_level::all.durable(), 1s))) ==
                    "unconfirmed: level not met: acknowledged by 1, 2; missing 3");
     }
 }
@@ -439,7 +394,7 @@ BOOST_AUTO_TEST_CASE(a_node_without_the_group_never_counts) {
     const raft::log_index index = here.write();
     for (agent_host* const host : {&here.one, &here.three}) {
         BOOST_TEST(to_string(here.await(
-                       *host, (*host)->commits->until_applied(index, consistency_level::all, 1s))) ==
+                       host->site, (*host)->commits->until_applied(index, consistency_level::all, 1s))) ==
                    "unconfirmed: level not met: acknowledged by 1, 2; missing 3");
     }
 }
@@ -448,22 +403,23 @@ BOOST_AUTO_TEST_CASE(writers_share_their_questions_and_none_waits_for_a_later_en
     commit_lab here;
     here.start();
     const raft::log_index index = here.write();
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     BOOST_TEST(here.frames_sent(here.one) == 0);
 
     const raft::log_index distant(index.value + 1000);
     for (int writer = 0; writer < 100; ++writer) {
-        here.begin(here.one, here.one->commits->until_applied(distant, consistency_level::all, 5s));
+        here.spawn(here.one.site, here.one->commits->until_applied(distant, consistency_level::all, 5s));
     }
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     BOOST_TEST(here.frames_sent(here.one) == 2);
     BOOST_TEST(
-        here.await(here.one, here.one->commits->until_applied(index, consistency_level::all, 20ms)).is_ok());
+        here.await(here.one.site, here.one->commits->until_applied(index, consistency_level::all, 20ms))
+            .is_ok());
 
-    here.all.run_for(10s);
+    here.world.run_for(10s);
     const double sent = here.frames_sent(here.one) + here.frames_sent(here.two);
     here.write();
-    here.all.run_for(10s);
+    here.world.run_for(10s);
     BOOST_TEST(here.frames_sent(here.one) + here.frames_sent(here.two) == sent);
 }
 
@@ -472,10 +428,10 @@ BOOST_AUTO_TEST_CASE(writers_share_their_questions_and_none_waits_for_a_later_en
 namespace {
 
 struct conflict_lab : exchange_lab {
-    conflict_lab() { all.run_for(1s); }
+    conflict_lab() { world.run_for(1s); }
 
     net::task<conflict_client> visit() {
-        conflict_client client(one.machine->here(), options);
+        conflict_client client(one.site.machine().here(), visitor);
         co_await client.connect(net::endpoint::loopback_v4(7000));
         co_return client;
     }
@@ -493,8 +449,8 @@ struct conflict_lab : exchange_lab {
 
     /// Sends two requests without waiting for a reply.
     net::task<std::string> ask_twice() {
-        admin_client hasty(one.machine->here(),
-                           {.cluster = options.cluster, .secret = options.secret, .deadline = 100ms});
+        admin_client hasty(one.site.machine().here(),
+                           {.cluster = visitor.cluster, .secret = visitor.secret, .deadline = 100ms});
         co_await hasty.connect(net::endpoint::loopback_v4(7000));
         const codec::frame request = codec::encode(codec::conflict_request{});
         const std::string first = co_await failure_of(hasty.call(conflicts_method, request));
@@ -513,8 +469,8 @@ struct conflict_lab : exchange_lab {
         co_return "no failure";
     }
 
-    agent_host& one = add();
-    admin_options options{.cluster = one.options.cluster, .secret = one.options.secret};
+    agent_host& one = add_host();
+    admin_options visitor{.cluster = one.site.options.cluster, .secret = one.site.options.secret};
 };
 
 field_conflict conflict_of(std::string agent, std::string value) {
@@ -530,7 +486,7 @@ field_conflict conflict_of(std::string agent, std::string value) {
 BOOST_AUTO_TEST_CASE(an_admin_client_lists_and_resolves_conflicts_without_becoming_a_member) {
     conflict_lab here;
     here.one.source.listed = {conflict_of("w1", "bob")};
-    const conflict_list found = here.await(here.one, here.list());
+    const conflict_list found = here.await(here.one.site, here.list());
     BOOST_TEST_REQUIRE((found.conflicts.size() == 1U && found.omitted == 0U));
     const field_conflict& first = found.conflicts[0];
     BOOST_TEST((first.field == "worker.owner" && first.agent == "w1" && first.ticket == 77U));
@@ -542,7 +498,7 @@ BOOST_AUTO_TEST_CASE(an_admin_client_lists_and_resolves_conflicts_without_becomi
          {result<>{}, result<>::unconfirmed(errc::level_not_met, "few copies"),
           result<>::rejected(errc::conflict, "stale"), result<>::unknown(errc::unavailable, "no leader")}) {
         here.one.source.result = each;
-        BOOST_TEST(here.await(here.one, here.resolve()) == to_string(each));
+        BOOST_TEST(here.await(here.one.site, here.resolve()) == to_string(each));
     }
     BOOST_TEST(here.one.source.decisions.at(0) == "worker.owner w1 77 1");
     BOOST_TEST(here.one->schema.members() == ids{1});
@@ -556,44 +512,44 @@ BOOST_AUTO_TEST_CASE(a_long_list_is_cut_to_the_limit_of_the_admin_client_and_cou
     }
     here.one.source.listed.assign(1000, conflict_of("w1", long_value));
     here.one.source.listed[0].agent.assign(conflict_server::list_bytes_max, 'a');
-    const conflict_list found = here.await(here.one, here.list());
+    const conflict_list found = here.await(here.one.site, here.list());
     BOOST_TEST_REQUIRE((found.conflicts.size() > 300U && found.conflicts.size() < 512U));
     BOOST_TEST(found.conflicts.size() + found.omitted == 1000U);
     BOOST_TEST(found.conflicts[0].writes[1].value == long_value.substr(0, 508) + "...");
 
-    here.options.frames.frame_bytes_max = 1024;
-    BOOST_TEST(here.await(here.one, here.list()).omitted == 999U);
+    here.visitor.frames.frame_bytes_max = 1024;
+    BOOST_TEST(here.await(here.one.site, here.list()).omitted == 999U);
 }
 
 BOOST_AUTO_TEST_CASE(requests_are_served_one_at_a_time) {
     conflict_lab here;
     here.one.source.delay = 6s;
-    const auto first = here.begin(here.one, here.resolve());
-    const auto second = here.begin(here.one, here.resolve());
-    BOOST_TEST((here.finish(first) == "ok" && here.finish(second) == "ok"));
+    const auto first = here.spawn(here.one.site, here.resolve());
+    const auto second = here.spawn(here.one.site, here.resolve());
+    BOOST_TEST((here.await(first) == "ok" && here.await(second) == "ok"));
     BOOST_TEST(here.one.source.most_at_once == 1);
 }
 
 BOOST_AUTO_TEST_CASE(the_server_outlasts_a_failing_source_and_admin_clients_that_leave_or_do_not_wait) {
     conflict_lab here;
     here.one.source.is_broken = true;
-    BOOST_TEST(here.await(here.one, here.resolve()) == "unknown: the source is broken");
-    BOOST_TEST(has_text(here.await(here.one, conflict_lab::failure_of(here.list())),
+    BOOST_TEST(here.await(here.one.site, here.resolve()) == "unknown: the source is broken");
+    BOOST_TEST(has_text(here.await(here.one.site, conflict_lab::failure_of(here.list())),
                         "node 1 cannot list its conflicts: the source is broken"));
     here.one.source.is_broken = false;
 
     here.one.source.delay = 1h;
-    BOOST_TEST(here.await(here.one, here.resolve()).starts_with("unknown: the deadline passed"));
-    BOOST_TEST(has_text(here.await(here.one, here.ask_twice()), "wait for a reply"));
+    BOOST_TEST(here.await(here.one.site, here.resolve()).starts_with("unknown: the deadline passed"));
+    BOOST_TEST(has_text(here.await(here.one.site, here.ask_twice()), "wait for a reply"));
     // The server works for one admin client, so the next one leaves while its request is in the queue.
-    here.begin(here.one, here.resolve());
-    here.all.run_for(1s);
-    here.options.deadline = 1s;
-    BOOST_TEST(here.await(here.one, here.resolve()).starts_with("unknown: the node did not answer"));
+    here.spawn(here.one.site, here.resolve());
+    here.world.run_for(1s);
+    here.visitor.deadline = 1s;
+    BOOST_TEST(here.await(here.one.site, here.resolve()).starts_with("unknown: the node did not answer"));
 
     here.one.source.delay = 1ms;
-    here.options.deadline = 20s;
-    BOOST_TEST(here.await(here.one, here.resolve()) == "ok");
+    here.visitor.deadline = 20s;
+    BOOST_TEST(here.await(here.one.site, here.resolve()) == "ok");
     BOOST_TEST(here.one.source.decisions.size() == 1U);
 }
 

@@ -52,7 +52,7 @@ constexpr auto total = [](const counter& count) {
     return count.value();
 };
 
-[[nodiscard]] auto add(const char* name) {
+[[nodiscard]] auto adding(const char* name) {
     return [name](auto names) {
         names.add(name);
     };
@@ -79,7 +79,7 @@ struct factor_lab : testing::state_lab<worker> {
     explicit factor_lab(bool has_fixed_members = true) : state_lab(5) {
         for (node_id id = 1; id <= 5 && !has_fixed_members; ++id) {
             at(id).options.members = {};
-            at(id).options.raft_members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
+            at(id).options.raft_members = member_options{.address = at(id).address()};
             at(id).options.bootstrap_expect = 5;
         }
         has_fixed_members ? bootstrap() : world.run_for(8s);
@@ -105,12 +105,12 @@ struct factor_lab : testing::state_lab<worker> {
 
     void stop(load& clients) {
         clients.is_over = true;
-        run_until([&] { return clients.running == 0; });
+        await([&] { return clients.running == 0; });
     }
 
     /// Starts a call, and returns the place of its result.
     std::optional<result<>>& begin(node_id id, net::task<result<>> call) {
-        machine(id).here().spawn(keep(std::move(call), &results.emplace_back(), &thrown));
+        spawn(at(id), std::move(call), &results.emplace_back());
         return results.back();
     }
 
@@ -127,16 +127,15 @@ struct factor_lab : testing::state_lab<worker> {
                 world.clog(machine(user), machine(replicas[0]));
             }
         }));
-        run_until([&] { return calls == 1; });
+        await([&] { return calls == 1; });
         meanwhile();
         world.unclog(machine(user), machine(replicas[0]));
-        run_until([&] { return status.has_value(); });
+        await([&] { return status.has_value(); });
         BOOST_TEST(to_string(*status) == "ok");
         return calls;
     }
 
     std::deque<std::optional<result<>>> results;
-    std::exception_ptr thrown;
     ids replicas;
     ids others;
     node_id user = 0;
@@ -195,16 +194,16 @@ BOOST_FIXTURE_TEST_CASE(all_increments_of_a_hot_counter_succeed_on_all_nodes, fa
 }
 
 BOOST_FIXTURE_TEST_CASE(a_borrower_that_stalls_holds_up_nobody_and_uses_no_dot_twice, factor_lab) {
-    apply(user, on(user).tags.update(add("ann")));
+    apply(user, on(user).tags.update(adding("ann")));
     testing::cut(node(others[1]), replicas[1]);
     const auto overtake = [&] {
-        apply(others[1], on(others[1]).tags.update(add("cem"), 500ms));
+        apply(others[1], on(others[1]).tags.update(adding("cem"), 500ms));
     };
-    BOOST_TEST(update_slowly(on(user).tags, add("bob"), overtake) == 2);
+    BOOST_TEST(update_slowly(on(user).tags, adding("bob"), overtake) == 2);
     const auto write_elsewhere = [&] {
-        apply(replicas[1], on(replicas[1]).tags.update(add("eva"), all));
+        apply(replicas[1], on(replicas[1]).tags.update(adding("eva"), all));
     };
-    BOOST_TEST(update_slowly(on(user).tags, add("dan"), write_elsewhere) == 1);
+    BOOST_TEST(update_slowly(on(user).tags, adding("dan"), write_elsewhere) == 1);
     BOOST_TEST(value_of(user, on(user).tags.read(all)).size() == 5U);
 }
 
@@ -214,8 +213,8 @@ struct collecting_lab : factor_lab {
         // Only the replica with the lowest id drops the resets of counters.
         std::ranges::sort(replicas, std::greater<>());
         at(replicas[1]).options.tuning.gc = {.interval = 10ms, .search_interval = 10ms};
-        restart(replicas[1]);
-        settle();
+        restart(at(replicas[1]), net::sim::ending::lost_power);
+        propagate();
     }
 };
 
@@ -289,7 +288,7 @@ BOOST_FIXTURE_TEST_CASE(a_subscriber_misses_no_change_if_its_reads_use_a_lagging
         testing::cut(node(user), writer);
         apply(user, on(user).number.set(-1));
         testing::heal(node(user), writer);
-        settle();
+        propagate();
         int seen = 0;
         const subscription watching = on(user).number.on_change([&seen](int now) { seen = now; });
         world.run_for(100ms);
@@ -303,13 +302,13 @@ BOOST_FIXTURE_TEST_CASE(a_subscriber_misses_no_change_if_its_reads_use_a_lagging
 }
 
 BOOST_FIXTURE_TEST_CASE(a_collected_field_continues_above_its_former_dots, factor_lab) {
-    apply(user, on(user).tags.update(add("ann")));
+    apply(user, on(user).tags.update(adding("ann")));
     set<std::string> lagging = value_of(user, on(user).tags.read());
     (void)lagging.remove_all({9, 1});
     apply(user, on(user).tags.remove());
     world.run_for(10s);
     BOOST_TEST(copies() == 0U);
-    apply(user, on(user).tags.update(add("cem")));
+    apply(user, on(user).tags.update(adding("cem")));
     lagging.join(value_of(user, on(user).tags.read()));
     BOOST_TEST(lagging.contains("cem"));
 }
@@ -335,7 +334,7 @@ BOOST_FIXTURE_TEST_CASE(values_snapshots_and_events_follow_the_replicas, factor_
         names.add("ann");
         throw std::runtime_error("failed");
     };
-    BOOST_TEST(error_of([&] { (void)finish(user, on(user).tags.update(fail)); }) == "failed");
+    BOOST_TEST(error_of([&] { (void)await(user, on(user).tags.update(fail)); }) == "failed");
     BOOST_TEST(value_of(writer, on(writer).tags.read()).contains("ann"));
 }
 
@@ -344,7 +343,7 @@ BOOST_FIXTURE_TEST_CASE(any_node_lists_and_resolves_a_conflict, factor_lab) {
     apply(replicas[1], on(replicas[1]).owner.set(2));
     world.run_for(100ms);
     BOOST_TEST(says(text_of(user, on(user).owner.set(3)), {"rejected", "resolve()"}));
-    const std::vector<field_conflict> listed = finish(others[1], node(others[1]).agents().conflicts());
+    const std::vector<field_conflict> listed = await(others[1], node(others[1]).agents().conflicts());
     BOOST_TEST_REQUIRE(listed.size() == 1U);
     apply(others[2], node(others[2]).agents().resolve(listed[0], 0));
     BOOST_TEST(value_of(user, on(user).owner.read()) == 1);
@@ -371,10 +370,10 @@ BOOST_FIXTURE_TEST_CASE(a_node_without_a_link_to_a_replica_can_use_only_the_othe
     apply(user, on(user).hits.update(increment, all));
     testing::cut(node(user), replicas[1]);
     world.run_for(100ms);
-    const result<> refused = finish(user, on(user).hits.update(increment, 100ms));
+    const result<> refused = await(user, on(user).hits.update(increment, 100ms));
     BOOST_TEST((refused.outcome == outcome::rejected && refused.error == errc::unavailable));
-    BOOST_TEST((finish(user, on(user).hits.read(100ms)).error == errc::unavailable));
-    BOOST_TEST((finish(user, on(user).snapshot(100ms)).error == errc::unavailable));
+    BOOST_TEST((await(user, on(user).hits.read(100ms)).error == errc::unavailable));
+    BOOST_TEST((await(user, on(user).snapshot(100ms)).error == errc::unavailable));
     apply(user, on(user).everywhere.set(1));
     apply(user, on(user).own_hits.update(increment));
     apply(user, on(user).agreed.remove());
@@ -400,7 +399,7 @@ BOOST_AUTO_TEST_CASE(open_fields_follow_their_shard_to_other_nodes) {
     }
     for (const node_id id : lab.replicas) {
         lab.world.run_for(100ms);
-        BOOST_TEST(lab.finish(id, lab.node(id).admin().members()->leave()).reason == "");
+        BOOST_TEST(lab.await(id, lab.node(id).admin().members()->leave()).reason == "");
         lab.world.kill(lab.machine(id));
     }
     lab.world.run_for(300ms);
@@ -427,7 +426,7 @@ BOOST_FIXTURE_TEST_CASE(a_token_names_the_updates_at_a_replica_that_the_node_has
     // The second call stands for another client of the same agent.
     for (int call = 0; call < 2; ++call) {
         const causal_token token = on(user).token();
-        BOOST_TEST((finish(second, on(second).reach(token, 100ms)).error == net::errc::timed_out));
+        BOOST_TEST((await(second, on(second).reach(token, 100ms)).error == net::errc::timed_out));
     }
     apply(user, on(user).hits.update(increment));
     apply(second, on(second).reach(on(user).token(), 100ms));
@@ -438,7 +437,7 @@ BOOST_AUTO_TEST_CASE(a_token_is_refused_if_the_shard_has_left_before_an_update_w
     const node_id leaver = lab.replicas[0];
     agent<worker>& state = lab.on(leaver);
     lab.apply(leaver, state.number.set(1));
-    BOOST_TEST(lab.finish(leaver, lab.node(leaver).admin().members()->leave()).is_ok());
+    BOOST_TEST(lab.await(leaver, lab.node(leaver).admin().members()->leave()).is_ok());
     BOOST_TEST(says(error_of([&] { (void)state.token(); }), {"worker.number/7", "right after"}));
     BOOST_TEST(says(error_of([&] { (void)state.token(); }), {"right after"}));
 }
@@ -459,18 +458,17 @@ BOOST_AUTO_TEST_CASE(listings_deletions_deadlines_and_tokens_hold_while_shards_m
     const causal_token written = lab.on(leaver).token();
 
     std::optional<result<std::uint64_t>> left;
-    lab.machine(leaver).here().spawn(
-        factor_lab::keep(lab.node(leaver).admin().members()->leave(), &left, &lab.thrown));
+    lab.spawn(lab.at(leaver), lab.node(leaver).admin().members()->leave(), &left);
     const auto is_moving = [&] {
         return std::ranges::count(lab.on(user).number.replicas(), leaver) == 0;
     };
-    lab.run_until(is_moving);
+    lab.await(is_moving);
     while (present.back() != "7") {
         lab.apply(user, lab.open<worker>(user, present.back()).remove(all));
         present.pop_back();
         BOOST_TEST(lab.value_of(user, lab.node(user).agents().list<worker>()).ids == present);
     }
-    lab.run_until([&] { return left.has_value(); });
+    lab.await([&] { return left.has_value(); });
     causal_token later = lab.on(leaver).token();
     const std::string text = later.to_string();
     later.merge(written);
@@ -501,9 +499,9 @@ BOOST_FIXTURE_TEST_CASE(a_rolling_restart_of_the_replicas_fails_no_update, facto
         world.run_for(20ms);
         stop(clients);
         done += clients.done;
-        settle();
+        propagate();
         world.start(machine(id));
-        settle();
+        propagate();
     }
     BOOST_TEST(value_of(user, on(user).hits.read(total, all)) == done);
 }
@@ -524,7 +522,7 @@ BOOST_AUTO_TEST_CASE(a_single_node_meets_all_levels_but_reports_that_it_lacks_di
     BOOST_TEST(lab.value_of(1, lab[1].number.read(all)) == 1);
     lab.apply(1, lab[1].agreed.set(1));
     for (const auto member : {&defaults::settings, &defaults::paid}) {
-        const result<> status = lab.finish(1, (lab[1].*member).set(1));
+        const result<> status = lab.await(1, (lab[1].*member).set(1));
         BOOST_TEST((status.outcome == outcome::unconfirmed && status.error == errc::not_durable));
         BOOST_TEST(says(status.reason, {"factor is 3", "members is 1"}));
         BOOST_TEST(lab.value_of(1, (lab[1].*member).read()) == 1);
@@ -556,15 +554,15 @@ BOOST_AUTO_TEST_CASE(a_release_with_another_factor_is_refused_and_loses_nothing)
             kinds.add<with_other_factor>("worker");
         };
         lab.at(id).options.directory = id == 1 ? "/" : "";
-        lab.restart(id);
+        lab.restart(lab.at(id), net::sim::ending::lost_power);
     }
-    lab.settle();
+    lab.propagate();
     BOOST_TEST(says(lab.machine(1).failure(), {"worker.number", "factor=3", "factor=2", "new name"}));
-    BOOST_TEST(!lab.finish(2, lab.open<with_other_factor>(2).number.read(15s)));
+    BOOST_TEST(!lab.await(2, lab.open<with_other_factor>(2).number.read(15s)));
     BOOST_TEST(lab.at(2).has_said("placement of worker.number"));
 
     lab.at(1).declare = lab.at(3).declare;
-    lab.restart(1);
+    lab.restart(lab.at(1), net::sim::ending::lost_power);
     BOOST_TEST(lab.value_of(1, lab[1].number.read(20s)) == 5);
 }
 

@@ -162,7 +162,7 @@ struct worker_lab : state_lab<worker> {
 
 /// Nodes 1 and 2 write concurrently.
 struct conflict_lab : state_lab<contested> {
-    conflict_lab() { settle(); }
+    conflict_lab() { propagate(); }
 
     [[nodiscard]] agent<contested>& on(node_id id) { return (*this)[id]; }
 
@@ -170,7 +170,7 @@ struct conflict_lab : state_lab<contested> {
     template <class T>
     T race(field<T> contested::* member, const std::type_identity_t<T>& one,
            const std::type_identity_t<T>& two) {
-        settle();
+        propagate();
         world.isolate(machine(1));
         apply(1, (on(1).*member).set(one));
         world.run_for(500ms);
@@ -199,7 +199,7 @@ BOOST_AUTO_TEST_CASE(request_count) {
         BOOST_TEST(is_immediate([&] { apply(id, on(id).request_count.update(increment)); }));
     }
     world.rejoin(machine(3));
-    settle();
+    propagate();
     BOOST_TEST(value_of(3, on(3).request_count.read(total)) == 3);
 }
 
@@ -228,7 +228,7 @@ BOOST_AUTO_TEST_CASE(audit_log) {
     world.isolate(machine(1));
     apply(1, on(1).audit.update(append("started")));
     apply(1, on(1).audit.update(append("paid")));
-    restart(1);
+    restart(at(1), net::sim::ending::lost_power);
     BOOST_TEST(value_of(1, on(1).audit.read(entries, consistency_level::local, 20s)) ==
                (texts{"started", "paid"}));
 }
@@ -246,7 +246,7 @@ BOOST_AUTO_TEST_CASE(disk) {
     BOOST_TEST(
         says(text_of(1, on(1).on_disk.set("early", 1s)), {"unconfirmed", "worker.on_disk/7", "1 disk"}));
     apply(1, on(1).on_disk.set("kept"));
-    restart(1);
+    restart(at(1), net::sim::ending::lost_power);
     BOOST_TEST(value_of(1, on(1).on_disk.read(20s)) == "kept");
 }
 
@@ -283,7 +283,7 @@ BOOST_AUTO_TEST_CASE(a_field_that_a_provisional_time_hides_is_not_started_anew) 
     world.isolate(machine(3));
     world.run_for(11s);
     testing::store_of(on(1).session).deadlines().set_trust(time_trust::provisional);
-    BOOST_TEST((finish(1, on(1).session.set("bob")).outcome == outcome::rejected));
+    BOOST_TEST((await(1, on(1).session.set("bob")).outcome == outcome::rejected));
     // The node confirms its time again within a second.
     world.run_for(2s);
     apply(1, on(1).session.set("bob"));
@@ -298,10 +298,10 @@ BOOST_AUTO_TEST_CASE(counters_sets_registers_maps_and_flags) {
         active.enable();
         active.disable();
     }));
-    settle();
+    propagate();
     apply(2, on(2).is_active.update([](auto active) { active.enable(); }));
     apply(3, on(3).is_active.update([](auto active) { active.disable(); }));
-    settle();
+    propagate();
     const snapshot<worker> seen = value_of(3, on(3).snapshot());
     BOOST_TEST(seen[&worker::request_count].value() == -2);
     BOOST_TEST(seen[&worker::tags].contains("blue"));
@@ -317,7 +317,7 @@ BOOST_FIXTURE_TEST_SUITE(tiers, worker_lab)
 BOOST_AUTO_TEST_CASE(local_state) {
     apply(1, on(1).scratch.update(add_one));
     apply(1, on(1).local_count.update(increment));
-    settle();
+    propagate();
     BOOST_TEST(value_of(1, on(1).scratch.read()) == 1);
     BOOST_TEST(value_of(1, on(1).local_count.read(total)) == 1);
     BOOST_TEST(value_of(1, open<worker>(1, "8").scratch.read()) == 0);
@@ -331,7 +331,7 @@ BOOST_AUTO_TEST_CASE(crdt_state) {
     apply(2, on(2).tags.update([](auto tags) { tags.add("red"); }));
     BOOST_TEST(value_of(1, on(1).tags.read()).size() == 1U);
     world.rejoin(machine(1));
-    settle();
+    propagate();
     BOOST_TEST(value_of(1, on(1).tags.read()).size() == 2U);
 }
 
@@ -340,10 +340,10 @@ BOOST_AUTO_TEST_CASE(consensus_state) {
     apply(1, on(1).sequence.update(add_one));
     apply(2, on(2).sequence.update(add_one));
     apply(2, on(2).raft_count.update(increment));
-    BOOST_TEST(!finish(3, on(3).sequence.set(9)));
+    BOOST_TEST(!await(3, on(3).sequence.set(9)));
     BOOST_TEST(says(error_of([&] { value_of(3, on(3).sequence.read()); }), {"reading worker.sequence/7"}));
     world.rejoin(machine(3));
-    settle();
+    propagate();
     BOOST_TEST(value_of(3, on(3).sequence.read()) == 2);
     BOOST_TEST(value_of(3, on(3).raft_count.read(total)) == 1);
 }
@@ -402,7 +402,7 @@ BOOST_AUTO_TEST_CASE(first_writer_wins) {
 
 BOOST_AUTO_TEST_CASE(vector_clock) {
     apply(1, on(1).causal.set(10));
-    settle();
+    propagate();
     apply(2, on(2).causal.set(5));
     BOOST_TEST((race(&contested::causal, 6, 7) == conflict::value(8)));
 }
@@ -423,7 +423,7 @@ BOOST_AUTO_TEST_CASE(semantic) {
 
 BOOST_AUTO_TEST_CASE(semantic_finds_the_ancestor_after_many_writes_on_both_sides) {
     apply(2, on(2).merged.set(100));
-    settle();
+    propagate();
     world.isolate(machine(1));
     for (int count = 101; count <= 106; ++count) {
         const node_id id = 2 + count % 2;
@@ -438,19 +438,19 @@ BOOST_AUTO_TEST_CASE(semantic_finds_the_ancestor_after_many_writes_on_both_sides
 BOOST_AUTO_TEST_CASE(manual) {
     BOOST_TEST(race(&contested::owner, "ann", "bob") == "bob");
     BOOST_TEST(says(text_of(3, on(3).owner.set("carol")), {"rejected", "resolve()"}));
-    const std::vector<field_conflict> listed = finish(3, node(3).agents().conflicts());
+    const std::vector<field_conflict> listed = await(3, node(3).agents().conflicts());
     BOOST_TEST_REQUIRE(listed.size() == 1U);
     BOOST_TEST(listed[0].field + " " + listed[0].agent == "worker.owner 7");
     BOOST_TEST(says(listed[0].writes.at(0).value, {"ann"}));
     BOOST_TEST(says(text_of(2, node(2).agents().resolve(listed[0], 2)), {"rejected", "2 writes"}));
     apply(2, node(2).agents().resolve(listed[0], 0));
-    settle();
+    propagate();
     BOOST_TEST(value_of(1, on(1).owner.read()) == "ann");
-    BOOST_TEST(finish(1, node(1).agents().conflicts()).empty());
+    BOOST_TEST(await(1, node(1).agents().conflicts()).empty());
     BOOST_TEST(says(text_of(1, node(1).agents().resolve(listed[0], 1)), {"rejected", "no conflict"}));
 
     race(&contested::owner, "bea", "cem");
-    apply(3, node(3).agents().resolve(finish(3, node(3).agents().conflicts()).at(0), 1));
+    apply(3, node(3).agents().resolve(await(3, node(3).agents().conflicts()).at(0), 1));
     BOOST_TEST(value_of(3, on(3).owner.read()) == "cem");
 
     race(&contested::owner, "dan", "eve");
@@ -484,7 +484,7 @@ BOOST_AUTO_TEST_CASE(a_custom_strategy_gets_the_context_of_the_specification) {
 
 BOOST_AUTO_TEST_CASE(the_initial_value_is_the_ancestor_only_if_both_sides_saw_the_removal) {
     apply(3, on(3).bid.set(100));
-    settle();
+    propagate();
     world.isolate(machine(1));
     apply(1, on(1).bid.set(101));
     apply(2, on(2).bid.remove());
@@ -502,7 +502,7 @@ BOOST_AUTO_TEST_CASE(the_initial_value_is_the_ancestor_only_if_both_sides_saw_th
 BOOST_AUTO_TEST_CASE(the_clock_of_a_write_does_not_grow_with_restarts) {
     for (int run = 0; run < 40; ++run) {
         apply(1, on(1).bid.set(run, consistency_level::all, 60s));
-        restart(1);
+        restart(at(1), net::sim::ending::lost_power);
     }
     race(&contested::bid, 41, 42);
     BOOST_TEST(last_bids.siblings.begin()->clock.size() < 16U);
@@ -519,7 +519,7 @@ BOOST_AUTO_TEST_CASE(an_open_conflict_raises_an_event_and_a_metric_at_all_replic
         });
     };
     const auto expect_open = [&](double count) {
-        settle();
+        propagate();
         for (const node_id id : {1, 2, 3}) {
             BOOST_TEST(testing::scrape(node(id)).value("phoenix_field_conflicts") == count);
         }
@@ -539,13 +539,13 @@ BOOST_AUTO_TEST_CASE(an_open_conflict_raises_an_event_and_a_metric_at_all_replic
 
     // A node finds the conflict on its disk, and a late subscriber learns of it, although no agent is open.
     seen = {};
-    restart(3);
+    restart(at(3), net::sim::ending::lost_power);
     watching.push_back(watch_all(3));
     watching.push_back(watch_all(1));
     expect_open(1);
     BOOST_TEST((seen == std::array{once, texts(), once}));
 
-    apply(1, node(1).agents().resolve(finish(1, node(1).agents().conflicts()).at(0), 1));
+    apply(1, node(1).agents().resolve(await(1, node(1).agents().conflicts()).at(0), 1));
     expect_open(0);
     BOOST_TEST(at_latest_writer == (texts{"bob", "bob?", "bob"}), boost::test_tools::per_element());
 
@@ -560,7 +560,7 @@ BOOST_AUTO_TEST_CASE(a_merged_count_that_overflows_is_a_conflict) {
     const std::int64_t large = std::int64_t(3) << 61;
     race(&contested::merged, large, large);
     BOOST_TEST(says(text_of(3, on(3).merged.set(1)), {"rejected", "within 64 bits"}));
-    BOOST_TEST(finish(3, node(3).agents().conflicts()).size() == 1U);
+    BOOST_TEST(await(3, node(3).agents().conflicts()).size() == 1U);
     apply(3, on(3).merged.resolve(value_of(3, on(3).merged.conflict()).value(), 1));
     BOOST_TEST((race(&contested::merged, 2, 3) == conflict::value(4)));
 }
@@ -596,7 +596,7 @@ BOOST_AUTO_TEST_CASE(state_machine_conflict) {
 BOOST_AUTO_TEST_CASE(an_order_never_goes_back) {
     apply(2, on(2).order.set("new"));
     BOOST_TEST(says(text_of(2, on(2).order.set("packed")), {"rejected", "found none to \"packed\""}));
-    settle();
+    propagate();
     world.isolate(machine(1));
     for (const char* const step : {"paid", "packed", "shipped"}) {
         apply(1, on(1).order.set(step));
@@ -700,7 +700,7 @@ BOOST_AUTO_TEST_CASE(a_function_is_not_blamed_for_an_outdated_value) {
     apply(1, on(1).sequence.set(1));
     world.after(50ms, [&] { world.unclog(machine(1), machine(3)); });
     apply(3, on(3).sequence.update(take_one));
-    BOOST_TEST(error_of([&] { (void)finish(3, on(3).sequence.update(take_one)); }) == "sold out");
+    BOOST_TEST(error_of([&] { (void)await(3, on(3).sequence.update(take_one)); }) == "sold out");
     BOOST_TEST(value_of(1, on(1).sequence.read()) == 0);
 }
 
@@ -709,7 +709,7 @@ BOOST_AUTO_TEST_CASE(the_changes_before_an_exception_expire_too) {
         names.add("ann");
         throw std::runtime_error("failed");
     };
-    BOOST_TEST(error_of([&] { (void)finish(1, on(1).visitors.update(add_and_fail)); }) == "failed");
+    BOOST_TEST(error_of([&] { (void)await(1, on(1).visitors.update(add_and_fail)); }) == "failed");
     BOOST_TEST(value_of(1, on(1).visitors.read()).size() == 1U);
     world.run_for(11s);
     BOOST_TEST(value_of(1, on(1).visitors.read()).size() == 0U);
@@ -756,13 +756,13 @@ BOOST_AUTO_TEST_CASE(a_computed_value_is_cached_until_its_source_changes) {
         int calls = 0;
         auto size = (on(1).*member).computed([&](const std::string& text) { return ++calls, text.size(); });
         apply(2, (on(2).*member).set("ann"));
-        settle();
+        propagate();
         BOOST_TEST(value_of(1, size.read()) == 3U);
         apply(1, on(1).tags.update([](auto tags) { tags.add("other"); }));
         BOOST_TEST(value_of(1, size.read()) == 3U);
         BOOST_TEST(calls == 1);
         apply(2, (on(2).*member).set("carol"));
-        settle();
+        propagate();
         BOOST_TEST(value_of(1, size.read()) == 5U);
         world.run_for(30s);
         BOOST_TEST(value_of(1, size.read()) == (member == &worker::name ? 5U : 0U));
@@ -890,8 +890,8 @@ void upgrade(testing::any_state_lab& lab, node_id id) {
     lab.at(id).declare = [](schema& kinds) {
         kinds.add<second_release>("worker");
     };
-    lab.restart(id);
-    lab.settle();
+    lab.restart(lab.at(id), net::sim::ending::lost_power);
+    lab.propagate();
 }
 
 BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no_other_field) {
@@ -934,7 +934,7 @@ BOOST_AUTO_TEST_CASE(errors_at_the_start_name_the_field) {
     BOOST_TEST(says(error_of([] { schema().add<configured_at_run_time>("worker"); }),
                     {"worker.limit", "use policy::persistent"}));
     net::loop here;
-    node_options options = testing::sim_lab::options(1);
+    node_options options = testing::test_cluster::options(1);
     options.listen = {};
     const auto start = [&] {
         const replication::node self(here, options, schema().add<worker>("worker"));
@@ -955,11 +955,11 @@ BOOST_AUTO_TEST_CASE(errors_at_the_start_name_the_field) {
 BOOST_AUTO_TEST_CASE(a_missing_group_answers_nothing_and_all_nodes_may_found_it_at_once) {
     state_lab<worker> lab;
     BOOST_TEST(says(lab.text_of(1, lab[1].sequence.set(1)), {"rejected", "bootstrap()"}));
-    BOOST_TEST(says(to_string(lab.finish(1, lab[1].snapshot())), {"rejected", "bootstrap()"}));
+    BOOST_TEST(says(to_string(lab.await(1, lab[1].snapshot())), {"rejected", "bootstrap()"}));
     for (const node_id id : {1, 2, 3}) {
         lab.machine(id).here().spawn(lab.node(id).admin().bootstrap());
     }
-    lab.settle();
+    lab.propagate();
     lab.apply(2, lab[2].sequence.set(1));
     BOOST_TEST(lab.value_of(3, lab[3].sequence.read()) == 1);
 }

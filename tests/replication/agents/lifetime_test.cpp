@@ -129,7 +129,7 @@ BOOST_AUTO_TEST_CASE(agent_per_request) {
 
 BOOST_AUTO_TEST_CASE(local_fields_without_a_handle_count_towards_the_memory_limit) {
     const auto fill = [&](int id) {
-        return finish(
+        return await(
             1, node(1).open_agent<session>(std::to_string(id)).last_result.set(std::string(1'000'000, 'x')));
     };
     int count = 0;
@@ -137,7 +137,7 @@ BOOST_AUTO_TEST_CASE(local_fields_without_a_handle_count_towards_the_memory_limi
         ++count;
     }
     BOOST_TEST((fill(count).error == errc::memory_full));
-    BOOST_TEST((finish(1, on(1, "other").shared.set(1)).error == errc::memory_full));
+    BOOST_TEST((await(1, on(1, "other").shared.set(1)).error == errc::memory_full));
     apply(1, node(1).open_agent<session>("0").remove());
     BOOST_TEST(fill(count).is_ok());
 }
@@ -155,17 +155,17 @@ BOOST_AUTO_TEST_CASE(agents_of_all_tiers_are_listed_once_and_in_pages) {
         apply(1, (on(1, "eu/gone").*member).remove());
         apply(1, (on(1, "us/1").*member).set(1));
     }
-    BOOST_TEST(finish(1, european_ids(&node(1), 4)) == all, boost::test_tools::per_element());
+    BOOST_TEST(await(1, european_ids(&node(1), 4)) == all, boost::test_tools::per_element());
     BOOST_TEST(value_of(3, node(3).agents().list<session>("", "eu/11", 2)).ids == (texts{"eu/12", "eu/13"}));
     // Four agents have only a local field.
     BOOST_TEST(value_of(2, node(2).agents().list<session>("", "", 99, consistency_level::all)).ids.size() ==
                17U);
-    BOOST_TEST(says(error_of([&] { (void)finish(1, node(1).agents().list<session>("", "", 0)); }),
-                    {"limit from 1"}));
+    BOOST_TEST(
+        says(error_of([&] { (void)await(1, node(1).agents().list<session>("", "", 0)); }), {"limit from 1"}));
     world.isolate(machine(2));
     BOOST_TEST(value_of(2, node(2).agents().list<session>("us", "", 9, consistency_level::local)).ids ==
                texts{"us/1"});
-    BOOST_TEST((finish(2, node(2).agents().list<session>("", "", 1, consistency_level::majority, 1s)).error ==
+    BOOST_TEST((await(2, node(2).agents().list<session>("", "", 1, consistency_level::majority, 1s)).error ==
                 errc::level_not_met));
 }
 
@@ -226,7 +226,7 @@ BOOST_AUTO_TEST_CASE(a_type_without_removal_loses_the_updates_that_a_deletion_ha
     testing::event_log events;
     const subscription watching = on(2).total.on_change(events.recorder());
     apply(3, on(3).total.update([](auto total) { total.increment(5); }, consistency_level::all));
-    BOOST_TEST((finish(1, on(1).total.expire_after(1s)).error == errc::unsupported_type));
+    BOOST_TEST((await(1, on(1).total.expire_after(1s)).error == errc::unsupported_type));
     world.isolate(machine(3));
     apply(3, on(3).total.update(increment));
     apply(1, on(1).total.remove());
@@ -237,7 +237,7 @@ BOOST_AUTO_TEST_CASE(a_type_without_removal_loses_the_updates_that_a_deletion_ha
     world.rejoin(machine(3));
     world.run_for(10s);
     apply(3, on(3).total.update(increment, consistency_level::all));
-    settle();
+    propagate();
     BOOST_TEST(events.take() == "added 0>5; removed 5>0; added 0>1; changed 1>2");
     for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(value_of(id, on(id).total.read()).value() == 2);
@@ -254,14 +254,14 @@ BOOST_AUTO_TEST_CASE(deletions_amid_restarts_lose_no_later_update_and_bring_noth
         const std::size_t which = random() % 2;
         field<counter>& hits = on(id).*counters[1 + which];
         if (const auto action = random() % 9; action < 1) {
-            restart(id);
-            run_until([&] { return at(id).running != nullptr && !at(id).running->is_loading(); });
+            restart(at(id), net::sim::ending::lost_power);
+            await([&] { return at(id).is_running() && !at(id)->is_loading(); });
         } else if (action < 6) {
             apply(id, hits.update(increment, consistency_level::all.durable(), 20s));
             apply(id, on(id).total.update(increment, consistency_level::all.durable(), 20s));
             ++expected[which];
         } else {
-            BOOST_TEST_REQUIRE(finish(id, node(id).agents().group().catch_up()).is_ok());
+            BOOST_TEST_REQUIRE(await(id, node(id).agents().group().catch_up()).is_ok());
             BOOST_TEST_REQUIRE(value_of(id, hits.read(consistency_level::all)).value() == expected[which]);
             BOOST_TEST_REQUIRE(value_of(id, on(id).total.read(consistency_level::all)).value() ==
                                expected[0] + expected[1]);
@@ -270,7 +270,7 @@ BOOST_AUTO_TEST_CASE(deletions_amid_restarts_lose_no_later_update_and_bring_noth
         }
         world.run_for(random() % 8 == 0 ? 2000ms : 0ms);
     }
-    settle();
+    propagate();
     apply(1, on(1).remove());
     // Only the generation of `total` stays.
     expect_nothing_left(1);
@@ -296,7 +296,7 @@ BOOST_AUTO_TEST_CASE(the_version_grows_with_each_change_and_is_equal_on_all_node
 
     apply(1, on(1).draft.set(1));
     world.run_for(10s);
-    restart(2);
+    restart(at(2), net::sim::ending::lost_power);
     BOOST_TEST((described().version == last.version));
 
     world.isolate(machine(3));
@@ -342,7 +342,7 @@ BOOST_AUTO_TEST_CASE(a_token_covers_the_updates_of_fields) {
     world.isolate(machine(2));
     apply(1, on(1).shared.set(1));
     const causal_token token = on(1).token();
-    BOOST_TEST(!finish(2, on(2).reach(token, 100ms)));
+    BOOST_TEST(!await(2, on(2).reach(token, 100ms)));
     world.rejoin(machine(2));
     apply(2, on(2).reach(token, 10s));
     BOOST_TEST(value_of(2, on(2).shared.read()) == 1);
@@ -357,7 +357,7 @@ template <class State>
 struct four_node_lab : testing::state_lab<State> {
     four_node_lab() : testing::state_lab<State>(4) {
         this->bootstrap();
-        this->settle();
+        this->propagate();
     }
 };
 
@@ -390,7 +390,7 @@ BOOST_FIXTURE_TEST_CASE(any_node_deletes_an_agent_with_the_default_types_of_the_
         apply(id, state.remove(all.durable()));
 
         const node_id other(id % 4 + 1);
-        restart(other);
+        restart(at(other), net::sim::ending::lost_power);
         // Every other pause outlasts a collection.
         world.run_for(id % 2 == 0 ? 15s : 2s);
         BOOST_TEST(value_of(other, node(other).agents().list<specified>()).ids.empty());
@@ -418,7 +418,7 @@ BOOST_AUTO_TEST_CASE(a_large_state_that_is_sent_in_slices_replaces_the_removed_o
                                 : lab[1].counters.update(increment, consistency_level::majority));
     }
     lab.world.start(lab.machine(3));
-    lab.settle();
+    lab.propagate();
     const auto flags = lab.value_of(3, lab[3].flags.read());
     BOOST_TEST((flags.size() == crdt::unsliced_entries_max + 1 && !flags.contains("old0")));
 }
@@ -511,9 +511,9 @@ BOOST_FIXTURE_TEST_CASE(an_update_does_not_take_an_unknown_value_for_an_unchange
     const node_id away((*this)[1].cached.replicas().at(0) % 4 + 1);
     const node_id other(away % 4 + 1);
     world.isolate(machine(away));
-    (void)finish(other, (*this)[other].agreed.set(1));
+    (void)await(other, (*this)[other].agreed.set(1));
     for (const auto member : {&claims::agreed, &claims::cached}) {
-        BOOST_TEST(!finish(away, ((*this)[away].*member).update(release, 500ms)));
+        BOOST_TEST(!await(away, ((*this)[away].*member).update(release, 500ms)));
     }
 }
 

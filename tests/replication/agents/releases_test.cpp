@@ -133,6 +133,9 @@ struct release_lab : testing::any_state_lab {
             at(id).options.tuning.durability.snapshot_after_bytes = 4096;
             at(id).options.tuning.raft.snapshot_after_entries = 10;
             at(id).options.tuning.raft.log.checkpoint_after_bytes = 64UL * 1024;
+            at(id).prepare = [this, id] {
+                return testing::idle_if(!at(id).declare);
+            };
         }
         world.run_for(1s);
     }
@@ -141,9 +144,7 @@ struct release_lab : testing::any_state_lab {
         for (const node_id id : ids) {
             world.run_for(1200ms);
             at(id).declare = next;
-            world.kill(machine(id));
-            world.run_for(10ms);
-            world.start(machine(id));
+            restart(at(id));
             world.run_for(1s);
         }
     }
@@ -153,7 +154,7 @@ struct release_lab : testing::any_state_lab {
         const file_hashes before = files_of(id);
         at(id).said.clear();
         deploy({id}, refused);
-        BOOST_TEST_REQUIRE(at(id).running == nullptr);
+        BOOST_TEST_REQUIRE(!at(id).is_running());
         std::string failure = at(id).said.back();
         BOOST_TEST((files_of(id) == before));
         return failure;
@@ -162,7 +163,7 @@ struct release_lab : testing::any_state_lab {
     /// Ends the node's process.
     [[nodiscard]] file_hashes files_of(node_id id) {
         deploy({id}, nullptr);
-        return finish(id, hash_files());
+        return await(id, hash_files());
     }
 
     [[nodiscard]] std::string finalize(node_id id) {
@@ -279,7 +280,7 @@ BOOST_AUTO_TEST_CASE(agent_second_release) {
     lab.world.run_for(10ms);
     lab.apply(1, old.merged.set(first::feature{true}));
     lab.world.rejoin(lab.machine(3));
-    lab.settle();
+    lab.propagate();
     lab.apply(1, old.merged.update(toggle, all));
     BOOST_TEST((lab.value_of(3, wide.merged.read()) == wider::feature{true, 30}));
     lab.apply(1, old.merged.set(first::feature{true}, all));
@@ -291,7 +292,7 @@ BOOST_AUTO_TEST_CASE(agent_second_release) {
     lab.world.run_for(10ms);
     lab.apply(1, old.merged.set(first::feature{false}));
     lab.world.rejoin(lab.machine(3));
-    lab.settle();
+    lab.propagate();
     BOOST_TEST(says(lab.text_of(1, old.merged.update(toggle)), {"rejected", "upgraded node"}));
     BOOST_TEST(lab.value_of(3, wide.merged.read()).percent == 40);
 
@@ -371,11 +372,11 @@ BOOST_AUTO_TEST_CASE(a_member_truncates_neither_the_writes_nor_the_reads_of_a_cl
         kinds = schema(wide);
         rollout_state<wider::feature>::declare(kinds);
     };
-    lab.restart(2);
+    lab.restart(lab.at(2), net::sim::ending::lost_power);
     for (const int percent : {20, 30}) {
         const std::vector<wider::feature> stages{{true, percent}};
         lab.apply(2, lab.open<rollout_state<wider::feature>>(2).merged.set(stages));
-        lab.settle();
+        lab.propagate();
         BOOST_TEST((guest->open<list>("rollout.merged/7")->get_or({}) == stages));
     }
 }
@@ -408,31 +409,31 @@ BOOST_AUTO_TEST_CASE(a_keyspace_finds_a_replica_that_knows_the_members_or_reject
     std::optional<wide_lists> wide;
     release_lab lab(nullptr, false);
     for (const node_id id : {1, 2}) {
-        lab.at(id).prepare = [&old, id](replication::node& self) {
+        lab.at(id).on_start = [&old, id](replication::node& self) {
             old.try_emplace(id, self);
         };
     }
-    lab.at(3).prepare = [&wide](replication::node& self) {
+    lab.at(3).on_start = [&wide](replication::node& self) {
         wide.emplace(self);
     };
     lab.deploy({1, 2}, feature_lists<first::feature>::declare);
     lab.deploy({3}, wide_lists::declare);
-    lab.settle();
+    lab.propagate();
     std::map<bool, int> keys;
     for (char letter = 'a'; letter <= 'p'; ++letter) {
         const std::string key(1, letter);
         const auto stored = [&] {
             return lab.value_of(3, wide->space.read<wide_lists::list>(key, all, 1s)).get()->front();
         };
-        BOOST_TEST_REQUIRE(lab.finish(3, wide->space.update(wide->assign, key, {true}, all, 1s)).is_ok());
+        BOOST_TEST_REQUIRE(lab.await(3, wide->space.update(wide->assign, key, {true}, all, 1s)).is_ok());
         BOOST_TEST((stored() == wider::feature{true}));
         const bool is_on_new_node = wide->space.find_here<wide_lists::list>(key) != nullptr;
         ++keys[is_on_new_node];
         const auto set =
-            lab.finish(3, wide->space.update(wide->assign, key, {true, 20}, all, 1s, {.preferred = 1}));
+            lab.await(3, wide->space.update(wide->assign, key, {true, 20}, all, 1s, {.preferred = 1}));
         if (is_on_new_node) {
             BOOST_TEST(set.is_ok());
-            BOOST_TEST(lab.finish(1, old.at(1).space.update(old.at(1).toggle, key, true, all, 1s)).is_ok());
+            BOOST_TEST(lab.await(1, old.at(1).space.update(old.at(1).toggle, key, true, all, 1s)).is_ok());
             BOOST_TEST((stored() == wider::feature{false, 20}));
         } else {
             BOOST_TEST(says(to_string(set), {"rejected", "until all nodes are upgraded"}));
@@ -452,7 +453,7 @@ BOOST_AUTO_TEST_CASE(a_request_is_rejected_only_if_it_sets_an_unknown_member) {
     const subscription lenient =
         lab.node(2).rpc().serve(rpc_method<crdt::kept<first::feature>, first::feature>{"echo"}, echo);
     const auto call = [&](node_id peer, const wider::feature& request) {
-        return lab.finish(
+        return lab.await(
             3, lab.node(3).rpc().call(peer, rpc_method<wider::feature, wider::feature>{"echo"}, request, 1s));
     };
     BOOST_TEST(call(1, {true}).value.on);
@@ -471,7 +472,7 @@ BOOST_AUTO_TEST_CASE(a_request_is_rejected_only_if_it_sets_an_unknown_member) {
     };
 
     const rpc_method<wrapped_request, wider::feature> wrapped{"echo"};
-    BOOST_TEST(lab.finish(3, lab.node(3).rpc().call(1, wrapped, wrapped_request{{true}}, 1s)).is_ok());
+    BOOST_TEST(lab.await(3, lab.node(3).rpc().call(1, wrapped, wrapped_request{{true}}, 1s)).is_ok());
 }
 
 template <class Feature>
@@ -489,13 +490,13 @@ BOOST_AUTO_TEST_CASE(an_object_refuses_an_edit_that_could_misplace_members) {
     lab.deploy({3}, with_default_types<wider::feature>);
     auto wide = lab.node(3).open<value<std::vector<wider::feature>>>("a");
     wide.update([&](auto it) { it.set(stages); });
-    lab.settle();
+    lab.propagate();
     const auto reverse = [](auto it) {
         it.update([](auto& all) { std::ranges::reverse(all); });
     };
     auto old = lab.node(1).open<value<std::vector<first::feature>>>("a");
     BOOST_TEST(says(error_of([&] { old.update(reverse); }), {"upgraded node"}));
-    lab.settle();
+    lab.propagate();
     BOOST_TEST((!old->get()->front().on && *wide->get() == stages));
 }
 
@@ -504,17 +505,17 @@ BOOST_AUTO_TEST_CASE(a_restore_keeps_unknown_members_and_remembers_them) {
     const wider::feature saved{true, 20};
     release_lab lab(with_default_types<wider::feature>, false, 1);
     const auto await_loading = [&] {
-        lab.run_until([&] { return !lab.node(1).is_loading(); });
+        lab.await([&] { return !lab.node(1).is_loading(); });
     };
     await_loading();
     lab.node(1).open<list>("a").update([&](auto it) { it.set({saved}); });
     lab.node(1).open<map<int, wider::feature>>("a").update([&](auto it) { it.put(7, saved); });
     lab.node(1).open<log<wider::feature>>("a").update([&](auto it) { it.append(saved); });
-    static_cast<void>(lab.finish(1, write_backup(lab.node(1), "/monday")));
+    static_cast<void>(lab.await(1, write_backup(lab.node(1), "/monday")));
     lab.at(1).options.directory = "/";
     lab.deploy({1}, with_default_types<first::feature>);
     await_loading();
-    BOOST_TEST(lab.finish(1, restore_backup(lab.node(1), "/monday")).restored == 3U);
+    BOOST_TEST(lab.await(1, restore_backup(lab.node(1), "/monday")).restored == 3U);
     const release with_rival = [](schema& kinds) {
         type_registry types;
         types.add<log<rival::feature>>("log");
@@ -610,7 +611,7 @@ BOOST_AUTO_TEST_CASE(a_release_with_another_tier_is_refused_at_the_start_and_los
     for (const policy& before : all_tiers) {
         release_lab lab(with_policy(before), true, 1);
         lab.bootstrap();
-        lab.settle();
+        lab.propagate();
         lab.apply(1, lab.open<one_number>(1).number.set(5));
         for (const policy& after : all_tiers) {
             if (after != before) {
@@ -655,13 +656,13 @@ BOOST_AUTO_TEST_CASE(a_node_without_a_disk_does_not_read_a_field_of_another_tier
           std::pair(policy::cache, policy::crdt), std::pair(policy::crdt, policy::local)}) {
         release_lab lab(with_policy(before), false);
         lab.bootstrap();
-        lab.settle();
+        lab.propagate();
         lab.apply(1, lab.open<one_number>(1).number.set(5));
         lab.deploy({3}, with_policy(after));
         lab.world.run_for(15s);
         BOOST_TEST((lab.node(3).is_loading() && lab.at(3).has_said(tier_of(before))));
         if (after != policy::local) {
-            BOOST_TEST(!lab.finish(3, lab.open<one_number>(3).number.read()));
+            BOOST_TEST(!lab.await(3, lab.open<one_number>(3).number.read()));
         }
         lab.deploy({3}, with_policy(before));
         if (before != policy::cache) {
@@ -767,11 +768,11 @@ BOOST_AUTO_TEST_CASE(a_conversion_that_fails_on_a_change_of_a_peer_loses_nothing
     release_lab lab(with_features<first::feature>());
     lab.deploy({3}, with_functions(up, [](const second::feature&) { return first::feature(); }));
     lab.put(1, "dark", first::feature{true});
-    lab.settle();
+    lab.propagate();
     BOOST_TEST(lab.at(3).has_said("down() reverses up()"));
     BOOST_TEST(lab.get<first::feature>(2, "dark").on);
     lab.deploy({3}, with_features<first::feature>());
-    lab.settle();
+    lab.propagate();
     BOOST_TEST(lab.get<first::feature>(3, "dark").on);
 }
 
@@ -780,7 +781,7 @@ BOOST_AUTO_TEST_CASE(repair_resumes_once_all_members_have_the_conversion) {
     lab.deploy({1, 2}, with_conversion);
     lab.put(3, "dark", first::feature{true});
     lab.node(1).admin().repair_now();
-    lab.settle();
+    lab.propagate();
     BOOST_TEST(lab.node(1).status().convergence.converged_members == 2U);
 
     lab.deploy({3}, with_conversion);
@@ -788,7 +789,7 @@ BOOST_AUTO_TEST_CASE(repair_resumes_once_all_members_have_the_conversion) {
     unsent.put({9, 1}, "beta", {100}, lab.node(1).stamp());
     unstable::objects(lab.node(1)).join_state(type_id("features", 2), "all", crdt::encode(unsent));
     lab.node(1).admin().repair_now();
-    lab.settle();
+    lab.propagate();
     BOOST_TEST(lab.get<second::feature>(3, "beta").percent == 100);
     lab.deploy({3}, with_features<first::feature>());
     BOOST_TEST(lab.get<first::feature>(3, "dark").on);
@@ -802,10 +803,9 @@ BOOST_AUTO_TEST_CASE(a_removed_member_does_not_hold_up_an_upgrade) {
     lab.deploy({3}, with_features<first::feature>());
     lab.deploy({1, 2}, with_conversion);
     lab.world.kill(lab.machine(3));
-    lab.settle();
-    BOOST_TEST(
-        testing::await_removal(lab.world, lab.machine(1), lab.node(1).admin().remove_member(3)).is_ok());
-    lab.settle();
+    lab.propagate();
+    BOOST_TEST(lab.await(1, lab.node(1).admin().remove_member(3)).is_ok());
+    lab.propagate();
     BOOST_TEST(lab.finalize(2) == "ok");
 }
 
@@ -816,7 +816,7 @@ struct keyspace_lab : release_lab {
     template <class Feature>
     void run(const std::vector<node_id>& ids, const release& next) {
         for (const node_id id : ids) {
-            at(id).prepare = [this, id](replication::node& self) {
+            at(id).on_start = [this, id](replication::node& self) {
                 spaces[id] = &self.open_keyspace({.name = "tenants", .shards = 4, .factor = 2});
                 const auto set = spaces[id]->define<features<Feature>, int>(
                     "set", [](auto map, int percent, const auto& now) {
@@ -825,11 +825,11 @@ struct keyspace_lab : release_lab {
                     });
                 write[id] = [this, id, set](const std::string& key, int percent) {
                     return to_string(
-                        finish(id, spaces[id]->update(set, key, percent, consistency_level::all, 5s)));
+                        await(id, spaces[id]->update(set, key, percent, consistency_level::all, 5s)));
                 };
             };
             deploy({id}, next);
-            settle();
+            propagate();
         }
     }
 
@@ -886,7 +886,7 @@ BOOST_AUTO_TEST_CASE(an_upgrade_waits_for_the_batches_of_all_copies) {
     lab.run<second::feature>({1, 2, 3}, with_conversion);
     BOOST_TEST(lab.write[1]("a", 100) == "ok");
     const node_id late = lab.spaces[1]->status(lab.spaces[1]->shard_of("a")).replicas.back();
-    const auto open = std::exchange(lab.at(late).prepare, [](replication::node&) {});
+    const auto open = std::exchange(lab.at(late).on_start, [](replication::node&) {});
     lab.deploy({late}, with_conversion);
     BOOST_TEST(says(lab.finalize(1), {"has not ended"}));
     open(lab.node(late));
@@ -949,14 +949,14 @@ BOOST_AUTO_TEST_CASE(an_automatic_finalization_survives_the_loss_of_its_node) {
     lab.at(1).options.finalizes_upgrades = true;
     lab.deploy({1, 2}, with_conversion);
     lab.at(3).declare = with_conversion;
-    lab.restart(3);
+    lab.restart(lab.at(3), net::sim::ending::lost_power);
     replication::node& witness = lab.node(2);
-    lab.run_until([&] { return witness.status().upgrades.at(0).is_finalized; });
+    lab.await([&] { return witness.status().upgrades.at(0).is_finalized; });
     lab.world.kill(lab.machine(1));
     lab.deploy({1}, with_features<first::feature>());
     BOOST_TEST(lab.at(1).has_said("was finalized"));
     lab.deploy({1}, with_features<second::feature>(2));
-    lab.run_until([&] { return witness.status().upgrades.empty(); });
+    lab.await([&] { return witness.status().upgrades.empty(); });
     BOOST_TEST(lab.get<second::feature>(1, "dark").percent == 100);
 }
 
@@ -1137,18 +1137,18 @@ struct machine_lab : release_lab {
     template <class Machine>
     void run(const std::vector<node_id>& ids) {
         for (const node_id id : ids) {
-            at(id).prepare = [this, id](replication::node& self) {
+            at(id).on_start = [this, id](replication::node& self) {
                 machines[id] = std::make_shared<Machine>();
                 groups.insert_or_assign(id, self.open_group("ledger", machines[id]));
             };
             deploy({id}, at(id).declare);
-            settle();
+            propagate();
         }
     }
 
     void sell(int count) {
         for (; count > 0; --count) {
-            BOOST_TEST_REQUIRE(to_string(finish(1, groups.at(1).propose({}))) == "ok");
+            BOOST_TEST_REQUIRE(to_string(await(1, groups.at(1).propose({}))) == "ok");
             world.run_for(100ms);
         }
     }
@@ -1233,7 +1233,7 @@ BOOST_AUTO_TEST_CASE(an_old_release_refuses_a_snapshot_that_sets_an_unknown_memb
     machine_lab lab;
     lab.run<feature_store<wider::feature>>({1, 2, 3});
     lab.bootstrap();
-    BOOST_TEST(to_string(lab.finish(1, lab.groups.at(1).propose(crdt::encode(1)))) == "ok");
+    BOOST_TEST(to_string(lab.await(1, lab.groups.at(1).propose(crdt::encode(1)))) == "ok");
     lab.sell(30);
     lab.run<feature_store<first::feature>>({3});
     BOOST_TEST(says(lab.groups.at(3).status().failure, {"at most 1 members"}));

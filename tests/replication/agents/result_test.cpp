@@ -33,13 +33,13 @@ struct result_lab : testing::any_state_lab {
     }
 
     void isolate_first() {
-        settle();
+        propagate();
         world.isolate(machine(1));
     }
 
     template <class Value>
     [[nodiscard]] bool ends(net::task<result<Value>> work, outcome expected, errc error) {
-        const result<Value> found = finish(1, std::move(work));
+        const result<Value> found = await(1, std::move(work));
         BOOST_TEST_INFO(to_string(found) << ": " << found.error.message());
         return found.outcome == expected && found.error == error && !found.reason.empty();
     }
@@ -84,7 +84,7 @@ BOOST_FIXTURE_TEST_CASE(a_read_that_cannot_be_answered_is_rejected_and_does_not_
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_outside_the_group_does_not_show_its_fields_as_empty, result_lab) {
-    settle();
+    propagate();
     world.cut(machine(1), machine(2));
     world.cut(machine(1), machine(3));
     machine(2).here().spawn(node(2).agents().group().force_bootstrap());
@@ -100,7 +100,7 @@ BOOST_FIXTURE_TEST_CASE(a_node_outside_the_group_does_not_show_its_fields_as_emp
 
 BOOST_AUTO_TEST_CASE(consensus_fields_on_a_disk_need_the_directory_of_the_node) {
     net::loop here;
-    node_options options = testing::sim_lab::options(1);
+    node_options options = testing::test_cluster::options(1);
     options.listen = {};
     options.raft.directory = "unused";
     const auto start = [&] {
@@ -110,7 +110,7 @@ BOOST_AUTO_TEST_CASE(consensus_fields_on_a_disk_need_the_directory_of_the_node) 
 }
 
 BOOST_FIXTURE_TEST_CASE(a_refused_write_is_rejected_with_its_cause, result_lab) {
-    settle();
+    propagate();
     auto oversized = node(1).open<crdt::pn_counter>(std::string(2'000'000, 'k'));
     BOOST_TEST(ends(oversized.update(count_up, consistency_level::all, 1s), outcome::rejected,
                     errc::limit_exceeded));

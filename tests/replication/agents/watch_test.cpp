@@ -27,7 +27,7 @@ struct watched_state {
     field<set<std::string>> tags{policy::local};
 };
 
-[[nodiscard]] auto add(const char* name) {
+[[nodiscard]] auto adding(const char* name) {
     return [name](auto names) {
         names.add(name);
     };
@@ -87,15 +87,15 @@ BOOST_FIXTURE_TEST_CASE(a_crdt_is_reported_until_its_ttl_ends_in_every_tier, wat
          {&watched_state::scratch_set, &watched_state::shared_set, &watched_state::agreed_set}) {
         auto& names = on(1).*member;
         BOOST_TEST_INFO_SCOPE(to_string(names.declared()));
-        apply(1, names.update(add("ann")));
+        apply(1, names.update(adding("ann")));
         const subscription watching =
             (member == &watched_state::scratch_set ? names : on(2).*member).on_change(log.recorder());
         BOOST_TEST(events_after(3s) == "added +ann");
-        apply(1, names.update(add("bob")));
+        apply(1, names.update(adding("bob")));
         BOOST_TEST(events_after(9950ms) == "changed +bob");
         BOOST_TEST(events_after(100ms) == "expired -ann -bob");
         BOOST_TEST(events_after(15s) == "");
-        apply(1, names.update(add("eve")));
+        apply(1, names.update(adding("eve")));
         BOOST_TEST(events_after(100ms) == "added +eve");
         apply(1, names.update([](auto all) { all.clear(); }));
         BOOST_TEST(events_after(100ms) == "removed -eve");
@@ -105,12 +105,12 @@ BOOST_FIXTURE_TEST_CASE(a_crdt_is_reported_until_its_ttl_ends_in_every_tier, wat
 BOOST_FIXTURE_TEST_CASE(the_patches_of_a_crdt_hold_only_the_change, watch_lab) {
     for (const auto member : {&watched_state::scratch_set, &watched_state::shared_set}) {
         auto& names = on(1).*member;
-        apply(1, names.update(add("ann")));
+        apply(1, names.update(adding("ann")));
         std::vector<replication::detail::shared_patch> patches;
         using copy = detail::field_copy<set<std::string>>;
         const subscription following =
             copy::follow(names, [&](const auto& patch) { patches.push_back(patch); });
-        apply(1, names.update(add("bob")));
+        apply(1, names.update(adding("bob")));
         world.run_for(10ms);
         BOOST_REQUIRE(patches.size() == 2U);
         copy empty;
@@ -127,7 +127,7 @@ BOOST_FIXTURE_TEST_CASE(a_follower_reports_each_commit_even_if_they_arrive_toget
         apply(1, on(1).limit.set(limit));
     }
     BOOST_TEST(seen.empty());
-    settle();
+    propagate();
     BOOST_TEST(seen == (std::vector{1, 2, 3, 4, 5}), boost::test_tools::per_element());
 }
 
@@ -205,7 +205,7 @@ BOOST_FIXTURE_TEST_CASE(each_node_reports_the_leaders_of_a_group, watch_lab) {
             }));
         BOOST_TEST(seen[id - 1].empty());
     }
-    settle();
+    propagate();
     for (const auto& each : seen) {
         BOOST_REQUIRE(each.size() == 1 && each[0].leader == node_id(1));
     }
@@ -219,7 +219,7 @@ BOOST_FIXTURE_TEST_CASE(each_node_reports_the_leaders_of_a_group, watch_lab) {
     world.run_for(10s);
     BOOST_TEST((seen[0].back().leader == successor));
     world.stop(machine(successor));
-    settle();
+    propagate();
     BOOST_TEST(!seen[successor - 1].back().is_leader);
 }
 

@@ -1,6 +1,6 @@
 // Diffs of all built-in types, and the events of nodes. They share a file, since the types take long to compile.
 #include "../../net/random_seed.hpp"
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 #include "editing_trace.hpp"
 #include "event_history.hpp"
 #include "mirror.hpp"
@@ -145,22 +145,16 @@ void edit_object(node& at, const std::string& key, random_source& random, bool i
     }
 }
 
-struct two_editors : testing::sim_lab {
+struct two_editors : testing::test_cluster {
     two_editors() {
-        for (testing::sim_peer* const each : peers) {
-            each->add_types = [](type_registry& types) {
-                types.add<crdt::sequence<char>>();
-            };
-        }
-        all.run_for(1s);
+        add_dialling({2}).types.add<crdt::sequence<char>>();
+        add_dialling({1}).types.add<crdt::sequence<char>>();
+        world.run_for(1s);
     }
 
     [[nodiscard]] object<crdt::sequence<char>> page(std::size_t index) const {
-        return (*peers[index])->open<crdt::sequence<char>>("page");
+        return at(index + 1)->open<crdt::sequence<char>>("page");
     }
-
-    const std::array<testing::sim_peer*, 2> peers{&add(options(1, {"10.0.0.2:7000"})),
-                                                  &add(options(2, {"10.0.0.1:7000"}))};
 };
 
 /// Builds a state with put(state, number). Returns the least CPU time for the diffs of a round of single edits.
@@ -288,24 +282,23 @@ BOOST_AUTO_TEST_CASE(a_copy_kept_from_events_equals_the_object) {
 
 BOOST_FIXTURE_TEST_CASE(news_names_no_removal, two_editors) {
     using names = crdt::or_set<std::string>;
-    auto backends = (*peers[0])->open<names>("backends");
+    auto backends = at(1)->open<names>("backends");
     backends.update([](auto editor) {
         editor.add("a");
         editor.add("b");
     });
     page(0).update([](auto editor) { editor.insert(0, "Phonix"); });
-    all.run_for(1s);
+    world.run_for(1s);
     std::vector<std::string> removed;
     crdt::list_diff<char> typed;
-    const subscription first =
-        (*peers[1])->open<names>("backends").on_change([&](const auto&, const auto& event) {
-            removed = event.removed;
-        });
+    const subscription first = at(2)->open<names>("backends").on_change([&](const auto&, const auto& event) {
+        removed = event.removed;
+    });
     const subscription second =
         page(1).on_change([&](const auto&, const auto& event) { typed.splices = event.splices; });
     backends.update([](auto editor) { editor.remove("b"); });
     page(0).update([](auto editor) { editor.insert(3, 'e'); });
-    all.run_for(1s);
+    world.run_for(1s);
     BOOST_TEST(removed == std::vector<std::string>{"b"});
     BOOST_REQUIRE(typed.splices.size() == 1U);
     BOOST_TEST(typed.splices[0].position == 3U);
@@ -342,14 +335,14 @@ BOOST_AUTO_TEST_CASE(a_text_kept_from_events_follows_real_editing_traces) {
                 return delta;
             });
             if (deltas[author].size() % 8 == 0) {
-                lab.all.run_for(100us);
+                lab.world.run_for(100us);
             }
         }
-        lab.all.run_for(1s);
+        lab.world.run_for(1s);
         for (const std::size_t index : {0U, 1U}) {
             BOOST_REQUIRE(lab.page(index)->text() == trace.final_text);
             BOOST_TEST(copies[index].equals(*lab.page(index)));
-            BOOST_TEST(!lab.peers[index]->has_said("callback failed"));
+            BOOST_TEST(!lab[index + 1].has_said("callback failed"));
         }
 
         watched<text> backwards;

@@ -2,7 +2,7 @@
 
 #include <phoenix/replication/unstable.hpp>
 
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -17,34 +17,32 @@ namespace {
 
 using namespace std::chrono_literals;
 
-class event_history {
+class event_history : testing::test_cluster {
 public:
     event_history(void (*add_types)(type_registry&), std::span<const event_subject> subjects,
                   std::uint64_t seed)
-        : subjects_(subjects), random_(seed), lab_(seed) {
-        for (node_id id = 1; id <= 3; ++id) {
-            node_options options = lab_.options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
-            options.members = {1, 2, 3};
-            options.tuning.delta.buffer_batches_max = 8;
-            options.tuning.gc.search_interval = 1s;
-            options.repair.interval = 0s;
-            peers_.push_back(&lab_.add(options));
-            peers_.back()->has_usual_types = false;
-            peers_.back()->add_types = add_types;
+        : test_cluster(seed), subjects_(subjects), random_(seed) {
+        for (testing::test_node& each : add_mesh(3)) {
+            each.options.members = {1, 2, 3};
+            each.options.tuning.delta.buffer_batches_max = 8;
+            each.options.tuning.gc.search_interval = 1s;
+            each.options.repair.interval = 0s;
+            each.types = {};
+            add_types(each.types);
         }
-        lab_.all.run_for(1s);
-        for (std::size_t index = 0; index < peers_.size(); ++index) {
+        world.run_for(1s);
+        for (std::size_t index = 0; index < nodes().size(); ++index) {
             watch(index);
         }
     }
 
     void run() {
         write(24);
-        partition();
+        isolate_one();
         // A fold needs the shares of two former incarnations.
-        restart();
-        restart();
-        wait_for("a folded counter", [&] { return at(2).status().gc.folded_objects > 0; });
+        restart_last();
+        restart_last();
+        wait_for("a folded counter", [&] { return at(3)->status().gc.folded_objects > 0; });
         write(6);
         corrupt();
         write(6);
@@ -57,18 +55,17 @@ public:
     }
 
 private:
-    [[nodiscard]] node& at(std::size_t index) const { return **peers_[index]; }
-
     void watch(std::size_t index) {
         copies_[index].clear();
         for (const event_subject& each : subjects_) {
-            copies_[index].push_back(each.watch(at(index), [this](change_kind kind) { ++events_[kind]; }));
+            copies_[index].push_back(
+                each.watch(*nodes()[index], [this](change_kind kind) { ++events_[kind]; }));
         }
     }
 
     void check() {
-        for (std::size_t index = 0; index < peers_.size(); ++index) {
-            for (const std::string& line : std::exchange(peers_[index]->said, {})) {
+        for (std::size_t index = 0; index < nodes().size(); ++index) {
+            for (const std::string& line : std::exchange(nodes()[index].said, {})) {
                 BOOST_REQUIRE_MESSAGE(line.find("callback failed") == line.npos, line);
             }
             for (std::size_t type = 0; type < subjects_.size(); ++type) {
@@ -76,7 +73,7 @@ private:
                 const auto is_equal = [&] {
                     return std::ranges::all_of(keys_, copies_[index][type].is_equal);
                 };
-                BOOST_REQUIRE_MESSAGE(lab_.all.run_until(is_equal, 1ms),
+                BOOST_REQUIRE_MESSAGE(world.run_until(is_equal, 1ms),
                                       "node " << index + 1 << ", type " << type);
             }
         }
@@ -85,7 +82,7 @@ private:
     void wait_for(const char* what, const std::function<bool()>& has_happened) {
         for (int seconds = 0; !has_happened(); ++seconds) {
             BOOST_REQUIRE_MESSAGE(seconds < 120, "expected " << what);
-            lab_.all.run_for(1s);
+            world.run_for(1s);
         }
         check();
     }
@@ -94,73 +91,71 @@ private:
         for (; rounds > 0; --rounds) {
             for (const event_subject& each : subjects_) {
                 for (int edits = 0; edits < 4; ++edits) {
-                    node& writer = at(random_.below(peers_.size()));
+                    node& writer = *nodes()[random_.below(nodes().size())];
                     each.edit(writer, keys_[random_.below(keys_.size())], random_, false);
                 }
             }
-            lab_.all.run_for(random_.one_in(4) ? 700ms : 1ms);
+            world.run_for(random_.one_in(4) ? 700ms : 1ms);
             check();
         }
     }
 
-    void partition() {
-        const std::size_t index = random_.below(peers_.size());
-        const std::uint64_t transfers = at(index).status().delta.transfers_joined;
-        lab_.all.isolate(peers_[index]->machine());
-        wait_for("a partition", [&] { return peers_[index]->links() == 0; });
+    void isolate_one() {
+        const std::size_t index = random_.below(nodes().size());
+        const std::uint64_t transfers = nodes()[index]->status().delta.transfers_joined;
+        world.isolate(nodes()[index].machine());
+        wait_for("a partition", [&] { return nodes()[index].links() == 0; });
         write(12);
-        lab_.all.rejoin(peers_[index]->machine());
-        wait_for("a state transfer", [&] { return at(index).status().delta.transfers_joined > transfers; });
+        world.rejoin(nodes()[index].machine());
+        wait_for("a state transfer",
+                 [&] { return nodes()[index]->status().delta.transfers_joined > transfers; });
         write(6);
     }
 
-    void restart() {
-        lab_.all.run_for(15s);
-        at(2).open<counter>(keys_[0]).update([](auto count) { count.increment(); });
-        lab_.all.run_for(1s);
-        lab_.all.kill(peers_[2]->machine());
-        lab_.all.run_for(10ms);
-        lab_.all.start(peers_[2]->machine());
-        BOOST_REQUIRE(lab_.all.run_until([&] { return peers_[2]->is_running(); }, 1s));
+    void restart_last() {
+        world.run_for(15s);
+        at(3)->open<counter>(keys_[0]).update([](auto count) { count.increment(); });
+        world.run_for(1s);
+        restart(at(3));
+        await([&] { return at(3).is_running(); }, 1s);
         watch(2);
-        wait_for("a loaded node", [&] { return !at(2).is_loading(); });
+        wait_for("a loaded node", [&] { return !at(3)->is_loading(); });
     }
 
     /// The new subscribers begin with corrupt states. Only a replacement can take the wrong writes back.
     void corrupt() {
-        lab_.all.run_for(15s);
-        at(0).admin().repair_now();
-        lab_.all.run_for(3s);
+        world.run_for(15s);
+        at(1)->admin().repair_now();
+        world.run_for(3s);
         for (const event_subject& each : subjects_) {
-            each.edit(at(0), keys_[0], random_, true);
+            each.edit(*at(1), keys_[0], random_, true);
         }
         watch(0);
-        lab_.all.run_for(1ms);
+        world.run_for(1ms);
         const std::size_t changes = events_[change_kind::changed];
-        const std::uint64_t repaired = at(0).status().convergence.repaired;
-        at(0).admin().repair_now();
+        const std::uint64_t repaired = at(1)->status().convergence.repaired;
+        at(1)->admin().repair_now();
         wait_for("repairs", [&] {
-            return peers_[0]->has_said("changed by itself") && at(0).status().convergence.repaired > repaired;
+            return at(1).has_said("changed by itself") && at(1)->status().convergence.repaired > repaired;
         });
-        lab_.all.run_for(3s);
+        world.run_for(3s);
         BOOST_TEST(events_[change_kind::changed] > changes);
     }
 
     void remove_all() {
-        lab_.all.run_for(1s);
-        const std::uint64_t collected = at(1).status().gc.collected_objects;
-        object_store& objects = unstable::objects(at(0));
+        world.run_for(1s);
+        const std::uint64_t collected = at(2)->status().gc.collected_objects;
+        object_store& objects = unstable::objects(*at(1));
         for (std::size_t index = 0; (index = objects.table().find_present(index)) != no_index; ++index) {
             objects.remove(index);
         }
-        wait_for("erased objects", [&] { return at(1).status().gc.collected_objects > collected + 10; });
+        wait_for("erased objects", [&] { return at(2)->status().gc.collected_objects > collected + 10; });
     }
 
     const std::array<std::string, 2> keys_{"a", "b"};
     const std::span<const event_subject> subjects_;
     crdt::laws::random_source random_;
-    testing::sim_lab lab_;
-    std::vector<testing::sim_peer*> peers_;
+
     std::map<change_kind, std::size_t> events_;
     /// By node, and then in the order of `subjects_`.
     std::array<std::vector<event_copy>, 3> copies_;

@@ -6,7 +6,7 @@
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/unstable.hpp>
 
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -30,68 +30,59 @@ using timed_tally = crdt::expiring<tally>;
 using price_list = crdt::lww_map<std::string, int>;
 using item_list = crdt::sequence<char>;
 
-void add(const sim_peer& peer, const std::string& key, const std::string& name = "tea") {
+void add(const test_node& peer, const std::string& key, const std::string& name = "tea") {
     peer->open<names>(key).update([&](auto set) { set.add(name); });
 }
 
-void count(const sim_peer& peer, std::int64_t amount = 1) {
+void count(const test_node& peer, std::int64_t amount = 1) {
     peer->open<tally>("hits").update([&](auto counter) { counter.increment(amount); });
 }
 
-[[nodiscard]] std::int64_t counted(const sim_peer& peer) {
+[[nodiscard]] std::int64_t counted(const test_node& peer) {
     return peer->open<tally>("hits")->value();
 }
 
-[[nodiscard]] std::size_t shares(const sim_peer& peer) {
+[[nodiscard]] std::size_t shares(const test_node& peer) {
     // The second byte of the encoding is the number of shares (the replicas' contributions to the counter).
     return std::to_integer<std::size_t>(crdt::encode(*peer->open<tally>("hits")).at(1));
 }
 
 /// Three nodes that dial each other, and have finished loading.
-struct trio : sim_lab {
+struct trio : test_cluster {
     explicit trio(void (*adjust)(node_options&) = [](node_options&) {}) {
-        for (const node_id id : {1, 2, 3}) {
-            node_options settings = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
-            adjust(settings);
-            peers.push_back(&add(settings));
-            peers.back()->add_types = [](type_registry& types) {
-                types.add<tally>("tally");
-                types.add<timed_tally>("timed tally");
-                types.add<price_list>("price list");
-                types.add<item_list>("item list");
-            };
+        for (test_node& each : add_mesh(3)) {
+            adjust(each.options);
+            each.types.add<tally>("tally");
+            each.types.add<timed_tally>("timed tally");
+            each.types.add<price_list>("price list");
+            each.types.add<item_list>("item list");
         }
-        all.run_for(1s);
+        world.run_for(1s);
     }
 
-    [[nodiscard]] sim_peer& operator[](node_id id) const { return *peers[id - 1]; }
-
-    void restart(node_id id) {
-        all.kill((*this)[id].machine());
-        all.start((*this)[id].machine());
-        all.run_for(4s);
+    void restart_and_load(node_id id) {
+        restart_at_once(at(id));
+        world.run_for(4s);
     }
 
     /// Isolates node 3, and removes it from the member list.
     void send_away(departure kind = departure::for_now) {
-        all.run_for(1s);
-        all.isolate((*this)[3].machine());
-        all.run_for(7s);
-        BOOST_TEST((*this)[1].forget(3, kind, removal_mode::forced).is_ok());
+        world.run_for(1s);
+        world.isolate(at(3).machine());
+        world.run_for(7s);
+        BOOST_TEST(forget(at(1), 3, kind, removal_mode::forced).is_ok());
     }
 
     void let_return() {
-        all.run_for(5s);
-        all.rejoin((*this)[3].machine());
-        all.run_for(15s);
+        world.run_for(5s);
+        world.rejoin(at(3).machine());
+        world.run_for(15s);
     }
 
     [[nodiscard]] bool all_have(std::size_t objects) const {
-        return std::ranges::all_of(
-            peers, [&](const sim_peer* each) { return (*each)->status().objects == objects; });
+        return std::ranges::all_of(nodes(),
+                                   [&](const test_node& each) { return each->status().objects == objects; });
     }
-
-    std::vector<sim_peer*> peers;
 };
 
 void with_disk(node_options& options) {
@@ -103,21 +94,21 @@ void with_disk(node_options& options) {
 /// Node 3 removes two objects of node 1, and is then isolated. Node 1 loses power, so only node 3 keeps the batches
 /// that added the objects. The other nodes get the removals, drop node 3 from the member list, and forget the removals.
 void leave_additions_with_absent_remover(trio& here) {
-    here.all.clog(here[1].machine(), here[2].machine());
+    here.world.clog(here[1].machine(), here[2].machine());
     add(here[1], "basket");
     count(here[1], 5);
-    here.all.run_for(5ms);
+    here.world.run_for(5ms);
     BOOST_TEST(here[3]->open<names>("basket").remove());
     BOOST_TEST(here[3]->open<tally>("hits").remove());
-    here.all.run_for(5ms);
-    here.all.isolate(here[3].machine());
-    here.all.lose_power(here[1].machine());
-    here.all.run_for(10s);
-    here.all.unclog(here[1].machine(), here[2].machine());
-    here.restart(1);
+    here.world.run_for(5ms);
+    here.world.isolate(here[3].machine());
+    here.world.lose_power(here[1].machine());
+    here.world.run_for(10s);
+    here.world.unclog(here[1].machine(), here[2].machine());
+    here.restart_and_load(1);
     BOOST_TEST_REQUIRE(here[2]->status().has.size() == 1U);
-    BOOST_TEST(here[2].forget(3).is_ok());
-    here.all.run_for(10s);
+    BOOST_TEST(here.forget(here[2], 3).is_ok());
+    here.world.run_for(10s);
     BOOST_TEST_REQUIRE(here[2]->status().objects == 0U);
 }
 
@@ -125,41 +116,39 @@ void leave_additions_with_absent_remover(trio& here) {
 void add_large_objects(trio& here) {
     for (int i = 0; i < 20; ++i) {
         add(here[1], std::to_string(i), std::string(30'000, 'x'));
-        here.all.run_for(10ms);
+        here.world.run_for(10ms);
     }
 }
 
 /// Node 3 is isolated in the middle of a state transfer, so it has objects without their batches.
 void interrupt_transfer(trio& here) {
-    here.all.kill(here[3].machine());
+    here.world.kill(here[3].machine());
     add_large_objects(here);
-    here.all.start(here[3].machine());
-    BOOST_TEST_REQUIRE(
-        here.all.run_until([&] { return here[3].is_running() && here[3]->status().objects > 0; }, 1s));
-    here.all.isolate(here[3].machine());
-    here.all.run_for(7s);
+    here.world.start(here[3].machine());
+    here.await([&] { return here[3].is_running() && here[3]->status().objects > 0; }, 1s);
+    here.world.isolate(here[3].machine());
+    here.world.run_for(7s);
     BOOST_TEST_REQUIRE(here[3]->status().has.empty());
 }
 
 /// Node 1 is isolated and taken off the member list while it sends the other nodes their first objects. They then
 /// remove the objects "0" and "hits", although only node 1 has the batches that added them.
 void remove_objects_of_absent_batches(trio& here) {
-    here.all.kill(here[2].machine());
+    here.world.kill(here[2].machine());
     count(here[1], 5);
-    here.all.kill(here[3].machine());
+    here.world.kill(here[3].machine());
     add_large_objects(here);
-    here.all.start(here[3].machine());
-    BOOST_TEST_REQUIRE(
-        here.all.run_until([&] { return here[3].is_running() && here[3]->status().objects > 1; }, 1s));
-    here.all.isolate(here[1].machine());
-    here.all.start(here[2].machine());
-    here.all.run_for(60s);
+    here.world.start(here[3].machine());
+    here.await([&] { return here[3].is_running() && here[3]->status().objects > 1; }, 1s);
+    here.world.isolate(here[1].machine());
+    here.world.start(here[2].machine());
+    here.world.run_for(60s);
     // The node that took the transfer is not the only one that must know of the missing batches.
-    here.restart(3);
-    BOOST_TEST_REQUIRE(here[2].forget(1).is_ok());
+    here.restart_and_load(3);
+    BOOST_TEST_REQUIRE(here.forget(here[2], 1).is_ok());
     BOOST_TEST_REQUIRE(here[2]->open<names>("0").remove());
     BOOST_TEST_REQUIRE(here[2]->open<tally>("hits").remove());
-    here.all.run_for(20s);
+    here.world.run_for(20s);
 }
 
 void with_slow_transfers(node_options& options) {
@@ -181,11 +170,11 @@ void lose_peers_during_reload(trio& here) {
     here.send_away();
     here[1]->open<names>("basket").remove();
     add(here[3], "durable");
-    here.all.run_for(5s);
-    here.all.rejoin(here[3].machine());
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here[3]->status().gc.reloads == 1; }, 15s));
-    here.all.kill(here[1].machine());
-    here.all.kill(here[2].machine());
+    here.world.run_for(5s);
+    here.world.rejoin(here[3].machine());
+    here.await([&] { return here[3]->status().gc.reloads == 1; }, 15s);
+    here.world.kill(here[1].machine());
+    here.world.kill(here[2].machine());
 }
 
 } // namespace
@@ -197,14 +186,14 @@ BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
         add(here[1], "kept");
         add(here[1], "gone " + std::to_string(life));
         BOOST_TEST(here[1]->open<names>("gone " + std::to_string(life)).remove());
-        here.all.run_for(100ms);
-        here.restart(1);
+        here.world.run_for(100ms);
+        here.restart_and_load(1);
     }
     BOOST_TEST(here.all_have(2));
-    for (const sim_peer* const each : here.peers) {
-        BOOST_TEST(counted(*each) == 10);
-        BOOST_TEST(shares(*each) == 1U);
-        BOOST_TEST((*each)->open<names>("kept")->context().count() == 1U);
+    for (const test_node& each : here.nodes()) {
+        BOOST_TEST(counted(each) == 10);
+        BOOST_TEST(shares(each) == 1U);
+        BOOST_TEST(each->open<names>("kept")->context().count() == 1U);
     }
 }
 
@@ -212,10 +201,10 @@ BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
 BOOST_AUTO_TEST_CASE(trap_timed_tombstone_gc) {
     trio here;
     add(here[1], "basket");
-    here.all.run_for(1s);
-    here.all.isolate(here[3].machine());
+    here.world.run_for(1s);
+    here.world.isolate(here[3].machine());
     here[1]->open<names>("basket").remove();
-    here.all.run_for(10min);
+    here.world.run_for(10min);
     const gc_status blocked = here[1]->status().gc;
     BOOST_TEST(blocked.blocked_by == 3U);
     BOOST_TEST(blocked.removed_objects == 1U);
@@ -231,12 +220,11 @@ BOOST_AUTO_TEST_CASE(a_counter_that_changes_all_the_time_is_folded_too) {
     trio here;
     for (int life = 0; life < 3; ++life) {
         count(here[1]);
-        here.all.run_for(100ms);
-        here.all.kill(here[1].machine());
-        here.all.start(here[1].machine());
+        here.world.run_for(100ms);
+        here.restart_at_once(here[1]);
         for (int step = 0; step < 5000; ++step) {
             count(here[2]);
-            here.all.run_for(200us);
+            here.world.run_for(200us);
         }
     }
     BOOST_TEST(counted(here[2]) == 15'003);
@@ -253,14 +241,14 @@ BOOST_AUTO_TEST_CASE(trap_collected_below_vector) {
     here[1]->open<tally>("hits").remove();
     add(here[3], "basket", "new");
     count(here[3], 2);
-    here.all.run_for(2s);
+    here.world.run_for(2s);
     BOOST_TEST(here[2]->status().objects == 0U);
     const crdt::replica_id before = here[3]->self();
     here.let_return();
-    for (const sim_peer* const each : here.peers) {
-        BOOST_TEST((*each)->open<names>("basket")->size() == 1U);
-        BOOST_TEST((*each)->open<names>("basket")->contains("new"));
-        BOOST_TEST(counted(*each) == 2);
+    for (const test_node& each : here.nodes()) {
+        BOOST_TEST(each->open<names>("basket")->size() == 1U);
+        BOOST_TEST(each->open<names>("basket")->contains("new"));
+        BOOST_TEST(counted(each) == 2);
     }
     BOOST_TEST(here[3]->status().gc.reloads == 1U);
     BOOST_TEST((here[3]->self() > before && !here[3]->is_loading()));
@@ -283,11 +271,11 @@ BOOST_AUTO_TEST_CASE(a_removal_that_arrived_before_the_addition_still_applies_af
 BOOST_AUTO_TEST_CASE(removals_are_repeated_for_a_peer_that_is_still_loading) {
     trio here([](node_options& options) { options.tuning.loading.links_max_beside_open = 10s; });
     leave_additions_with_absent_remover(here);
-    here.restart(1);
+    here.restart_and_load(1);
     BOOST_TEST(here[1]->is_loading());
-    here.all.rejoin(here[3].machine());
-    here.all.cut(here[2].machine(), here[3].machine());
-    here.all.run_for(15s);
+    here.world.rejoin(here[3].machine());
+    here.world.cut(here[2].machine(), here[3].machine());
+    here.world.run_for(15s);
     BOOST_TEST(here.all_have(0));
 }
 
@@ -300,7 +288,7 @@ BOOST_AUTO_TEST_CASE(a_node_whose_batches_were_evicted_hands_over_only_its_own_d
     here[1]->open<names>("untouched").remove();
     for (int i = 0; i < 10; ++i) {
         add(here[3], "basket", std::to_string(i));
-        here.all.run_for(100ms);
+        here.world.run_for(100ms);
     }
     here.let_return();
     BOOST_TEST(!here[3].has_said("hands over whole objects"));
@@ -314,17 +302,17 @@ BOOST_AUTO_TEST_CASE(a_returning_node_does_not_publish_removed_objects_of_an_int
         BOOST_TEST_CONTEXT("is_stopping: " << is_stopping) {
             trio here(with_slow_transfers);
             interrupt_transfer(here);
-            BOOST_TEST(here[1].forget(3).is_ok());
+            BOOST_TEST(here.forget(here[1], 3).is_ok());
             for (int i = 0; i < 20; ++i) {
                 here[1]->open<names>(std::to_string(i)).remove();
             }
-            here.all.run_for(is_stopping ? 5s : 40s);
+            here.world.run_for(is_stopping ? 5s : 40s);
             BOOST_TEST_REQUIRE(here[2]->status().objects == 0U);
-            here.all.after(1ms, [&] { here.all.rejoin(here[3].machine()); });
+            here.world.after(1ms, [&] { here.world.rejoin(here[3].machine()); });
             if (is_stopping) {
-                here.all.stop(here[3].machine());
+                here.world.stop(here[3].machine());
             }
-            here.all.run_for(15s);
+            here.world.run_for(15s);
             BOOST_TEST(here[2]->status().objects == 0U);
             BOOST_TEST(!here[3].has_said("no linked peer has"));
         }
@@ -335,11 +323,11 @@ BOOST_AUTO_TEST_CASE(a_stopping_node_waits_for_a_peer_to_publish_the_objects_of_
     trio here(with_slow_transfers);
     interrupt_transfer(here);
     const std::size_t only_here = here[3]->status().objects;
-    here.all.kill(here[2].machine());
-    here.restart(1);
-    here.all.after(1ms, [&] { here.all.rejoin(here[3].machine()); });
-    here.all.stop(here[3].machine());
-    here.all.run_for(10s);
+    here.world.kill(here[2].machine());
+    here.restart_and_load(1);
+    here.world.after(1ms, [&] { here.world.rejoin(here[3].machine()); });
+    here.world.stop(here[3].machine());
+    here.world.run_for(10s);
     BOOST_TEST(here[1]->status().objects == only_here);
     BOOST_TEST(!here[3].has_said("no linked peer has"));
 }
@@ -351,20 +339,19 @@ BOOST_AUTO_TEST_CASE(a_returning_node_restores_only_the_objects_that_an_interrup
             with_slow_transfers(options);
         }
     });
-    here.all.kill(here[2].machine());
+    here.world.kill(here[2].machine());
     add_large_objects(here);
     here.send_away();
-    here.all.start(here[2].machine());
-    BOOST_TEST_REQUIRE(
-        here.all.run_until([&] { return here[2].is_running() && here[2]->status().objects > 0; }, 1s));
-    here.restart(1);
-    here.all.run_for(40s);
+    here.world.start(here[2].machine());
+    here.await([&] { return here[2].is_running() && here[2]->status().objects > 0; }, 1s);
+    here.restart_and_load(1);
+    here.world.run_for(40s);
     const std::size_t arrived = here[1]->status().objects;
     BOOST_TEST_REQUIRE((arrived > 0U && arrived < 20U));
     for (int i = 0; i < 20; ++i) {
         here[1]->open<names>(std::to_string(i)).remove();
     }
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     here.let_return();
     BOOST_TEST(here.all_have(20 - arrived));
 }
@@ -373,13 +360,13 @@ BOOST_AUTO_TEST_CASE(
     a_returning_node_does_not_restore_removed_objects_that_had_arrived_without_their_batches) {
     trio here(with_slow_transfers);
     remove_objects_of_absent_batches(here);
-    here.all.rejoin(here[1].machine());
-    here.all.run_for(20s);
-    for (const sim_peer* const each : here.peers) {
-        BOOST_TEST((*each)->status().objects == 19U);
-        BOOST_TEST((*each)->status().gc.removed_objects == 0U);
-        BOOST_TEST((*each)->open<names>("0")->size() == 0U);
-        BOOST_TEST(counted(*each) == 0);
+    here.world.rejoin(here[1].machine());
+    here.world.run_for(20s);
+    for (const test_node& each : here.nodes()) {
+        BOOST_TEST(each->status().objects == 19U);
+        BOOST_TEST(each->status().gc.removed_objects == 0U);
+        BOOST_TEST(each->open<names>("0")->size() == 0U);
+        BOOST_TEST(counted(each) == 0);
     }
 }
 
@@ -388,12 +375,12 @@ BOOST_AUTO_TEST_CASE(missing_batches_pin_only_their_objects_and_only_until_the_a
     remove_objects_of_absent_batches(here);
     add(here[2], "basket");
     BOOST_TEST(here[2]->open<names>("basket").remove());
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     BOOST_TEST(here[3]->status().gc.removed_objects == 2U);
     BOOST_TEST(here[3]->status().gc.blocked_by == 1U);
     BOOST_TEST((here[3]->status().gc.waiting > 20s));
-    BOOST_TEST(here[2].forget(1, departure::with_loss).is_ok());
-    here.all.run_for(5s);
+    BOOST_TEST(here.forget(here[2], 1, departure::with_loss).is_ok());
+    here.world.run_for(5s);
     BOOST_TEST(here[3]->status().gc.removed_objects == 0U);
     BOOST_TEST(here[3]->status().gc.blocked_by == 0U);
 }
@@ -401,27 +388,27 @@ BOOST_AUTO_TEST_CASE(missing_batches_pin_only_their_objects_and_only_until_the_a
 BOOST_AUTO_TEST_CASE(a_node_whose_peers_die_during_its_reload_asks_for_a_restart) {
     trio here(with_disk_on_third);
     lose_peers_during_reload(here);
-    here.all.run_for(15s);
+    here.world.run_for(15s);
     BOOST_TEST(here[3]->is_loading());
     // The peers return empty.
-    here.all.start(here[1].machine());
-    here.all.start(here[2].machine());
-    here.all.run_for(15s);
+    here.world.start(here[1].machine());
+    here.world.start(here[2].machine());
+    here.world.run_for(15s);
     BOOST_TEST(here[3].has_said("restart it"));
     BOOST_TEST(here[3]->status().durability.value_or(durability_status()).needs_restart);
-    here.restart(3);
+    here.restart_and_load(3);
     BOOST_TEST(here[3]->open<names>("durable")->contains("tea"));
 }
 
 BOOST_AUTO_TEST_CASE(a_disk_error_during_a_reload_does_not_erase_the_disk) {
     trio here(with_disk_on_third);
     lose_peers_during_reload(here);
-    here.all.change_disk(here[3].machine(), {.write_error_rate = 1'000'000});
+    here.world.change_disk(here[3].machine(), {.write_error_rate = 1'000'000});
     add(here[3], "interrupted");
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here[3].has_said("was interrupted"); }, 2s));
-    here.all.change_disk(here[3].machine(), {});
-    here.all.run_for(15s);
-    here.restart(3);
+    here.await([&] { return here[3].has_said("was interrupted"); }, 2s);
+    here.world.change_disk(here[3].machine(), {});
+    here.world.run_for(15s);
+    here.restart_and_load(3);
     BOOST_TEST(here[3]->open<names>("durable")->contains("tea"));
 }
 
@@ -429,15 +416,16 @@ BOOST_AUTO_TEST_CASE(nodes_that_are_stale_for_each_other_warn_that_removed_data_
     trio here;
     add(here[1], "basket");
     add(here[1], "shelf");
-    here.all.kill(here[2].machine());
+    here.world.kill(here[2].machine());
     here.send_away();
     for (const auto& [at, gone] : {std::pair(1, 2), std::pair(3, 1), std::pair(3, 2)}) {
-        BOOST_TEST(here[node_id(at)].forget(node_id(gone), departure::for_now, removal_mode::forced).is_ok());
+        BOOST_TEST(
+            here.forget(here[node_id(at)], node_id(gone), departure::for_now, removal_mode::forced).is_ok());
     }
     here[1]->open<names>("basket").remove();
     here[3]->open<names>("shelf").remove();
     here.let_return();
-    const auto has_warned = [](const sim_peer& peer) {
+    const auto has_warned = [](const test_node& peer) {
         return peer.has_said("have each missed removals");
     };
     BOOST_TEST((has_warned(here[1]) || has_warned(here[3])));
@@ -448,22 +436,22 @@ BOOST_AUTO_TEST_CASE(a_stale_directory_is_recognized_after_all_nodes_have_restar
     add(here[1], "basket");
     here.send_away();
     here[1]->open<names>("basket").remove();
-    here.all.run_for(3s);
+    here.world.run_for(3s);
     // These changes cause snapshots, which no longer contain the removal.
     for (int i = 0; i < 400; ++i) {
         add(here[1], "other", std::string(100, 'x'));
-        here.all.run_for(20ms);
+        here.world.run_for(20ms);
     }
     for (const node_id id : {1, 2, 3}) {
-        here.all.lose_power(here[id].machine());
+        here.world.lose_power(here[id].machine());
     }
     for (const node_id id : {1, 2, 3}) {
-        here.all.start(here[id].machine());
+        here.world.start(here[id].machine());
     }
     here.let_return();
     BOOST_TEST(here.all_have(1));
     BOOST_TEST(here[3]->status().gc.reloads == 1U);
-    here.restart(3);
+    here.restart_and_load(3);
     BOOST_TEST(here.all_have(1));
     BOOST_TEST(here[3]->status().gc.reloads == 0U);
 }
@@ -472,12 +460,12 @@ BOOST_AUTO_TEST_CASE(a_stale_directory_is_recognized_after_all_nodes_have_restar
 BOOST_AUTO_TEST_CASE(trap_stability_from_volatile_ack) {
     trio here(with_disk);
     add(here[1], "basket");
-    here.all.run_for(2s);
-    here.all.stall_disk(here[3].machine(), 4s);
+    here.world.run_for(2s);
+    here.world.stall_disk(here[3].machine(), 4s);
     here[1]->open<names>("basket").remove();
-    here.all.run_for(3s);
+    here.world.run_for(3s);
     BOOST_TEST(here[1]->status().gc.blocked_by == 3U);
-    here.all.run_for(3s);
+    here.world.run_for(3s);
     BOOST_TEST(here.all_have(0));
 }
 
@@ -485,12 +473,12 @@ BOOST_AUTO_TEST_CASE(folds_wait_for_a_node_that_may_return_with_a_removal) {
     for (const departure kind : {departure::for_now, departure::for_good}) {
         trio here;
         count(here[1]);
-        here.all.run_for(100ms);
-        here.restart(1);
+        here.world.run_for(100ms);
+        here.restart_and_load(1);
         count(here[1]);
         here.send_away(kind);
-        here.all.run_for(100ms);
-        here.restart(1);
+        here.world.run_for(100ms);
+        here.restart_and_load(1);
         BOOST_TEST(shares(here[2]) == (kind == departure::for_now ? 2U : 1U));
         if (kind == departure::for_now) {
             BOOST_TEST(here[1]->status().gc.fold_blocked_by == 3U);
@@ -504,15 +492,15 @@ BOOST_AUTO_TEST_CASE(folds_wait_for_a_node_that_may_return_with_a_removal) {
 BOOST_AUTO_TEST_CASE(increments_of_a_fenced_process_still_count_after_its_share_was_folded) {
     trio here;
     count(here[3], 1);
-    here.all.run_for(100ms);
-    here.restart(3);
+    here.world.run_for(100ms);
+    here.restart_and_load(3);
     count(here[3], 10);
-    here.all.run_for(100ms);
-    here.all.isolate(here[3].machine());
+    here.world.run_for(100ms);
+    here.world.isolate(here[3].machine());
     count(here[3], 100);
-    sim_peer& successor = here.add(here.options(3, {"10.0.0.1:7000", "10.0.0.2:7000"}));
-    successor.add_types = here[3].add_types;
-    here.all.run_for(10s);
+    test_node& successor = here.add(here.options(3, {"10.0.0.1:7000", "10.0.0.2:7000"}));
+    successor.types = here[3].types;
+    here.world.run_for(10s);
     BOOST_TEST(shares(here[1]) == 1U);
     here.let_return();
     BOOST_TEST(counted(successor) == 111);
@@ -521,7 +509,7 @@ BOOST_AUTO_TEST_CASE(increments_of_a_fenced_process_still_count_after_its_share_
     BOOST_TEST(here[3]->is_loading());
     add(here[1], "basket");
     here[1]->open<names>("basket").remove();
-    here.all.run_for(3s);
+    here.world.run_for(3s);
     BOOST_TEST(here[1]->status().objects == 1U);
 }
 
@@ -529,20 +517,19 @@ BOOST_AUTO_TEST_CASE(no_node_reloads_when_a_standalone_node_joins_after_forgetti
     trio here;
     add(here[1], "gone");
     here[1]->open<names>("gone").remove();
-    sim_peer& alone = here.add(here.options(4));
-    alone.add_types = here[1].add_types;
-    here.all.run_for(4s);
+    test_node& alone = here.add(here.options(4));
+    alone.types = here[1].types;
+    here.world.run_for(4s);
     add(alone, "kept");
     add(alone, "gone too");
     alone->open<names>("gone too").remove();
-    here.all.run_for(2s);
+    here.world.run_for(2s);
     BOOST_TEST(alone->status().objects == 1U);
-    here.peers.push_back(&alone);
-    here.all.after(0s, [&] { alone.machine().here().post([&] { alone->admin().dial("10.0.0.1:7000"); }); });
-    here.all.run_for(10s);
+    here.world.after(0s, [&] { alone.machine().here().post([&] { alone->admin().dial("10.0.0.1:7000"); }); });
+    here.world.run_for(10s);
     BOOST_TEST(here.all_have(1));
-    for (const sim_peer* const each : here.peers) {
-        BOOST_TEST((*each)->status().gc.reloads == 0U);
+    for (const test_node& each : here.nodes()) {
+        BOOST_TEST(each->status().gc.reloads == 0U);
     }
 }
 
@@ -554,13 +541,13 @@ BOOST_AUTO_TEST_CASE(an_object_is_hidden_at_its_deadline_and_forgotten_later) {
     BOOST_TEST(!visits.expire_after(1s));
     visits.update([](auto counter) { counter.increment(3); });
     BOOST_TEST(visits.expire_after(1s));
-    here.all.run_for(990ms);
+    here.world.run_for(990ms);
     BOOST_TEST(here[3]->open<timed_tally>("visits")->value() == 3);
     BOOST_TEST((here[3]->open<timed_tally>("visits").deadline() == visits.deadline()));
-    here.all.run_for(20ms);
+    here.world.run_for(20ms);
     BOOST_TEST(here[3]->open<timed_tally>("visits")->value() == 0);
     BOOST_TEST((!visits.persist() && !visits.remove() && !visits.deadline()));
-    here.all.run_for(30s);
+    here.world.run_for(30s);
     BOOST_TEST(here.all_have(0));
     seen.erase(std::ranges::unique(seen).begin(), seen.end());
     BOOST_TEST(seen == (std::vector<std::int64_t>{3, 0}), boost::test_tools::per_element());
@@ -572,10 +559,10 @@ BOOST_AUTO_TEST_CASE(a_deadline_that_was_extended_on_an_absent_member_still_hold
     trio here;
     here[1]->open<timed_tally>("visits").update([](auto counter) { counter.increment(3); });
     here[1]->open<timed_tally>("visits").expire_after(2s);
-    here.all.run_for(1s);
-    here.all.isolate(here[3].machine());
+    here.world.run_for(1s);
+    here.world.isolate(here[3].machine());
     BOOST_TEST(here[3]->open<timed_tally>("visits").persist());
-    here.all.run_for(1min);
+    here.world.run_for(1min);
     here.let_return();
     BOOST_TEST(here[1]->open<timed_tally>("visits")->value() == 3);
 }
@@ -589,7 +576,7 @@ BOOST_AUTO_TEST_CASE(a_map_whose_last_key_was_removed_is_forgotten) {
     prices.update([&](price_list& all, const auto& self) {
         return all.remove(self, "tea", unstable::objects(*here[1]).stamp());
     });
-    here.all.run_for(70s);
+    here.world.run_for(70s);
     BOOST_TEST(here.all_have(0));
 }
 
@@ -605,13 +592,13 @@ BOOST_AUTO_TEST_CASE(short_list_grows_for_ever) {
         });
     }
     const std::string expected = newest->text();
-    here.all.run_for(70s);
+    here.world.run_for(70s);
     for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(here[id]->open<item_list>("newest")->text() == expected);
         BOOST_TEST(here[id]->open<item_list>("newest")->passage_count() == 101U);
     }
     BOOST_TEST(newest.remove());
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     BOOST_TEST(here.all_have(0));
 }
 
@@ -623,7 +610,7 @@ BOOST_AUTO_TEST_CASE(a_busy_queue_is_collected_although_it_is_always_empty) {
             all.insert(0, 'x');
             all.erase(0);
         });
-        here.all.run_for(100us);
+        here.world.run_for(100us);
     }
     BOOST_TEST(queue->passage_count() < 1000U);
 }
@@ -634,7 +621,7 @@ BOOST_AUTO_TEST_CASE(an_insertion_of_a_former_member_survives_the_collection_of_
     here.send_away();
     here[3]->open<item_list>("list").update([](auto all) { all.insert(2, "cd"); });
     here[1]->open<item_list>("list").update([](auto all) { all.erase(1); });
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     BOOST_TEST(here[2]->open<item_list>("list")->context().count() == 1U);
     std::string shown;
     const subscription watching =
@@ -653,7 +640,7 @@ BOOST_AUTO_TEST_CASE(a_forged_dot_in_a_collected_object_does_not_exhaust_the_dot
     here[2]->open<names>("forged").update(
         [&](names& state, const crdt::replica_id&) { return state = forged.add(here[1]->self(), "tea"); });
     BOOST_TEST(here[2]->open<names>("forged").remove());
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     BOOST_TEST_REQUIRE(here.all_have(0));
     BOOST_CHECK_NO_THROW(add(here[1], "basket"));
 }
@@ -662,10 +649,10 @@ BOOST_AUTO_TEST_CASE(forgetting_metadata_inside_an_object_increments_the_rebuild
     trio here;
     add(here[1], "basket", "tea");
     add(here[2], "basket", "rum");
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     here[1]->open<names>("basket").update([](auto set) { set.remove("rum"); });
     const std::uint64_t before = unstable::objects(*here[1]).table().rebuilds();
-    here.all.run_for(70s);
+    here.world.run_for(70s);
     BOOST_TEST(here[1]->open<names>("basket")->context().count() == 1U);
     BOOST_TEST(unstable::objects(*here[1]).table().rebuilds() > before);
 }
@@ -676,13 +663,13 @@ BOOST_AUTO_TEST_CASE(writes_reuse_no_dots_after_an_object_is_replaced_by_a_copy_
     count(here[1], 5);
     here[1]->open<names>("basket").remove();
     here[1]->open<tally>("hits").remove();
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     object_store& objects = unstable::objects(*here[1]);
     objects.restore(objects.types().at<names>().id(), "basket", crdt::encode(names()));
     objects.restore(objects.types().at<tally>().id(), "hits", crdt::encode(tally()));
     add(here[1], "basket", "new");
     count(here[1], 2);
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     BOOST_TEST(here[2]->open<names>("basket")->contains("new"));
     BOOST_TEST(counted(here[2]) == 2);
 }
@@ -692,7 +679,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_skipped_objects_keeps_others_from_forgettin
     add(here[1], "basket");
     unstable::objects(*here[3]).skip_type(unstable::objects(*here[3]).types().at<names>().id());
     here[1]->open<names>("basket").remove();
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     BOOST_TEST(here[1]->status().gc.blocked_by == 3U);
 }
 
@@ -706,7 +693,7 @@ BOOST_AUTO_TEST_CASE(the_memory_limit_is_divided_among_the_buffers) {
     BOOST_TEST(memory.batches.share == limit / 8);
     BOOST_TEST(memory.journal.share == limit / 8);
     BOOST_TEST(memory.batches.share + memory.journal.share + memory.gc.share + memory.objects_share == limit);
-    node_options tiny = sim_lab::options(1);
+    node_options tiny = test_cluster::options(1);
     tiny.memory_max = 1000;
     BOOST_CHECK_THROW(tiny.validate(), std::system_error);
 }

@@ -15,8 +15,8 @@
 #include <phoenix/replication/types.hpp>
 
 #include "../../net/heap_in_use.hpp"
+#include "../../support/test_cluster.hpp"
 #include "../from_environment.hpp"
-#include "../node/sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -27,7 +27,6 @@
 #include <map>
 #include <string>
 #include <type_traits>
-#include <vector>
 
 namespace phoenix::replication::testing {
 
@@ -133,23 +132,21 @@ BOOST_AUTO_TEST_CASE(memory_and_transfers_stop_growing_under_churn_and_restarts)
     const bool is_long = restarts >= 1000;
     const std::size_t heap_before = net::testing::heap_in_use_bytes();
     // Node 1 restarts from its disk, node 2 restarts empty, and node 3 keeps running.
-    sim_lab here;
-    std::vector<sim_peer*> peers;
-    for (const node_id id : {1, 2, 3}) {
-        node_options options = sim_lab::options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
+    test_cluster here;
+    for (test_node& each : here.add_mesh(3)) {
+        node_options& options = each.options;
         options.tuning.gc.search_interval = 1s;
         if (!is_long) {
             options.tuning.gc.incarnations_kept = restarts / 32;
             options.gc.incarnation_retention = {};
         }
-        options.directory = id == 1 ? "/" : "";
+        options.directory = options.id == 1 ? "/" : "";
         options.tuning.durability.journal.segment_bytes = 16'384;
         options.tuning.durability.snapshot_after_bytes = 4096;
-        peers.push_back(&here.add(options));
-        peers.back()->has_usual_types = false;
-        peers.back()->add_types = &add_removable_types;
+        each.types = {};
+        add_removable_types(each.types);
     }
-    here.all.run_for(1s);
+    here.world.run_for(1s);
 
     // The highest value of each size in each quarter of the run.
     std::map<std::string, std::array<std::uint64_t, 4>> sizes;
@@ -158,31 +155,28 @@ BOOST_AUTO_TEST_CASE(memory_and_transfers_stop_growing_under_churn_and_restarts)
             std::uint64_t& highest = sizes[name].at(4 * round / restarts);
             highest = std::max(highest, size);
         };
-        sim_peer& restarted = *peers[round % 2];
+        test_node& restarted = here[1 + round % 2];
         const auto sent = [&] {
-            return (*peers[1 - round % 2])->status().delta.bytes_sent +
-                   (*peers[2])->status().delta.bytes_sent;
+            return here[2 - round % 2]->status().delta.bytes_sent + here[3]->status().delta.bytes_sent;
         };
         const std::uint64_t sent_before = sent();
-        here.all.kill(restarted.machine());
-        here.all.start(restarted.machine());
-        BOOST_TEST_REQUIRE(
-            here.all.run_until([&] { return restarted.is_running() && !restarted->is_loading(); }, 10s));
+        here.restart_at_once(restarted);
+        here.await([&] { return restarted.is_running() && !restarted->is_loading(); }, 10s);
         record("bytes to load a node", sent() - sent_before);
         churn(*restarted, round);
-        here.all.run_for(4s);
-        for (sim_peer* const each : peers) {
-            BOOST_TEST_REQUIRE((*each)->open<replication::counter>("counter")->value() ==
+        here.world.run_for(4s);
+        for (test_node& each : here.nodes()) {
+            BOOST_TEST_REQUIRE(each->open<replication::counter>("counter")->value() ==
                                static_cast<std::int64_t>(round + 1));
-            const node_status status = (*each)->status();
+            const node_status status = each->status();
             record("objects", status.objects);
             record("vector entries", status.has.size());
             record("watermark entries", status.gc.watermark.size());
-            record("token bytes", (*each)->token().to_string().size());
-            each->said.clear();
-            each->events.clear();
+            record("token bytes", each->token().to_string().size());
+            each.said.clear();
+            each.events.clear();
         }
-        record("snapshot bytes", (*peers[0])->status().durability->snapshot_bytes);
+        record("snapshot bytes", here[1]->status().durability->snapshot_bytes);
         record("heap bytes", net::testing::heap_in_use_bytes() - heap_before);
     }
     for (const auto& each : sizes) {

@@ -6,7 +6,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../net/heap_in_use.hpp"
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -45,18 +45,16 @@ void compare_with_malloc(Add add) {
     }
 }
 
-struct limited_node : sim_lab {
+struct limited_node : test_cluster {
     limited_node() {
-        node_options settings = options(1);
-        settings.memory_max = 16UL << 20;
-        peer = &add(settings);
-        all.run_for(2s);
+        peer.options.memory_max = 16UL << 20;
+        world.run_for(2s);
     }
 
     /// Returns false if the memory is full.
     bool put(const std::string& key, std::size_t number) const {
         try {
-            (*peer)->open<names>(key).update([&](auto set) { set.add(text_number(number)); });
+            peer->open<names>(key).update([&](auto set) { set.add(text_number(number)); });
             return true;
         } catch (const std::system_error& e) {
             BOOST_TEST((e.code() == errc::memory_full));
@@ -64,9 +62,9 @@ struct limited_node : sim_lab {
         }
     }
 
-    [[nodiscard]] memory_status memory() const { return (*peer)->status().memory; }
+    [[nodiscard]] memory_status memory() const { return peer->status().memory; }
 
-    sim_peer* peer;
+    test_node& peer = add();
 };
 
 } // namespace
@@ -92,17 +90,17 @@ BOOST_FIXTURE_TEST_CASE(a_burst_of_new_objects_ends_at_the_limit_and_removals_ma
         ++count;
     }
     BOOST_TEST(count - memory().objects_share / value_bytes <= 1U);
-    all.run_for(2s);
+    world.run_for(2s);
     const memory_status full = memory();
     BOOST_TEST(full.is_full);
     BOOST_TEST(full.objects_used / value_bytes == count);
     const type_memory largest = *std::ranges::max_element(full.types, {}, &type_memory::bytes);
-    BOOST_TEST(largest.type == unstable::objects(*(*peer)).types().at<names>().name());
+    BOOST_TEST(largest.type == unstable::objects(*peer).types().at<names>().name());
     BOOST_TEST(largest.objects == count);
     for (std::size_t number = 0; number < count; ++number) {
-        BOOST_TEST((*peer)->open<names>(std::to_string(number)).remove());
+        BOOST_TEST(peer->open<names>(std::to_string(number)).remove());
     }
-    all.run_for(5s);
+    world.run_for(5s);
     BOOST_TEST(memory().objects_used == 0U);
     BOOST_TEST(put("again", 0));
 }
@@ -110,13 +108,13 @@ BOOST_FIXTURE_TEST_CASE(a_burst_of_new_objects_ends_at_the_limit_and_removals_ma
 BOOST_FIXTURE_TEST_CASE(a_full_set_can_shrink_and_a_batch_is_not_cut_short, limited_node) {
     std::size_t count = 0;
     for (; count < 100 && put("all", count); ++count) {
-        all.run_for(10ms);
+        world.run_for(10ms);
     }
     BOOST_TEST(count < 100U);
-    (*peer)->open<names>("all").shrink([](auto set) { set.remove(text_number(0)); });
-    (*peer)->batch([&] { BOOST_TEST((put("a", 0) && put("b", 0) && put("c", 0))); });
-    (*peer)->batch([&] { BOOST_TEST(!put("d", 0)); });
-    unstable::set_memory_gauge(*(*peer), [] { return std::size_t{0}; });
+    peer->open<names>("all").shrink([](auto set) { set.remove(text_number(0)); });
+    peer->batch([&] { BOOST_TEST((put("a", 0) && put("b", 0) && put("c", 0))); });
+    peer->batch([&] { BOOST_TEST(!put("d", 0)); });
+    unstable::set_memory_gauge(*peer, [] { return std::size_t{0}; });
     BOOST_TEST(put("d", 0));
 }
 

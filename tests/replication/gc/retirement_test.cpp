@@ -1,7 +1,7 @@
 // The vector entries of former incarnations are retired, and no batch of theirs counts as joined unless it is.
 #include <phoenix/replication/error.hpp>
 
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 #include "base/batch_vector.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -25,38 +25,34 @@ using namespace std::chrono_literals;
 using guest_list = crdt::or_set<std::string>;
 
 /// Three nodes without disks, which keep the entries of two former incarnations.
-struct retiring_trio : sim_lab {
+struct retiring_trio : test_cluster {
     retiring_trio() {
-        for (const node_id id : {1, 2, 3}) {
-            node_options settings = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
+        for (test_node& each : add_mesh(3)) {
+            node_options& settings = each.options;
             settings.tuning.gc.incarnations_kept = 2;
             settings.gc.incarnation_retention = {};
             // Repair would hide a lost batch.
             settings.repair.interval = settings.tuning.repair.scrub_interval = {};
             settings.tuning.durability.journal.segment_bytes = 16'384;
             settings.tuning.durability.snapshot_after_bytes = 65'536;
-            peers.push_back(&add(settings));
         }
-        all.run_for(1s);
+        world.run_for(1s);
     }
-
-    [[nodiscard]] sim_peer& at(node_id id) const { return *peers[id - 1]; }
 
     void begin_restart(node_id id) {
-        all.kill(at(id).machine());
-        all.start(at(id).machine());
-        BOOST_TEST_REQUIRE(all.run_until([&] { return at(id).is_running(); }, 1s));
+        restart_at_once(at(id));
+        await([&] { return at(id).is_running(); }, 1s);
     }
 
-    void restart(node_id id) {
+    void restart_and_load(node_id id) {
         begin_restart(id);
-        all.run_for(5s);
+        world.run_for(5s);
     }
 
     /// Restarts a node with its disk, or without it if `directory` is empty.
     void restart_in(node_id id, std::string directory) {
         at(id).options.directory = std::move(directory);
-        restart(id);
+        restart_and_load(id);
     }
 
     void invite(node_id id, const std::string& name) const {
@@ -71,24 +67,17 @@ struct retiring_trio : sim_lab {
     void live(int lives) {
         for (; lives > 0; --lives) {
             invite(1, std::to_string(++invited));
-            all.run_for(2s);
-            restart(1);
+            world.run_for(2s);
+            restart_and_load(1);
         }
     }
 
-    [[nodiscard]] static net::task<> await_token(node* peer, causal_token token, std::error_code* error) {
-        const result<> reached = co_await peer->reach(std::move(token), 1s);
-        *error = reached.error;
-    }
-
     [[nodiscard]] std::error_code reach(node_id id, const causal_token& token) {
-        std::error_code error = errc::busy;
-        at(id).machine().here().spawn(await_token(&*at(id), causal_token::parse(token.to_string()), &error));
-        all.run_for(2s);
-        return error;
+        const auto reached = spawn(at(id), at(id)->reach(causal_token::parse(token.to_string()), 1s));
+        world.run_for(2s);
+        return reached->has_value() ? reached->value().error : make_error_code(errc::busy);
     }
 
-    std::vector<sim_peer*> peers;
     std::size_t invited = 0;
 };
 
@@ -134,7 +123,7 @@ BOOST_FIXTURE_TEST_CASE(all_nodes_retire_without_a_transfer_and_an_empty_node_lo
                         retiring_trio) {
     live(11);
     BOOST_TEST(at(2)->status().delta.transfers_joined == 0U);
-    restart(3);
+    restart_and_load(3);
     for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(entries(id) == 3U);
         BOOST_TEST(guests(id) == invited);
@@ -143,26 +132,26 @@ BOOST_FIXTURE_TEST_CASE(all_nodes_retire_without_a_transfer_and_an_empty_node_lo
 }
 
 BOOST_FIXTURE_TEST_CASE(retirement_waits_for_an_absent_node_that_has_a_further_batch, retiring_trio) {
-    all.cut(at(1).machine(), at(2).machine());
-    all.cut(at(3).machine(), at(2).machine());
+    world.cut(at(1).machine(), at(2).machine());
+    world.cut(at(3).machine(), at(2).machine());
     invite(1, "late");
-    all.run_for(1s);
-    all.isolate(at(3).machine());
+    world.run_for(1s);
+    world.isolate(at(3).machine());
     // The batch waits in this connection.
-    BOOST_TEST_REQUIRE(all.reset_connection(at(1).machine(), at(2).machine()));
+    BOOST_TEST_REQUIRE(world.reset_connection(at(1).machine(), at(2).machine()));
     begin_restart(1);
-    all.heal(at(1).machine(), at(2).machine());
-    all.run_for(10s);
+    world.heal(at(1).machine(), at(2).machine());
+    world.run_for(10s);
     BOOST_TEST_REQUIRE(guests(2) == 0U);
     live(5);
     BOOST_TEST(entries(2) == 5U);
-    BOOST_TEST(at(2).forget(3).is_ok());
+    BOOST_TEST(forget(at(2), 3).is_ok());
     live(1);
     BOOST_TEST(entries(2) == 6U);
 
-    all.rejoin(at(3).machine());
-    all.heal(at(3).machine(), at(2).machine());
-    all.run_for(20s);
+    world.rejoin(at(3).machine());
+    world.heal(at(3).machine(), at(2).machine());
+    world.run_for(20s);
     BOOST_TEST(guests(2) == invited + 1);
     BOOST_TEST(entries(2) == 3U);
 }
@@ -174,7 +163,7 @@ BOOST_FIXTURE_TEST_CASE(a_disk_from_before_a_retirement_returns_if_it_has_the_re
     restart_in(3, "");
     live(2);
     BOOST_TEST(at(2)->open<guest_list>("guests").remove());
-    all.run_for(5s);
+    world.run_for(5s);
     restart_in(3, "/");
     BOOST_TEST(at(3)->status().gc.reloads == 1U);
     BOOST_TEST(entries(3) == 4U);
@@ -185,20 +174,20 @@ BOOST_FIXTURE_TEST_CASE(a_disk_with_an_unknown_batch_of_a_retired_incarnation_is
                         retiring_trio) {
     restart_in(1, "/");
     invite(1, "known");
-    all.run_for(1s);
-    all.isolate(at(1).machine());
+    world.run_for(1s);
+    world.isolate(at(1).machine());
     invite(1, "only on the disk");
     const causal_token unknown = at(1)->token();
-    all.run_for(10s);
+    world.run_for(10s);
     restart_in(1, "");
-    all.rejoin(at(1).machine());
-    all.run_for(10s);
+    world.rejoin(at(1).machine());
+    world.run_for(10s);
     live(4);
     BOOST_TEST(reach(2, unknown) == errc::invalid_token);
 
     for (int attempt = 0; attempt < 2; ++attempt) {
         restart_in(1, "/");
-        all.run_for(20s);
+        world.run_for(20s);
         BOOST_TEST(at(1).has_event("data_outdated"));
         BOOST_TEST(at(1)->is_loading());
         BOOST_TEST(guests(1) == 2U);
@@ -218,7 +207,7 @@ BOOST_FIXTURE_TEST_CASE(a_crash_loop_does_not_outdate_a_recent_disk_or_token, re
     BOOST_TEST(!reach(2, token));
     restart_in(3, "/");
     BOOST_TEST((!at(3)->is_loading() && guests(3) == invited));
-    all.run_for(60s);
+    world.run_for(60s);
     live(1);
     BOOST_TEST(entries(2) == 4U);
 }
@@ -247,16 +236,16 @@ BOOST_AUTO_TEST_CASE(early_writes_survive_a_clock_that_was_set_back_into_the_ret
             if (has_watermark) {
                 BOOST_TEST(here.at(2)->open<guest_list>("guests").remove());
                 here.invited = 0;
-                here.all.run_for(5s);
+                here.world.run_for(5s);
             }
             here.at(1).options.incarnation = 1000;
             here.begin_restart(1);
             BOOST_TEST_REQUIRE(here.at(1)->status().self.incarnation == 1000U);
             here.invite(1, "early");
-            BOOST_TEST(here.all.run_until([&] { return here.guests(2) == here.invited + 1; }, 3s));
-            here.all.run_for(5s);
+            BOOST_TEST(here.world.run_until([&] { return here.guests(2) == here.invited + 1; }, 3s));
+            here.world.run_for(5s);
             BOOST_TEST(here.guests(1) == here.invited + 1);
-            here.restart(1);
+            here.restart_and_load(1);
             BOOST_TEST(here.guests(1) == here.invited + 1);
             BOOST_TEST(!here.at(1)->is_loading());
         }

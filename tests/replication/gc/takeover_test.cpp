@@ -12,7 +12,6 @@
 
 #include <boost/test/unit_test.hpp>
 
-#include <deque>
 #include <functional>
 #include <optional>
 #include <string>
@@ -38,52 +37,30 @@ struct article {
 };
 
 /// Nodes that dial each other. Each process runs `work` beside its node, if that is set.
-struct shops {
-    struct shop {
-        node_options options;
-        node* running = nullptr;
-        net::sim::node* machine = nullptr;
-    };
-
-    explicit shops(std::uint64_t count, std::uint64_t seed = 1) : world(seed, {}) {
-        std::vector<std::string> addresses;
-        for (node_id id = 1; id <= count; ++id) {
-            addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
-        }
-        for (node_id id = 1; id <= count; ++id) {
-            shop& added = all.emplace_back(shop{sim_lab::options(id, addresses)});
-            added.options.tuning.durability.journal.segment_bytes = 64UL * 1024;
-            added.options.tuning.gc.search_interval = 1s;
-            net::loop_options quiet;
-            quiet.log.sink = [](const net::log_record&) {
+struct shops : test_cluster {
+    explicit shops(std::uint64_t count, std::uint64_t seed = 1) : test_cluster(seed) {
+        for (test_node& each : add_mesh(count)) {
+            each.options.tuning.durability.journal.segment_bytes = 64UL * 1024;
+            each.options.tuning.gc.search_interval = 1s;
+            each.types = type_registry().with_opened_types();
+            each.serve = [this](node& self) {
+                return serve(&self);
             };
-            added.machine =
-                &world.add_node([this, &added](net::sim::node& on) { return run(on, this, &added); }, quiet);
         }
     }
 
-    [[nodiscard]] static net::task<> run(net::sim::node& on, shops* lab, shop* of) {
-        if (of->options.id == 0) {
-            co_await net::sleep_until(net::no_deadline);
-        }
-        node self(on.here(), of->options);
-        const scope_exit gone([of] { of->running = nullptr; });
-        of->running = &self;
+    [[nodiscard]] net::task<> serve(node* self) const {
         std::vector<net::task<>> tasks;
-        tasks.push_back(self.run());
-        if (lab->work) {
-            tasks.push_back(lab->work(&self));
+        tasks.push_back(self->run());
+        if (work) {
+            tasks.push_back(work(self));
         }
         co_await net::when_any(std::move(tasks));
     }
 
-    [[nodiscard]] node& operator[](node_id id) const { return *all.at(id - 1).running; }
+    [[nodiscard]] object<stock> tea(node_id id) const { return at(id)->open<stock>("tea"); }
 
-    [[nodiscard]] net::sim::node& machine(node_id id) const { return *all.at(id - 1).machine; }
-
-    [[nodiscard]] object<stock> tea(node_id id) const { return (*this)[id].open<stock>("tea"); }
-
-    [[nodiscard]] std::int64_t rights(node_id id) const { return tea(id)->rights((*this)[id].self()); }
+    [[nodiscard]] std::int64_t rights(node_id id) const { return tea(id)->rights(at(id)->self()); }
 
     /// Lets the nodes load, and adds stock on one of them.
     void fill(node_id id, std::int64_t amount) {
@@ -92,30 +69,24 @@ struct shops {
         world.run_for(100ms);
     }
 
-    void restart(node_id id, net::nanoseconds then = 3s) {
-        world.lose_power(machine(id));
-        world.start(machine(id));
+    void power_cycle(node_id id, net::nanoseconds then = 3s) {
+        restart_at_once(at(id), net::sim::ending::lost_power);
         world.run_for(then);
     }
 
-    [[nodiscard]] static net::task<> sell(object<stock> from, std::int64_t amount,
-                                          std::optional<result<>>* sold) {
-        *sold = co_await from.acquire(amount, 8s);
-        if (**sold) {
+    [[nodiscard]] static net::task<result<>> sell(object<stock> from, std::int64_t amount) {
+        const result<> acquired = co_await from.acquire(amount, 8s);
+        if (acquired) {
             from.update([&](auto items) { items.decrement(amount); });
         }
+        co_return acquired;
     }
 
     [[nodiscard]] result<> sell(node_id id, std::int64_t amount) {
-        std::optional<result<>> sold;
-        machine(id).here().spawn(sell(tea(id), amount, &sold));
-        BOOST_TEST_REQUIRE(world.run_until([&] { return sold.has_value(); }, 10s));
-        return *sold;
+        return await(at(id), sell(tea(id), amount), 10s);
     }
 
     std::function<net::task<>(node*)> work;
-    std::deque<shop> all;
-    net::sim::world world;
 };
 
 /// Sales and deliveries on all nodes, among faults.
@@ -127,7 +98,7 @@ public:
           pause_max_us_(std::array<std::uint64_t, 4>{0, 1000, 20'000, 100'000}[random_.below(4)]),
           lab_(count_, seed) {
         const bool has_fixed_members = random_.below(2) == 0;
-        for (shops::shop& each : lab_.all) {
+        for (test_node& each : lab_.nodes()) {
             each.options.directory = has_disks_ ? "/" : "";
             // Nodes finish loading while a partition lasts.
             each.options.tuning.loading.links_max = each.options.tuning.loading.links_max_beside_open = 100ms;
@@ -221,14 +192,13 @@ private:
             // Only `one` gets the last writes of the process. They reach the others late, if at all.
             const bool has_witness = kind < 2 && &target != &one;
             if (has_witness) {
-                cut_off(target, one);
+                lab_.partition({target.number(), one.number()});
                 steps_left_ = 40;
                 pass(std::chrono::microseconds(3 * pause_max_us_ + 8000));
             }
             if (!has_crashes_ || random_.below(4) == 0) {
                 world.stop(target);
-                BOOST_TEST_REQUIRE(
-                    world.run_until([&] { return lab_.all[victim - 1].running == nullptr; }, 30s));
+                lab_.await([&] { return !lab_[victim].is_running(); }, 30s);
                 pass(100ms);
             } else {
                 random_.below(2) == 0 ? world.kill(target) : world.lose_power(target);
@@ -250,22 +220,11 @@ private:
         }
     }
 
-    /// Separates two machines from all others.
-    void cut_off(net::sim::node& first, net::sim::node& second) {
-        for (const shops::shop& each : lab_.all) {
-            for (net::sim::node* const near : {&first, &second}) {
-                if (net::sim::node* const far = each.machine; far != &first && far != &second) {
-                    lab_.world.cut(*near, *far);
-                    remedies_.emplace_back([this, near, far] { lab_.world.heal(*near, *far); });
-                }
-            }
-        }
-    }
-
     void heal() {
         for (const auto& remedy : std::exchange(remedies_, {})) {
             remedy();
         }
+        lab_.heal();
     }
 
     void recover() {
@@ -282,9 +241,9 @@ private:
         for (net::nanoseconds step = 1ms; time > 0ms; time -= step, step += step / 2) {
             lab_.world.run_for(std::min(step, time));
             BOOST_TEST_REQUIRE(sold_.confirmed <= stocked_.tried);
-            for (const shops::shop& each : lab_.all) {
-                if (each.running != nullptr) {
-                    check_rights(*each.running->open<stock>("tea"));
+            for (const test_node& each : lab_.nodes()) {
+                if (each.is_running()) {
+                    check_rights(*each->open<stock>("tea"));
                 }
             }
         }
@@ -328,17 +287,17 @@ struct depot {
 BOOST_AUTO_TEST_CASE(a_node_takes_over_its_rights_also_in_records_and_those_that_arrive_later) {
     shops lab(3);
     lab.fill(1, 100);
-    const crdt::replica_id former = lab[1].self();
-    lab[1].open<crdt::record<article>>("cup").update(
+    const crdt::replica_id former = lab[1]->self();
+    lab[1]->open<crdt::record<article>>("cup").update(
         [](auto cup) { cup.update(&article::left, [](auto left) { left.increment(7); }); });
-    lab[2].open<stock>("milk").update([](auto milk) { milk.increment(5); });
+    lab[2]->open<stock>("milk").update([](auto milk) { milk.increment(5); });
     lab.world.run_for(100ms);
-    lab.restart(1);
+    lab.power_cycle(1);
     BOOST_TEST(lab.rights(1) == 100);
-    BOOST_TEST((*lab[1].open<crdt::record<article>>("cup"))->left.rights(lab[1].self()) == 7);
-    lab[2].open<stock>("milk").update([&](auto milk) { milk.transfer(former, 5); });
+    BOOST_TEST((*lab[1]->open<crdt::record<article>>("cup"))->left.rights(lab[1]->self()) == 7);
+    lab[2]->open<stock>("milk").update([&](auto milk) { milk.transfer(former, 5); });
     lab.world.run_for(2s);
-    BOOST_TEST(lab[1].open<stock>("milk")->rights(lab[1].self()) == 5);
+    BOOST_TEST(lab[1]->open<stock>("milk")->rights(lab[1]->self()) == 5);
 }
 
 BOOST_AUTO_TEST_CASE(a_takeover_waits_for_a_node_that_may_have_the_only_copy_of_a_sale) {
@@ -350,11 +309,11 @@ BOOST_AUTO_TEST_CASE(a_takeover_waits_for_a_node_that_may_have_the_only_copy_of_
     lab.world.run_for(100ms);
     lab.world.isolate(lab.machine(3));
     lab.world.heal(lab.machine(1), lab.machine(2));
-    lab.restart(1, 15s);
-    BOOST_TEST(await_removal(lab.world, lab.machine(1), lab[1].admin().remove_member(3)).is_ok());
+    lab.power_cycle(1, 15s);
+    BOOST_TEST(lab.forget(lab[1], 3).is_ok());
     lab.world.run_for(3s);
     BOOST_TEST(lab.tea(1)->value() == 100);
-    BOOST_TEST(lab[1].status().gc.fold_blocked_by == 3U);
+    BOOST_TEST(lab[1]->status().gc.fold_blocked_by == 3U);
     BOOST_TEST(says(to_string(lab.sell(1, 1)), {"found 0 on this node", "Could not reach node 3"}));
     lab.world.rejoin(lab.machine(3));
     lab.world.run_for(15s);
@@ -364,18 +323,21 @@ BOOST_AUTO_TEST_CASE(a_takeover_waits_for_a_node_that_may_have_the_only_copy_of_
 BOOST_AUTO_TEST_CASE(a_takeover_waits_until_no_member_has_a_link_to_the_former_incarnation) {
     // The last sale of node 1 is still on its way to node 2 when the node starts again on the third machine.
     shops lab(3);
-    for (shops::shop& each : lab.all) {
+    for (test_node& each : lab.nodes()) {
         each.options.peers = {"10.0.0.2:7000"};
     }
-    lab.all[2].options.id = 0;
+    lab[3].prepare = [] {
+        return idle_if(true);
+    };
     lab.fill(1, 100);
     lab.world.clog(lab.machine(1), lab.machine(2));
     BOOST_TEST(lab.sell(1, 30).is_ok());
     lab.world.run_for(10ms);
     lab.world.kill(lab.machine(1));
-    lab.all[2].options.id = 1;
-    lab.restart(3, 3500ms);
-    BOOST_TEST(!lab[3].is_loading());
+    lab[3].prepare = nullptr;
+    lab[3].options.id = 1;
+    lab.power_cycle(3, 3500ms);
+    BOOST_TEST(!lab[3]->is_loading());
     BOOST_TEST(lab.tea(3)->value() == 100);
     BOOST_TEST(lab.rights(3) == 0);
     lab.world.unclog(lab.machine(1), lab.machine(2));
@@ -388,15 +350,14 @@ BOOST_AUTO_TEST_CASE(the_first_member_takes_over_from_a_node_that_was_removed_fo
     lab.fill(1, 100);
     lab.world.kill(lab.machine(1));
     lab.world.run_for(7s);
-    BOOST_TEST(await_removal(lab.world, lab.machine(3), lab[3].admin().remove_member(1)).is_ok());
+    BOOST_TEST(lab.forget(lab[3], 1).is_ok());
     lab.world.run_for(3s);
     BOOST_TEST(lab.rights(2) == 0);
-    BOOST_TEST(await_removal(lab.world, lab.machine(3), lab[3].admin().remove_member(1, departure::for_good))
-                   .is_ok());
+    BOOST_TEST(lab.forget(lab[3], 1, departure::for_good).is_ok());
     lab.world.run_for(3s);
     BOOST_TEST(lab.rights(2) == 100);
     BOOST_TEST(lab.rights(3) == 0);
-    lab.restart(1, 5s);
+    lab.power_cycle(1, 5s);
     BOOST_TEST(lab.rights(1) == 0);
 }
 
@@ -425,7 +386,7 @@ BOOST_AUTO_TEST_CASE(of_two_nodes_that_each_need_the_rights_of_the_other_one_get
     lab.fill(2, 5);
     std::optional<result<>> sold[2];
     for (const node_id id : {1, 2}) {
-        lab.machine(id).here().spawn(shops::sell(lab.tea(id), 10, &sold[id - 1]));
+        lab.spawn(lab[id], shops::sell(lab.tea(id), 10), &sold[id - 1]);
     }
     BOOST_TEST(lab.world.run_until([&] { return sold[0] && sold[1]; }, 9ms));
     lab.world.run_for(10s);
@@ -440,16 +401,16 @@ BOOST_AUTO_TEST_CASE(a_large_map_of_counters_does_not_grow_with_restarts) {
     lab.world.run_for(1s);
     std::vector<std::size_t> sizes;
     for (int run = 1; run <= 4; ++run) {
-        lab[1].open<counts>("requests").update([&](auto map) {
+        lab[1]->open<counts>("requests").update([&](auto map) {
             for (int key = 0; key < keys; ++key) {
                 map.update(std::to_string(key), [](auto count) { count.increment(); });
             }
         });
         lab.world.run_for(100ms);
-        lab.restart(1);
-        const counts& map = *lab[2].open<counts>("requests");
+        lab.power_cycle(1);
+        const counts& map = *lab[2]->open<counts>("requests");
         BOOST_TEST(std::ranges::count(map, run, [](const auto& each) { return each.value.value(); }) == keys);
-        BOOST_TEST(crdt::is_bottom(counts(map).prepare_fold({1, lab[1].self().incarnation + 1})));
+        BOOST_TEST(crdt::is_bottom(counts(map).prepare_fold({1, lab[1]->self().incarnation + 1})));
         sizes.push_back(crdt::encode(map).size());
     }
     BOOST_TEST(sizes[3] <= sizes[1]);
@@ -476,10 +437,10 @@ BOOST_AUTO_TEST_CASE(rights_and_shares_of_fields_survive_restarts_and_moves_of_t
     lab.apply(user, lab[user].placed.update(restock));
     for (int run = 0; run < 2; ++run) {
         lab.apply(user, lab[user].visits.update(visit));
-        lab.settle();
-        lab.restart(user);
-        lab.settle();
-        lab.settle();
+        lab.propagate();
+        lab.restart(lab.at(user), net::sim::ending::lost_power);
+        lab.propagate();
+        lab.propagate();
         lab.apply(user, lab[user].everywhere.update(sell));
         lab.apply(user, lab[user].placed.update(sell));
     }
@@ -488,28 +449,25 @@ BOOST_AUTO_TEST_CASE(rights_and_shares_of_fields_survive_restarts_and_moves_of_t
     };
     BOOST_TEST(says(lab.value_of(user, lab[user].visits.read(explained)), {"+2 -0", "a fold"}));
 
-    lab.settle();
+    lab.propagate();
     lab.world.kill(lab.machine(user));
     std::vector<node_id> others{1, 2, 3};
     std::erase(others, user);
     for (const node_id id : others) {
         lab.at(id).options.members = others;
-        lab.restart(id);
+        lab.restart(lab.at(id), net::sim::ending::lost_power);
     }
     lab.world.run_for(30s);
     lab.apply(others[0], lab[others[0]].everywhere.update(sell));
     // Until it is forgotten, the dropped node may have writes that the other replica lacks.
-    node& first = *lab.at(others[0]).running;
-    BOOST_TEST(await_removal(lab.world, lab.machine(others[0]),
-                             first.admin().remove_member(user, departure::for_good))
-                   .is_ok());
+    BOOST_TEST(lab.forget(lab.at(others[0]), user, departure::for_good).is_ok());
     lab.world.run_for(30s);
     lab.apply(others[0], lab[others[0]].placed.update(sell));
 }
 
 BOOST_AUTO_TEST_CASE(each_replica_of_a_field_can_acquire_its_rights) {
     state_lab<depot> lab(3);
-    lab.settle();
+    lab.propagate();
     const auto restock = [](auto items) {
         items.increment(10);
     };
@@ -524,7 +482,7 @@ BOOST_AUTO_TEST_CASE(each_replica_of_a_field_can_acquire_its_rights) {
         agents::field<stock>& items = lab[seller].*member;
         lab.apply(seller, items.acquire(7));
         lab.apply(seller, items.update(sell));
-        BOOST_TEST((lab.finish(seller, items.acquire(4)).error == crdt::errc::insufficient_rights));
+        BOOST_TEST((lab.await(seller, items.acquire(4)).error == crdt::errc::insufficient_rights));
         lab.world.isolate(lab.machine(stocker));
         BOOST_TEST(says(lab.text_of(seller, items.acquire(3, 10s)), {"rejected", "Could not reach"}));
         lab.world.rejoin(lab.machine(stocker));
@@ -548,9 +506,9 @@ BOOST_AUTO_TEST_CASE(a_keyspace_passes_a_sale_to_the_replica_that_has_the_rights
             amount < 0 ? items.decrement(-amount) : items.increment(amount);
         });
     }
-    lab.settle();
+    lab.propagate();
     const auto change = [&](node_id id, std::int64_t amount) {
-        return lab.finish(id, spaces[id - 1]->update(*add, "tea", amount, consistency_level::all, 5s));
+        return lab.await(id, spaces[id - 1]->update(*add, "tea", amount, consistency_level::all, 5s));
     };
     for (node_id stocker = 1; stocker <= 3; ++stocker) {
         BOOST_TEST(change(stocker, 3).is_ok());

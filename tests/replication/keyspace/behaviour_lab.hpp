@@ -1,12 +1,13 @@
 // A cluster in which the same tests use several kinds of state, each through an adapter.
 #pragma once
 
-#include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/keyspace.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/unstable.hpp>
+
+#include "../../support/test_cluster.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -24,7 +25,7 @@ using namespace std::chrono_literals;
 using words = set<std::string>;
 using event_handler = std::function<void(const words&, const change_event<words>&)>;
 
-inline constexpr net::nanoseconds patience = 1s;
+inline constexpr net::nanoseconds request_timeout = 1s;
 
 /// Sets of words on one node. Keys have the form `{tag}name`. A token may be null.
 class state_adapter {
@@ -68,7 +69,7 @@ public:
         };
         result<> status = co_await reach(token);
         if (status) {
-            status = co_await node_.open<words>(key).update(change, level, patience);
+            status = co_await node_.open<words>(key).update(change, level, request_timeout);
             extend(token);
         }
         co_return status;
@@ -77,7 +78,7 @@ public:
     net::task<result<words>> read(std::string key, consistency_level level, causal_token* token) override {
         result<> status = co_await reach(token);
         if (status) {
-            status = co_await node_.read_barrier(level, patience);
+            status = co_await node_.read_barrier(level, request_timeout);
             extend(token);
         }
         co_return result<words>(status, *node_.open<words>(key));
@@ -133,7 +134,7 @@ public:
 
 private:
     net::task<result<>> reach(const causal_token* token) {
-        return node_.reach(token != nullptr ? *token : causal_token(), patience);
+        return node_.reach(token != nullptr ? *token : causal_token(), request_timeout);
     }
 
     void extend(causal_token* token) {
@@ -153,30 +154,30 @@ public:
     net::task<result<>> add(std::string key, std::string word, consistency_level level,
                             causal_token* token) override {
         const request_options extras{.token = token};
-        const result<> status = co_await space.update(add_word, key, word, level, patience, extras);
+        const result<> status = co_await space.update(add_word, key, word, level, request_timeout, extras);
         co_return status;
     }
 
     net::task<result<words>> read(std::string key, consistency_level level, causal_token* token) override {
-        return space.read<words>(key, level, patience, {.token = token});
+        return space.read<words>(key, level, request_timeout, {.token = token});
     }
 
     net::task<result<>> remove(std::string key) override {
-        const result<> status = co_await space.remove<words>(key, consistency_level::local, patience);
+        const result<> status = co_await space.remove<words>(key, consistency_level::local, request_timeout);
         co_return status;
     }
 
     net::task<result<bool>> expire_after(std::string key, std::optional<std::chrono::seconds> time) override {
-        return time ? space.expire_after<words>(key, *time, consistency_level::local, patience)
-                    : space.persist<words>(key, consistency_level::local, patience);
+        return time ? space.expire_after<words>(key, *time, consistency_level::local, request_timeout)
+                    : space.persist<words>(key, consistency_level::local, request_timeout);
     }
 
     net::task<result<std::optional<std::uint64_t>>> deadline(std::string key) override {
-        return space.deadline<words>(key, consistency_level::local, patience);
+        return space.deadline<words>(key, consistency_level::local, request_timeout);
     }
 
     net::task<result<key_page>> list(std::string prefix, std::uint64_t cursor, std::size_t limit) override {
-        return space.list<words>(prefix, cursor, limit, consistency_level::local, patience);
+        return space.list<words>(prefix, cursor, limit, consistency_level::local, request_timeout);
     }
 
     subscription on_change(std::string key, event_handler handler) override {
@@ -190,7 +191,7 @@ public:
 
     net::task<result<>> add_traced(std::string key, trace_context context) override {
         const auto write = [&] {
-            return space.update(add_word, key, "tea", consistency_level::local, patience);
+            return space.update(add_word, key, "tea", consistency_level::local, request_timeout);
         };
         const result<> written = co_await owner.traced(context, write);
         co_return written;
@@ -223,12 +224,10 @@ struct state_kind {
     std::function<std::unique_ptr<state_adapter>(node&)> open;
     /// True if behaviour_lab::user is a replica of behaviour_lab::key.
     bool is_user_a_replica = true;
-    std::function<std::unique_ptr<node>(net::loop&, const node_options&)> make_node =
-        [](net::loop& loop, const node_options& options) {
-            type_registry types;
-            types.add<words>();
-            return std::make_unique<node>(loop, types, options);
-        };
+    /// Declares the types or the agents of a node.
+    std::function<void(test_node&)> declare = [](test_node& added) {
+        added.types.add<words>();
+    };
 };
 
 [[nodiscard]] inline state_kind placed_kind(bool is_user_a_replica, std::uint32_t factor = 3) {
@@ -269,48 +268,55 @@ private:
 };
 
 /// Four settled nodes, with the ids 1 to 4.
-class behaviour_lab {
+class behaviour_lab : public test_cluster {
 public:
     explicit behaviour_lab(state_kind kind, node_options options = {})
         : kind_(std::move(kind)), options_(std::move(options)) {
-        while (members_.size() < founders) {
+        while (nodes().size() < founders) {
             add_node();
         }
-        settle();
+        settle_state();
         for (const node_id id : ids()) {
-            if (user == 0 && at(id).is_replica_of(key) == kind_.is_user_a_replica) {
+            if (user == 0 && state(id).is_replica_of(key) == kind_.is_user_a_replica) {
                 user = id;
-            } else if (at(id).is_replica_of(key)) {
+            } else if (state(id).is_replica_of(key)) {
                 replicas.push_back(id);
             }
         }
     }
 
     void add_node() {
-        const node_id id(members_.size() + 1);
-        members_[id].machine =
-            &world.add_node([this, id](net::sim::node& host) { return run(host, id); }, silent());
+        const node_id id(nodes().size() + 1);
+        const node_options usual = options(id, addresses(std::max<std::uint64_t>(id, founders)));
+        test_node& added = test_cluster::add(options_);
+        added.options.id = id;
+        added.options.cluster = usual.cluster;
+        added.options.secret = usual.secret;
+        added.options.listen = usual.listen;
+        added.options.peers = usual.peers;
+        added.types = {};
+        kind_.declare(added);
+        added.on_start = [this, id](node& self) {
+            states_[id] = at(id).keep<std::unique_ptr<state_adapter>>(kind_.open(self)).get();
+        };
     }
+
+    /// Precondition: the node runs.
+    [[nodiscard]] state_adapter& state(node_id id) const { return *states_.at(id); }
 
     [[nodiscard]] std::vector<node_id> ids() const {
         std::vector<node_id> all;
-        all.reserve(members_.size());
-        for (const auto& each : members_) {
-            all.push_back(each.first);
+        all.reserve(nodes().size());
+        for (const test_node& each : nodes()) {
+            all.push_back(each.options.id);
         }
         return all;
     }
 
-    [[nodiscard]] state_adapter& at(node_id id) const { return *members_.at(id).state; }
-
-    [[nodiscard]] node& node_at(node_id id) const { return *members_.at(id).self; }
-
-    [[nodiscard]] net::sim::node& machine(node_id id) const { return *members_.at(id).machine; }
-
     /// Waits until a condition holds on all running nodes.
     void until_all(const std::function<bool(node_id)>& holds) {
         const auto is_done = [&](node_id id) {
-            return members_.at(id).self == nullptr || holds(id);
+            return !at(id).is_running() || holds(id);
         };
         for (int steps = 0; steps == 0 || !std::ranges::all_of(ids(), is_done); ++steps) {
             BOOST_TEST_REQUIRE(steps < 300);
@@ -318,21 +324,13 @@ public:
         }
     }
 
-    void settle() {
+    void settle_state() {
         until_all(
-            [this](node_id id) { return at(id).is_settled() && !node_at(id).admin().is_time_provisional(); });
+            [this](node_id id) { return state(id).is_settled() && !at(id)->admin().is_time_provisional(); });
     }
 
     /// Lets changes spread.
     void pause() { world.run_for(200ms); }
-
-    template <class Result>
-    Result finish(node_id id, net::task<Result> work) {
-        std::optional<Result> outcome;
-        machine(id).here().spawn(keep(std::move(work), &outcome));
-        BOOST_TEST_REQUIRE(world.run_until([&] { return outcome.has_value(); }, 60s));
-        return std::move(outcome).value();
-    }
 
     /// Adds a word on `user`, for all replicas.
     void put(const std::string& name, const std::string& word) {
@@ -341,31 +339,31 @@ public:
 
     result<> add(node_id id, const std::string& name, const std::string& word,
                  consistency_level level = consistency_level::local, causal_token* token = nullptr) {
-        return finish(id, at(id).add(name, word, level, token));
+        return await(id, state(id).add(name, word, level, token));
     }
 
     /// Returns the result of spell(), or the outcome of a failure.
     std::string read(node_id id, const std::string& name, consistency_level level = consistency_level::local,
                      causal_token* token = nullptr) {
-        const result<words> found = finish(id, at(id).read(name, level, token));
+        const result<words> found = await(id, state(id).read(name, level, token));
         return found ? spell(found.value) : std::string(to_string(found.outcome));
     }
 
-    void remove(node_id id, const std::string& name) { finish(id, at(id).remove(name)).throw_if_failed(); }
+    void remove(node_id id, const std::string& name) { await(id, state(id).remove(name)).throw_if_failed(); }
 
     bool expire_after(const std::string& name, std::optional<std::chrono::seconds> time) {
-        return finish(user, at(user).expire_after(name, time)).value_or_throw();
+        return await(user, state(user).expire_after(name, time)).value_or_throw();
     }
 
     std::optional<std::uint64_t> deadline(const std::string& name) {
-        return finish(user, at(user).deadline(name)).value_or_throw();
+        return await(user, state(user).deadline(name)).value_or_throw();
     }
 
     /// Closes all links of a node, or allows them again.
     void set_cut_off(node_id id, bool is_cut) const {
         for (const node_id other : ids()) {
             if (other != id) {
-                is_cut ? testing::cut(node_at(id), other) : testing::heal(node_at(id), other);
+                is_cut ? testing::cut(*at(id), other) : testing::heal(*at(id), other);
             }
         }
     }
@@ -378,50 +376,9 @@ public:
 private:
     static constexpr std::uint64_t founders = 4;
 
-    struct member {
-        net::sim::node* machine = nullptr;
-        node* self = nullptr;
-        std::unique_ptr<state_adapter> state;
-    };
-
-    [[nodiscard]] static net::loop_options silent() {
-        net::loop_options options;
-        options.log.level = net::log_level::off;
-        return options;
-    }
-
-    template <class Result>
-    static net::task<> keep(net::task<Result> work, std::optional<Result>* outcome) {
-        *outcome = co_await std::move(work);
-    }
-
-    net::task<> run(net::sim::node& host, node_id id) {
-        node_options options = options_;
-        options.id = id;
-        options.cluster = "lab";
-        options.secret = "a secret of some length";
-        options.listen = net::endpoint::any_v4(7000);
-        for (std::uint64_t other = 1; other <= std::max<std::uint64_t>(id, founders); ++other) {
-            options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
-        }
-        const std::unique_ptr<node> self = kind_.make_node(host.here(), options);
-        member& entry = members_[id];
-        entry.self = self.get();
-        entry.state = kind_.open(*self);
-        const scope_exit at_end([&entry] {
-            entry.state.reset();
-            entry.self = nullptr;
-        });
-        co_await self->run();
-    }
-
     const state_kind kind_;
     const node_options options_;
-    std::map<node_id, member> members_;
-
-public:
-    /// Declared last, because its processes use the other members until it is destroyed.
-    net::sim::world world{1};
+    std::map<node_id, state_adapter*> states_;
 };
 
 } // namespace phoenix::replication::testing::behaviour

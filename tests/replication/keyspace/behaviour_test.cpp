@@ -31,7 +31,7 @@ class span_log {
 public:
     explicit span_log(behaviour_lab& lab) {
         for (const node_id id : lab.ids()) {
-            hooks_.push_back(lab.node_at(id).on_trace([this, id](const trace_event& event) {
+            hooks_.push_back(lab[id]->on_trace([this, id](const trace_event& event) {
                 BOOST_TEST((event.context == lab_trace()));
                 std::string& text = spans_.try_emplace({id, event.span}, to_string(event.step)).first->second;
                 if (event.step == trace_step::ended) {
@@ -68,14 +68,14 @@ type_registry guest_types() {
 /// Lets clients write to all keys but "secret". Returns the options of a client of `user` that follows `key`.
 client_options admit_guests(behaviour_lab& lab) {
     for (const node_id id : lab.ids()) {
-        lab.at(id).accept_clients([](const codec::client_write& write) {
+        lab.state(id).accept_clients([](const codec::client_write& write) {
             if (write.key.ends_with("secret")) {
                 throw_error(errc::invalid_request, "not yours");
             }
         });
     }
     client_options options = sim_client::lab_options({"10.0.0." + std::to_string(lab.user) + ":7000"});
-    const auto names = lab.at(lab.user).client_names();
+    const auto names = lab.state(lab.user).client_names();
     if (!names.first.empty()) {
         options.keyspace = names.first;
         options.keys.push_back(names.second + lab.key);
@@ -120,7 +120,7 @@ BOOST_AUTO_TEST_CASE(a_removal_spares_a_concurrent_write_and_leaves_nothing_behi
         lab.set_cut_off(away, false);
         lab.until_all([&](node_id id) { return lab.read(id, lab.key) == " rum"; });
         lab.remove(lab.user, lab.key);
-        lab.until_all([&](node_id id) { return lab.at(id).objects() == 0; });
+        lab.until_all([&](node_id id) { return lab.state(id).objects() == 0; });
     });
 }
 
@@ -134,7 +134,7 @@ BOOST_AUTO_TEST_CASE(an_object_is_hidden_at_its_deadline_and_a_write_starts_it_a
         BOOST_TEST(lab.expire_after(lab.key, 1s));
         lab.put(lab.key, "gin");
         const std::uint64_t deadline = lab.deadline(lab.key).value();
-        BOOST_TEST((deadline - lab.node_at(lab.user).cluster_time() + 50'000) / 100'000 == 10U);
+        BOOST_TEST((deadline - lab[lab.user]->cluster_time() + 50'000) / 100'000 == 10U);
 
         // Without this replica, the others cannot delete the object.
         lab.set_cut_off(lab.replicas[0], true);
@@ -149,7 +149,7 @@ BOOST_AUTO_TEST_CASE(an_object_is_hidden_at_its_deadline_and_a_write_starts_it_a
 
         BOOST_TEST(lab.expire_after(lab.key, 1s));
         lab.set_cut_off(lab.replicas[0], false);
-        lab.until_all([&](node_id id) { return lab.at(id).objects() == 0; });
+        lab.until_all([&](node_id id) { return lab.state(id).objects() == 0; });
     });
 }
 
@@ -183,7 +183,7 @@ BOOST_AUTO_TEST_CASE(a_token_never_shows_a_client_less_than_it_has_written_or_re
 BOOST_AUTO_TEST_CASE(the_subscriber_of_a_key_gets_each_kind_of_event) {
     for_each_kind([](behaviour_lab& lab) {
         event_log events;
-        subscription watching = lab.at(lab.user).on_change(lab.key, events.handler());
+        subscription watching = lab.state(lab.user).on_change(lab.key, events.handler());
         lab.put(lab.key, "tea");
         lab.put(lab.key + "x", "gin");
         lab.pause();
@@ -196,7 +196,7 @@ BOOST_AUTO_TEST_CASE(the_subscriber_of_a_key_gets_each_kind_of_event) {
         BOOST_TEST(lab.expire_after(lab.key, 1s));
         lab.world.run_for(1100ms);
         BOOST_TEST(events.take() == "added {t}a +ale; expired {t}a -ale");
-        lab.until_all([&](node_id id) { return lab.at(id).objects() <= 1; });
+        lab.until_all([&](node_id id) { return lab.state(id).objects() <= 1; });
         watching.end();
         lab.put(lab.key, "tea");
         lab.pause();
@@ -206,14 +206,14 @@ BOOST_AUTO_TEST_CASE(the_subscriber_of_a_key_gets_each_kind_of_event) {
 
 BOOST_AUTO_TEST_CASE(the_subscriber_of_a_prefix_gets_the_present_objects_and_misses_nothing_in_a_partition) {
     for_each_kind([](behaviour_lab& lab) {
-        if (!lab.at(lab.user).has_prefix_events()) {
+        if (!lab.state(lab.user).has_prefix_events()) {
             return;
         }
         lab.put(lab.key, "tea");
         lab.put("{u}a", "gin");
         event_log events;
         const subscription watching =
-            lab.at(lab.user).on_prefix("{t", events.handler(), [&] { events.note("loaded"); });
+            lab.state(lab.user).on_prefix("{t", events.handler(), [&] { events.note("loaded"); });
         lab.pause();
         lab.put("{t2}b", "rum");
         lab.pause();
@@ -225,7 +225,7 @@ BOOST_AUTO_TEST_CASE(the_subscriber_of_a_prefix_gets_the_present_objects_and_mis
         lab.world.run_for(8s);
         BOOST_TEST(events.take() == "");
         lab.set_cut_off(lab.user, false);
-        lab.settle();
+        lab.settle_state();
         lab.world.run_for(5s);
         BOOST_TEST(events.take() == "removed {t}a -tea");
     });
@@ -245,7 +245,7 @@ BOOST_AUTO_TEST_CASE(a_listing_has_each_present_key_once) {
         std::multiset<std::string> found;
         key_page page;
         for (int pages = 0; pages == 0 || page.next != 0; ++pages) {
-            page = lab.finish(lab.user, lab.at(lab.user).list("{t", page.next, 3)).value_or_throw();
+            page = lab.await(lab.user, lab.state(lab.user).list("{t", page.next, 3)).value_or_throw();
             BOOST_TEST_REQUIRE((page.keys.size() <= 3 && pages < 8));
             found.insert(page.keys.begin(), page.keys.end());
         }
@@ -263,7 +263,7 @@ BOOST_AUTO_TEST_CASE(an_object_may_be_larger_than_a_frame) {
             large += std::to_string(large.size());
         }
         event_log events;
-        const subscription watching = lab.at(lab.user).on_change(lab.key, events.handler());
+        const subscription watching = lab.state(lab.user).on_change(lab.key, events.handler());
         lab.put(lab.key, large);
         BOOST_TEST((lab.read(lab.user, lab.key) == " " + large));
         lab.pause();
@@ -293,7 +293,7 @@ BOOST_AUTO_TEST_CASE(writes_removals_deadlines_and_tokens_survive_a_loss_of_powe
         for (const node_id id : lab.ids()) {
             lab.world.start(lab.machine(id));
         }
-        lab.settle();
+        lab.settle_state();
         BOOST_TEST(lab.read(lab.user, lab.key, consistency_level::local, &token) == " rum tea");
         BOOST_TEST(lab.deadline(lab.key).value_or(0) == deadline);
         BOOST_TEST(lab.read(lab.user, "{t}removed") == "");
@@ -307,11 +307,11 @@ BOOST_AUTO_TEST_CASE(a_trace_follows_a_write_from_the_asking_node_to_all_replica
     for_each_kind([](behaviour_lab& lab) {
         span_log spans(lab);
         lab.world.run_for(5s);
-        BOOST_TEST(lab.finish(lab.user, lab.at(lab.user).add_traced(lab.key, lab_trace())).is_ok());
+        BOOST_TEST(lab.await(lab.user, lab.state(lab.user).add_traced(lab.key, lab_trace())).is_ok());
         lab.put(lab.key, "not traced");
         lab.pause();
         std::string expected =
-            lab.at(lab.user).is_replica_of(lab.key) ? " changed:ok joined:ok" : " changed:ok forwarded:ok";
+            lab.state(lab.user).is_replica_of(lab.key) ? " changed:ok joined:ok" : " changed:ok forwarded:ok";
         for (std::size_t others = 1; others < lab.replicas.size(); ++others) {
             expected += " joined:ok";
         }
@@ -323,13 +323,13 @@ BOOST_AUTO_TEST_CASE(the_deadline_and_the_removal_of_a_field_are_traced) {
     behaviour_lab lab(field_kind(false));
     span_log spans(lab);
     lab.put(lab.key, "tea");
-    node& user = lab.node_at(lab.user);
+    node& user = *lab[lab.user];
     auto one = user.open_agent<note>(lab.key);
     BOOST_TEST(
-        lab.finish(lab.user, user.traced(lab_trace(), [&] { return one.text.expire_after(1h); })).is_ok());
+        lab.await(lab.user, user.traced(lab_trace(), [&] { return one.text.expire_after(1h); })).is_ok());
     lab.pause();
     BOOST_TEST(spans.take() == " changed:ok forwarded:ok joined:ok joined:ok");
-    BOOST_TEST(lab.finish(lab.user, user.traced(lab_trace(), [&] { return one.remove(); })).is_ok());
+    BOOST_TEST(lab.await(lab.user, user.traced(lab_trace(), [&] { return one.remove(); })).is_ok());
     lab.pause();
     BOOST_TEST(spans.take() == " changed:ok forwarded:ok joined:ok joined:ok");
 }
@@ -337,12 +337,12 @@ BOOST_AUTO_TEST_CASE(the_deadline_and_the_removal_of_a_field_are_traced) {
 BOOST_AUTO_TEST_CASE(all_shards_share_the_limit_of_traced_writes) {
     behaviour_lab lab(placed_kind(true), {.tracing = {.writes_max = 1}});
     span_log spans(lab);
-    ordinary_adapter ordinary(lab.node_at(lab.user));
+    ordinary_adapter ordinary(*lab[lab.user]);
     const auto write = [&](state_adapter& state) {
-        lab.finish(lab.user, state.add_traced(lab.key, lab_trace())).throw_if_failed();
+        lab.await(lab.user, state.add_traced(lab.key, lab_trace())).throw_if_failed();
     };
     write(ordinary);
-    write(lab.at(lab.user));
+    write(lab.state(lab.user));
     lab.pause();
     BOOST_TEST(spans.take() == " changed:limit changed:ok joined:ok joined:ok joined:ok");
     // A context that one shard keeps for absent members gives way to a write in another shard.
@@ -350,7 +350,7 @@ BOOST_AUTO_TEST_CASE(all_shards_share_the_limit_of_traced_writes) {
     lab.pause();
     write(ordinary);
     lab.pause();
-    write(lab.at(lab.user));
+    write(lab.state(lab.user));
     lab.pause();
     BOOST_TEST(spans.take() == " changed:no_peer changed:no_peer");
 }
@@ -362,7 +362,7 @@ BOOST_AUTO_TEST_CASE(a_client_follows_an_object_and_sees_its_own_writes) {
         lab.put(lab.key, "tea");
         sim_client guest(lab.world, guest_types(), admit_guests(lab));
         guest.catch_up();
-        const std::string start = lab.at(lab.user).client_names().second;
+        const std::string start = lab.state(lab.user).client_names().second;
         const auto text = guest->open<words>(start + lab.key);
         BOOST_TEST(spell(*text) == " tea");
         BOOST_TEST(lab.add(lab.replicas[0], lab.key, "rum").is_ok());
@@ -401,7 +401,7 @@ BOOST_AUTO_TEST_CASE(a_client_follows_an_object_and_sees_its_own_writes) {
 BOOST_AUTO_TEST_CASE(a_client_outlasts_the_loss_of_each_replica_and_of_its_member) {
     for_each_kind([](behaviour_lab& lab) {
         sim_client guest(lab.world, guest_types(), admit_guests(lab));
-        const auto text = guest->open<words>(lab.at(lab.user).client_names().second + lab.key);
+        const auto text = guest->open<words>(lab.state(lab.user).client_names().second + lab.key);
         for (const node_id away : lab.replicas) {
             lab.set_cut_off(away, true);
             lab.pause();
@@ -463,7 +463,7 @@ BOOST_AUTO_TEST_CASE(a_member_bounds_the_placed_objects_and_writes_of_its_client
 
 BOOST_AUTO_TEST_CASE(a_client_uses_a_plain_field_as_a_value_once_the_member_allows_it) {
     behaviour_lab lab(field_kind(false));
-    node& member = lab.node_at(lab.user);
+    node& member = *lab[lab.user];
     client_options options = admit_guests(lab);
     options.keyspace = client_options::agent_fields;
     options.keys = {"note.title/7", "note.text/7"};
@@ -479,10 +479,10 @@ BOOST_AUTO_TEST_CASE(a_client_uses_a_plain_field_as_a_value_once_the_member_allo
     std::string seen;
     const subscription watching =
         title.on_change([&](const text& now, const change_event<text>&) { seen += now.get_or("-"); });
-    auto one = lab.node_at(lab.replicas[0]).open_agent<note>("7");
+    auto one = lab[lab.replicas[0]]->open_agent<note>("7");
     BOOST_TEST(guest.succeeds(title.update(text::operations::set{"a", {}}, {consistency_level::all})));
-    BOOST_TEST(lab.finish(lab.replicas[0], one.title.read()).value == "a");
-    BOOST_TEST(lab.finish(lab.replicas[0], one.title.set("b")).is_ok());
+    BOOST_TEST(lab.await(lab.replicas[0], one.title.read()).value == "a");
+    BOOST_TEST(lab.await(lab.replicas[0], one.title.set("b")).is_ok());
     lab.pause();
     BOOST_TEST(guest.succeeds(title.update(text::operations::clear{})));
     BOOST_TEST(seen == "ab-");

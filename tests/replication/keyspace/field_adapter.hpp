@@ -27,7 +27,7 @@ public:
         agents::agent<note> one = open(key);
         result<> status = co_await reach(&one, token);
         if (status) {
-            status = co_await one.text.update(change, level, patience);
+            status = co_await one.text.update(change, level, request_timeout);
             extend(one, token);
         }
         co_return status;
@@ -37,7 +37,7 @@ public:
         agents::agent<note> one = open(key);
         result<words> found = co_await reach(&one, token);
         if (found) {
-            found = co_await one.text.read(level, patience);
+            found = co_await one.text.read(level, request_timeout);
             extend(one, token);
         }
         co_return found;
@@ -118,7 +118,7 @@ private:
         if (token == nullptr) {
             co_return result<>();
         }
-        co_return co_await one->reach(*token, patience);
+        co_return co_await one->reach(*token, request_timeout);
     }
 
     static void extend(agents::agent<note>& one, causal_token* token) {
@@ -135,9 +135,11 @@ private:
 [[nodiscard]] inline state_kind field_kind(bool is_user_a_replica) {
     return {is_user_a_replica ? "a field, on a replica" : "a field, on another node",
             [](node& self) { return std::make_unique<field_adapter>(self); }, is_user_a_replica,
-            [](net::loop& loop, node_options options) {
-                options.field_shards = 4;
-                return std::make_unique<node>(loop, options, agents::schema().add<note>("note"));
+            [](test_node& added) {
+                added.options.field_shards = 4;
+                added.declare = [](agents::schema& kinds) {
+                    kinds.add<note>("note");
+                };
             }};
 }
 

@@ -48,23 +48,23 @@ struct holders_lab : removal_lab {
     int write_all() {
         int written = 0;
         for (int key = 0; key < held_keys; ++key) {
-            hosts[0].machine->here().spawn(write_held_key(hosts[0].placed, std::to_string(key), &written));
+            machine(1).here().spawn(write_held_key(placed(1), std::to_string(key), &written));
         }
-        all.run_for(3s);
+        world.run_for(3s);
         return written;
     }
 
-    held_answers read_all(std::size_t at, consistency_level level) {
+    held_answers read_all(std::size_t on, consistency_level level) {
         held_answers answers;
-        const host& asked = (*this)[at];
+
         for (int key = 0; key < held_keys; ++key) {
-            asked.machine->here().spawn(read_held_key(asked.placed, std::to_string(key), level, &answers));
+            machine(on).here().spawn(read_held_key(placed(on), std::to_string(key), level, &answers));
         }
-        all.run_for(3s);
+        world.run_for(3s);
         return answers;
     }
 
-    [[nodiscard]] keyspace_status status(std::size_t at) { return (*this)[at].placed->space.status(); }
+    [[nodiscard]] keyspace_status status(std::size_t on) { return placed(on)->space.status(); }
 };
 
 } // namespace
@@ -81,15 +81,15 @@ BOOST_AUTO_TEST_CASE(an_emptied_copy_stays_closed_while_the_other_one_is_down) {
         BOOST_TEST(during.missing == 0);
         BOOST_TEST(during.failed > 0);
         BOOST_TEST(during.error.find("its data may be on node 5") != std::string::npos, during.error);
-        BOOST_TEST(here[4].has_logged("shard_closed"));
+        BOOST_TEST(has_logged(here[4], "shard_closed"));
         BOOST_TEST(here.status(4).awaited_holders == ids{5});
-        const auto metrics = testing::scrape(*here[1].self);
+        const auto metrics = testing::scrape(*here[1]);
         BOOST_TEST(metrics.value("phoenix_keyspace_unavailable_shards") > 0);
         BOOST_TEST(metrics.value("phoenix_keyspace_degraded_shards") >
                    metrics.value("phoenix_keyspace_unavailable_shards"));
 
         here.restart(here[5]);
-        here.all.run_for(10s);
+        here.world.run_for(10s);
         BOOST_TEST(here.read_all(4, consistency_level::majority).found == held_keys);
         BOOST_TEST(here.status(1).is_settled());
     }
@@ -105,7 +105,7 @@ BOOST_AUTO_TEST_CASE(a_cache_prefers_misses_and_counts_them) {
     BOOST_TEST(during.missing > 0);
     BOOST_TEST(here.status(4).counters.opened_without_evidence > 0U);
     BOOST_TEST(here.status(4).loading == 0U);
-    BOOST_TEST(here[4].has_logged("shard_opened_without_evidence"));
+    BOOST_TEST(has_logged(here[4], "shard_opened_without_evidence"));
 }
 
 BOOST_AUTO_TEST_CASE(a_cache_serves_shards_whose_replicas_are_all_down_and_gives_them_back) {
@@ -115,14 +115,14 @@ BOOST_AUTO_TEST_CASE(a_cache_serves_shards_whose_replicas_are_all_down_and_gives
         BOOST_TEST_REQUIRE(here.write_all() == held_keys);
         const std::size_t held = here.status(1).holding;
         here.switch_off({4, 5});
-        here.all.run_for(15s);
+        here.world.run_for(15s);
         const held_answers during = here.read_all(1, consistency_level::local);
         BOOST_TEST(during.failed == 0, during.error);
         BOOST_TEST(during.missing > 0);
 
         here.restart(here[4]);
         here.restart(here[5]);
-        here.all.run_for(20s);
+        here.world.run_for(20s);
         BOOST_TEST(here.read_all(1, consistency_level::local).found == held_keys);
         BOOST_TEST(here.status(1).is_settled());
         BOOST_TEST(here.status(1).holding == held);
@@ -138,7 +138,7 @@ BOOST_AUTO_TEST_CASE(removed_nodes_stay_holders_until_their_loss_is_accepted) {
         for (const node_id gone : {4, 5}) {
             BOOST_TEST_REQUIRE(here.remove(1, gone, departure::for_now).is_ok());
         }
-        here.all.run_for(10s);
+        here.world.run_for(10s);
         // The shards that had one of their two copies on these nodes have recovered.
         const held_answers during = here.read_all(1, consistency_level::majority);
         BOOST_TEST(during.missing == 0);
@@ -148,7 +148,7 @@ BOOST_AUTO_TEST_CASE(removed_nodes_stay_holders_until_their_loss_is_accepted) {
         for (const node_id gone : {4, 5}) {
             BOOST_TEST_REQUIRE(here.remove(1, gone, departure::with_loss).is_ok());
         }
-        here.all.run_for(10s);
+        here.world.run_for(10s);
         const held_answers after = here.read_all(1, consistency_level::majority);
         BOOST_TEST(after.missing == during.failed);
         BOOST_TEST(after.found == during.found);
@@ -161,11 +161,11 @@ BOOST_AUTO_TEST_CASE(with_raft_an_empty_copy_waits_only_for_the_holders_of_its_s
     here.switch_off({4, 5});
     here.start_empty(here[4]);
     BOOST_TEST(here.status(4).holding > 0U);
-    BOOST_TEST(here[4].has_logged("shard_lost"));
-    BOOST_TEST(!here[1].has_logged("shard_lost"));
+    BOOST_TEST(has_logged(here[4], "shard_lost"));
+    BOOST_TEST(!has_logged(here[1], "shard_lost"));
     BOOST_TEST(here.status(4).loading == 0U);
     for (std::uint32_t shard = 0; shard < 16; ++shard) {
-        const shard_status status = here[1].placed->space.status(shard);
+        const shard_status status = here.placed(1)->space.status(shard);
         BOOST_TEST(status.holders == status.replicas);
     }
 }
@@ -177,21 +177,21 @@ BOOST_AUTO_TEST_CASE(a_seed_that_has_lost_its_disk_forms_no_majority_with_a_stal
     here.switch_off({1, 2});
     here.start_empty(here[1]);
     here.restart(here[3]);
-    here.all.run_for(20s);
+    here.world.run_for(20s);
     BOOST_TEST(here.read_all(3, consistency_level::majority).missing == 0);
     here.restart(here[2]);
-    here.all.run_for(20s);
+    here.world.run_for(20s);
     BOOST_TEST(here.read_all(3, consistency_level::majority).found == held_keys);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_whose_disk_hangs_follows_the_lists_that_only_record_holders) {
     holders_lab here(5, 2, true);
-    here.all.stall_disk(*here[5].machine, 10min);
-    const std::uint64_t before = here[1].members->status().number;
+    here.world.stall_disk(here.machine(5), 10min);
+    const std::uint64_t before = list_of(here[1]).status().number;
     here.switch_off({4});
     here.start_empty(here[4]);
-    BOOST_TEST_REQUIRE(here[1].members->status().number > before);
-    BOOST_TEST(here[5].members->status().number == here[1].members->status().number);
+    BOOST_TEST_REQUIRE(list_of(here[1]).status().number > before);
+    BOOST_TEST(list_of(here[5]).status().number == list_of(here[1]).status().number);
 }
 
 BOOST_AUTO_TEST_CASE(a_single_node_reads_at_a_majority_but_cannot_write_at_one) {

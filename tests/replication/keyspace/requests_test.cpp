@@ -9,13 +9,13 @@ namespace phoenix::replication::testing::behaviour {
 namespace {
 
 [[nodiscard]] placed_adapter& placed_at(const behaviour_lab& lab, node_id id) {
-    return dynamic_cast<placed_adapter&>(lab.at(id));
+    return dynamic_cast<placed_adapter&>(lab.state(id));
 }
 
 /// Returns the replica to which `user` sends its requests.
 [[nodiscard]] node_id preferred_replica(behaviour_lab& lab) {
     placed_adapter& user = placed_at(lab, lab.user);
-    return lab.finish(lab.user, user.space.remove<words>("{t}none", consistency_level::local, 1s))
+    return lab.await(lab.user, user.space.remove<words>("{t}none", consistency_level::local, 1s))
         .value.nodes.at(0);
 }
 
@@ -28,21 +28,21 @@ BOOST_AUTO_TEST_CASE(a_token_a_cursor_and_subscriptions_survive_the_move_of_the_
     const node_id former = lab.replicas[0];
     event_log near;
     event_log far;
-    const subscription on_replica = lab.at(former).on_change(lab.key, near.handler());
-    const subscription elsewhere = lab.at(lab.user).on_change(lab.key, far.handler());
+    const subscription on_replica = lab.state(former).on_change(lab.key, near.handler());
+    const subscription elsewhere = lab.state(lab.user).on_change(lab.key, far.handler());
     causal_token token;
     for (const char* const key : {"{t}d", "{t}c", "{t}b", "{t}a"}) {
         BOOST_TEST(lab.add(lab.user, key, "tea", consistency_level::local, &token).is_ok());
     }
-    const key_page first = lab.finish(former, lab.at(former).list("{t}", 0, 2)).value_or_throw();
-    while (lab.at(former).is_replica_of(lab.key)) {
+    const key_page first = lab.await(former, lab.state(former).list("{t}", 0, 2)).value_or_throw();
+    while (lab.state(former).is_replica_of(lab.key)) {
         BOOST_TEST_REQUIRE(lab.ids().size() < 12U);
         lab.add_node();
-        lab.settle();
+        lab.settle_state();
     }
     lab.world.run_for(3s);
     BOOST_TEST(lab.add(former, lab.key, "rum", consistency_level::local, &token).is_ok());
-    key_page rest = lab.finish(lab.user, lab.at(lab.user).list("{t}", first.next, 9)).value_or_throw();
+    key_page rest = lab.await(lab.user, lab.state(lab.user).list("{t}", first.next, 9)).value_or_throw();
     BOOST_TEST((rest.keys.size() == 2 && rest.next == 0));
     rest.keys.insert(rest.keys.end(), first.keys.begin(), first.keys.end());
     BOOST_TEST(spell(rest.keys) == " {t}a {t}b {t}c {t}d");
@@ -56,11 +56,11 @@ BOOST_AUTO_TEST_CASE(a_subscriber_does_not_go_back_in_time_at_a_lagging_replica)
     const node_id first = preferred_replica(lab);
     const node_id second(lab.replicas[0] + lab.replicas[1] - first);
     event_log events;
-    const subscription watching = lab.at(lab.user).on_change(lab.key, events.handler());
+    const subscription watching = lab.state(lab.user).on_change(lab.key, events.handler());
     lab.world.clog(lab.machine(first), lab.machine(second));
     BOOST_TEST(lab.add(first, lab.key, "tea").is_ok());
     lab.pause();
-    testing::cut(lab.node_at(lab.user), first);
+    testing::cut(*lab[lab.user], first);
     lab.world.run_for(1s);
     lab.world.unclog(lab.machine(first), lab.machine(second));
     BOOST_TEST(lab.add(second, lab.key, "rum").is_ok());
@@ -75,9 +75,9 @@ BOOST_AUTO_TEST_CASE(a_subscriber_leaves_a_dead_replica_and_learns_that_a_write_
     const node_id first = preferred_replica(lab);
     const node_id second(lab.replicas[0] + lab.replicas[1] - first);
     event_log events;
-    const subscription watching = lab.at(lab.user).on_change(lab.key, events.handler());
+    const subscription watching = lab.state(lab.user).on_change(lab.key, events.handler());
     lab.world.run_for(3s);
-    testing::cut(lab.node_at(second), first);
+    testing::cut(*lab[second], first);
     BOOST_TEST(lab.add(first, lab.key, "tea").is_ok());
     lab.pause();
     lab.world.isolate(lab.machine(first));
@@ -87,7 +87,7 @@ BOOST_AUTO_TEST_CASE(a_subscriber_leaves_a_dead_replica_and_learns_that_a_write_
 
 BOOST_AUTO_TEST_CASE(overlapping_subscriptions_begin_and_end_independently) {
     behaviour_lab lab(placed_kind(false));
-    state_adapter& user = lab.at(lab.user);
+    state_adapter& user = lab.state(lab.user);
     lab.put(lab.key, "tea");
     lab.put("{t}b", "gin");
     event_log ignored;
@@ -127,15 +127,15 @@ BOOST_AUTO_TEST_CASE(listings_and_subscriptions_cover_more_objects_than_one_turn
                 return operation_effect{.value = crdt::encode(call.objects.size())};
             });
     const auto filled =
-        lab.finish(lab.user, unstable::raw(space).call_raw(fill, operation_kind::update, lab.key, {},
-                                                           consistency_level::all, 1s, {}));
+        lab.await(lab.user, unstable::raw(space).call_raw(fill, operation_kind::update, lab.key, {},
+                                                          consistency_level::all, 1s, {}));
     BOOST_TEST(crdt::decode<std::size_t>(filled.value_or_throw().value) == 4200U);
-    BOOST_TEST(lab.finish(lab.user, lab.at(lab.user).list("", 0, 9999)).value.keys.size() == 4200U);
+    BOOST_TEST(lab.await(lab.user, lab.state(lab.user).list("", 0, 9999)).value.keys.size() == 4200U);
 
     std::size_t calls = 0;
     std::vector<subscription> all;
     all.push_back(space.on_change_prefix<words>("{t}41", [&](const words& found) { calls += found.size(); }));
-    const object_type& type = *unstable::objects(lab.node_at(lab.user)).types().all().front();
+    const object_type& type = *unstable::objects(*lab[lab.user]).types().all().front();
     while (all.size() <= 1100) {
         all.push_back(unstable::raw(space).watch_raw(
             type, name(all.size()), [&](const change& seen) { calls += seen.state<words>()->size(); }));
@@ -150,8 +150,8 @@ BOOST_AUTO_TEST_CASE(a_write_can_set_a_lifetime_and_tokens_of_several_shards_mer
     causal_token one;
     causal_token other;
     const request_options extras{.token = &one, .lifetime = 1s};
-    BOOST_TEST(lab.finish(lab.user, user.space.update(user.add_word, lab.key, "tea", consistency_level::all,
-                                                      1s, extras))
+    BOOST_TEST(lab.await(lab.user,
+                         user.space.update(user.add_word, lab.key, "tea", consistency_level::all, 1s, extras))
                    .is_ok());
     BOOST_TEST(lab.deadline(lab.key).has_value());
     std::string far = "x";
@@ -179,10 +179,10 @@ BOOST_AUTO_TEST_CASE(large_bodies_and_subscriptions_are_bounded) {
     BOOST_TEST(lab.read(lab.user, lab.key) == "rejected");
 
     event_log events;
-    subscription only = lab.at(lab.user).on_change("a", events.handler());
-    BOOST_CHECK_THROW((void)lab.at(lab.user).on_change("b", events.handler()), std::system_error);
+    subscription only = lab.state(lab.user).on_change("a", events.handler());
+    BOOST_CHECK_THROW((void)lab.state(lab.user).on_change("b", events.handler()), std::system_error);
     only.end();
-    BOOST_CHECK_NO_THROW((void)lab.at(lab.user).on_change("b", events.handler()));
+    BOOST_CHECK_NO_THROW((void)lab.state(lab.user).on_change("b", events.handler()));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

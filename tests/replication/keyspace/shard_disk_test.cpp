@@ -3,7 +3,7 @@
 #include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/unstable.hpp>
 
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 #include "keyspace/keyspace_service.hpp"
 #include "keyspace/rendezvous.hpp"
 #include "shard/shard.hpp"
@@ -42,109 +42,95 @@ struct stored_program {
 };
 
 /// Nodes with the ids 1, 2, ..., each with a directory and one keyspace. Node 1 makes all writes.
-class disk_lab {
+class disk_lab : public test_cluster {
 public:
-    disk_lab(std::uint32_t nodes, std::uint32_t factor, std::uint32_t shards = 4)
+    disk_lab(std::uint32_t count, std::uint32_t factor, std::uint32_t shards = 4)
         : layout{.name = "lab", .shards = shards, .factor = factor} {
-        while (peers_.size() < nodes) {
-            add();
+        while (nodes().size() < count) {
+            add_member();
         }
     }
 
-    void add() {
-        const node_id id(peers_.size() + 1);
-        node_options& options = peers_.emplace_back(&lab_.add(sim_lab::options(id)))->options;
-        for (std::uint64_t other = 1; other < id; ++other) {
-            options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
-        }
+    ~disk_lab() { shut_down(); }
+
+    void add_member() {
+        node_options& options = add().options;
         options.directory = "/";
         options.tuning.durability.journal.segment_bytes = 16'384;
         options.tuning.durability.snapshot_after_bytes = 131'072;
-        renew(id);
+        renew(options.id);
     }
-
-    [[nodiscard]] sim_peer& peer(node_id id) const { return *peers_.at(id - 1); }
 
     [[nodiscard]] keyspace& space(node_id id) const { return latest_.at(id)->space; }
 
-    [[nodiscard]] durability_status disk(node_id id) const { return peer(id)->status().durability.value(); }
-
-    [[nodiscard]] net::sim::world& world() noexcept { return lab_.all; }
+    [[nodiscard]] durability_status disk(node_id id) const { return at(id)->status().durability.value(); }
 
     void wait_until(const std::function<bool()>& is_done) {
         for (int steps = 0; steps == 0 || !is_done(); ++steps) {
             BOOST_TEST_REQUIRE(steps < 300);
-            world().run_for(200ms);
+            world.run_for(200ms);
         }
     }
 
-    void settle() {
+    void settle_shards() {
         wait_until([this] {
             return std::ranges::all_of(latest_, [this](const auto& each) {
-                return !peer(each.first).is_running() || each.second->space.status().is_settled();
+                return !at(each.first).is_running() || each.second->space.status().is_settled();
             });
         });
     }
 
     void lose_power() {
-        for (const sim_peer* const each : peers_) {
-            world().lose_power(each->machine());
+        for (const test_node& each : nodes()) {
+            world.lose_power(each.machine());
         }
-        world().run_for(1s);
+        world.run_for(1s);
     }
 
     void start(node_id id) {
         renew(id);
-        world().start(peer(id).machine());
-        world().run_for(500ms);
+        world.start(machine(id));
+        world.run_for(500ms);
     }
 
     /// Restarts all nodes without the keyspace.
     void restart_unopened() {
         lose_power();
-        for (sim_peer* const each : peers_) {
-            each->own_protocol = nullptr;
-            world().start(each->machine());
+        for (test_node& each : nodes()) {
+            each.on_start = nullptr;
+            world.start(each.machine());
         }
-        world().run_for(5s);
+        world.run_for(5s);
     }
 
-    void open(node_id id) { latest_[id] = &programs_.emplace_back(*peer(id), layout); }
+    void open(node_id id) { latest_[id] = &programs_.emplace_back(*at(id), layout); }
 
     /// Makes ordinary writes, which push older records out of the journal.
     void churn(node_id id, int rounds = 10) {
         for (int round = 0; round < rounds; ++round) {
-            unstable::objects(*peer(id)).edit<text_set>("filler",
-                                                        [](auto set) { set.add(std::string(30'000, 'x')); });
-            world().run_for(100ms);
+            unstable::objects(*at(id)).edit<text_set>("filler",
+                                                      [](auto set) { set.add(std::string(30'000, 'x')); });
+            world.run_for(100ms);
         }
     }
 
     void restart_all() {
         lose_power();
-        for (node_id id = 1; id <= peers_.size(); ++id) {
+        for (node_id id = 1; id <= nodes().size(); ++id) {
             start(id);
         }
-        settle();
+        settle_shards();
     }
 
     [[nodiscard]] bool starts_with(const std::string& name, std::uint32_t shards) {
         layout.name = name;
         layout.shards = shards;
         restart_all();
-        return peer(1).is_running();
+        return at(1).is_running();
     }
 
     [[nodiscard]] bool has_failed_with(const std::string& text) const {
-        return peer(1).machine().failure().find(text) != std::string::npos;
-    }
-
-    template <class Result>
-    Result await(node_id id, net::task<Result> work) {
-        std::optional<Result> value;
-        peer(id).machine().here().spawn(keep(std::move(work), &value));
-        BOOST_TEST_REQUIRE(world().run_until([&] { return value.has_value(); }, 60s));
-        return *std::move(value);
+        return machine(1).failure().find(text) != std::string::npos;
     }
 
     /// Writes random text to the keys "0", "1", ... at once. Returns true if all writes are on all replicas' disks.
@@ -154,14 +140,15 @@ public:
             const std::string key = std::to_string(index);
             written[key].resize(bytes);
             std::ranges::generate(written[key], [this] { return static_cast<char>(random_()); });
-            peer(1).machine().here().spawn(keep(space(1).update(latest_.at(1)->assign, key, written[key],
-                                                                consistency_level::all.durable(), 5s),
-                                                &results[index]));
+            spawn(at(1),
+                  space(1).update(latest_.at(1)->assign, key, written[key], consistency_level::all.durable(),
+                                  5s),
+                  &results[index]);
         }
         const auto have_ended = [&] {
             return std::ranges::all_of(results, [](const auto& each) { return each.has_value(); });
         };
-        BOOST_TEST_REQUIRE(world().run_until(have_ended, 10s));
+        await(have_ended, 10s);
         return std::ranges::all_of(results, [](const auto& each) { return static_cast<bool>(*each); });
     }
 
@@ -177,7 +164,7 @@ public:
         for (int round = 0; round < 12; ++round) {
             BOOST_TEST_REQUIRE(write(12, 2000));
         }
-        world().run_for(1s);
+        world.run_for(1s);
         BOOST_TEST_REQUIRE(write(3));
     }
 
@@ -201,28 +188,19 @@ public:
 private:
     void renew(node_id id) {
         latest_[id] = &programs_.emplace_back(layout);
-        peer(id).own_protocol = &latest_[id]->service;
-    }
-
-    template <class Result>
-    [[nodiscard]] static net::task<> keep(net::task<Result> work, std::optional<Result>* value) {
-        Result returned = co_await std::move(work);
-        *value = std::move(returned);
+        at(id).start_with(latest_[id]->service);
     }
 
     std::minstd_rand random_;
     std::deque<stored_program> programs_;
     std::map<node_id, stored_program*> latest_;
-    std::vector<sim_peer*> peers_;
-    sim_lab lab_;
 };
 
-[[nodiscard]] net::task<bool> overwrite(std::string path, std::uint64_t offset) {
+[[nodiscard]] net::task<> overwrite(std::string path, std::uint64_t offset) {
     net::file file = co_await net::file::open(std::move(path), write_existing);
     const std::vector<std::byte> garbage(8, std::byte{7});
     co_await file.write_at(offset, garbage);
     co_await file.sync_data();
-    co_return true;
 }
 
 [[nodiscard]] net::task<> receive_shard(keyspace* space, node_id from) {
@@ -231,7 +209,7 @@ private:
 }
 
 /// Copies the files of the root directory.
-[[nodiscard]] net::task<bool> copy_files_to(std::string directory) {
+[[nodiscard]] net::task<> copy_files_to(std::string directory) {
     const std::string root = "/";
     const std::vector<std::string> names = co_await net::list_directory(root);
     co_await net::create_directory(directory);
@@ -248,7 +226,6 @@ private:
     }
     co_await net::sync_directory(directory);
     co_await net::sync_directory(root);
-    co_return true;
 }
 
 [[nodiscard]] net::task<std::uint64_t> size_of_files(std::string directory) {
@@ -266,7 +243,7 @@ private:
 
 BOOST_AUTO_TEST_CASE(durable_writes_survive_a_loss_of_power_at_all_nodes) {
     disk_lab lab(3, 2);
-    lab.settle();
+    lab.settle_shards();
     lab.fill();
     BOOST_TEST(lab.write(1, 600'000));
     lab.restart_all();
@@ -278,34 +255,34 @@ BOOST_AUTO_TEST_CASE(durable_writes_survive_a_loss_of_power_at_all_nodes) {
 
 BOOST_AUTO_TEST_CASE(empty_copies_need_no_files_and_all_shards_share_one_sync) {
     disk_lab lab(1, 1, 200);
-    lab.peer(1).options.tuning.durability = {};
-    lab.settle();
+    lab[1].options.tuning.durability = {};
+    lab.settle_shards();
     BOOST_TEST(lab.snapshots(1).empty());
     BOOST_TEST(lab.await(1, size_of_files("/")) < 6'000'000U);
-    const std::uint64_t syncs = lab.world().counted_on_disks().syncs;
+    const std::uint64_t syncs = lab.world.counted_on_disks().syncs;
     BOOST_TEST(syncs < 20U);
     BOOST_TEST(lab.write(100));
-    BOOST_TEST(lab.world().counted_on_disks().syncs - syncs <= 2U);
+    BOOST_TEST(lab.world.counted_on_disks().syncs - syncs <= 2U);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_waits_until_the_changes_of_its_copies_are_durable) {
     disk_lab lab(1, 1);
-    lab.settle();
+    lab.settle_shards();
     BOOST_TEST(lab.write(2));
     BOOST_TEST(
         static_cast<bool>(lab.await(1, lab.space(1).remove<text_set>("0", consistency_level::local, 1s))));
-    BOOST_TEST(static_cast<bool>(lab.await(1, lab.peer(1)->until_durable())));
+    BOOST_TEST(static_cast<bool>(lab.await(1, lab[1]->until_durable())));
     lab.restart_all();
     BOOST_TEST(lab.held(1) == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(idle_shards_neither_pin_the_journal_nor_write_further_snapshots) {
     disk_lab lab(1, 1, 16);
-    lab.settle();
+    lab.settle_shards();
     BOOST_TEST(lab.write(40));
     for (int round = 0; round < 200; ++round) {
         BOOST_TEST_REQUIRE(lab.write(1, 5000));
-        lab.world().run_for(10ms);
+        lab.world.run_for(10ms);
         BOOST_TEST_REQUIRE(lab.disk(1).journal_bytes < 262'144U);
     }
     BOOST_TEST(lab.disk(1).snapshots < 32U);
@@ -315,8 +292,8 @@ BOOST_AUTO_TEST_CASE(idle_shards_neither_pin_the_journal_nor_write_further_snaps
 
 BOOST_AUTO_TEST_CASE(the_journal_is_released_even_if_some_snapshot_is_always_due) {
     disk_lab lab(1, 1);
-    lab.peer(1).options.tuning.durability.snapshot_after_bytes = 16'384;
-    lab.settle();
+    lab[1].options.tuning.durability.snapshot_after_bytes = 16'384;
+    lab.settle_shards();
     for (int round = 0; round < 150; ++round) {
         BOOST_TEST_REQUIRE(lab.write(12, 1000));
     }
@@ -327,12 +304,12 @@ BOOST_AUTO_TEST_CASE(the_journal_is_released_even_if_some_snapshot_is_always_due
 
 BOOST_AUTO_TEST_CASE(a_dropped_copy_frees_its_file_and_its_records_never_reach_a_later_copy) {
     disk_lab lab(1, 1);
-    lab.settle();
+    lab.settle_shards();
     lab.fill();
     BOOST_TEST(lab.write(12));
     BOOST_TEST(lab.snapshots(1).size() == 4U);
-    lab.add();
-    lab.settle();
+    lab.add_member();
+    lab.settle_shards();
     const std::size_t kept = lab.held(1);
     BOOST_TEST_REQUIRE((kept > 0 && kept < 12));
     BOOST_TEST(lab.snapshots(1).size() == lab.space(1).status().holding);
@@ -340,25 +317,25 @@ BOOST_AUTO_TEST_CASE(a_dropped_copy_frees_its_file_and_its_records_never_reach_a
     lab.start(1);
     BOOST_TEST(lab.held(1) == kept);
     lab.start(2);
-    lab.settle();
+    lab.settle_shards();
     BOOST_TEST(lab.held(2) == 12 - kept);
 
     // The shards return without their data.
-    lab.world().kill(lab.peer(2).machine());
-    lab.wait_until([&] { return lab.peer(1).forget(2, departure::with_loss, removal_mode::forced).is_ok(); });
-    lab.settle();
-    lab.world().run_for(2s);
+    lab.world.kill(lab.machine(2));
+    lab.wait_until([&] { return lab.forget(lab[1], 2, departure::with_loss, removal_mode::forced).is_ok(); });
+    lab.settle_shards();
+    lab.world.run_for(2s);
     lab.lose_power();
     lab.start(1);
-    lab.settle();
+    lab.settle_shards();
     BOOST_TEST(lab.space(1).status().holding == 4U);
     BOOST_TEST(lab.held(1) == kept);
 }
 
 BOOST_AUTO_TEST_CASE(only_an_empty_keyspace_can_get_another_number_of_shards) {
     disk_lab lab(1, 1, 5);
-    lab.settle();
-    lab.world().run_for(2s);
+    lab.settle_shards();
+    lab.world.run_for(2s);
     BOOST_TEST_REQUIRE(lab.starts_with("lab", 4));
     BOOST_TEST(lab.write(12));
     BOOST_TEST(!lab.starts_with("lab", 8));
@@ -373,9 +350,9 @@ BOOST_AUTO_TEST_CASE(running_nodes_open_a_keyspace_at_different_times) {
         lab.restart_unopened();
         for (const node_id id : {1, 2, 3}) {
             lab.open(id);
-            lab.world().run_for(7s);
+            lab.world.run_for(7s);
         }
-        lab.settle();
+        lab.settle_shards();
         BOOST_TEST(lab.held(1) + lab.held(2) + lab.held(3) == copies);
         bool has_event = false;
         const subscription watching = lab.space(3).on_change<text_set>(
@@ -387,29 +364,29 @@ BOOST_AUTO_TEST_CASE(running_nodes_open_a_keyspace_at_different_times) {
 
 BOOST_AUTO_TEST_CASE(an_unopened_keyspace_keeps_its_objects_without_pinning_the_journal) {
     disk_lab lab(1, 1);
-    lab.settle();
+    lab.settle_shards();
     BOOST_TEST(lab.write(12));
     lab.restart_unopened();
-    BOOST_TEST(lab.await(1, lab.peer(1)->until_durable()).is_ok());
+    BOOST_TEST(lab.await(1, lab[1]->until_durable()).is_ok());
     lab.churn(1, 30);
     BOOST_TEST(lab.disk(1).journal_bytes < 400'000U);
     BOOST_TEST_REQUIRE(lab.starts_with("other", 4));
     lab.restart_unopened();
-    BOOST_CHECK_THROW((void)lab.peer(1)->open_keyspace({"lab", 8}), std::system_error);
-    lab.world().run_for(1s);
+    BOOST_CHECK_THROW((void)lab[1]->open_keyspace({"lab", 8}), std::system_error);
+    lab.world.run_for(1s);
     lab.layout.name = "lab";
     lab.open(1);
-    lab.settle();
+    lab.settle_shards();
     BOOST_TEST(lab.held(1) == 12U);
 }
 
 BOOST_AUTO_TEST_CASE(a_copy_that_cannot_write_a_snapshot_does_not_pin_the_journal) {
     disk_lab lab(2, 2, 1);
-    lab.peer(2).options.tuning.delta.stall_max = lab.peer(2).options.links.silence_max = 10min;
-    lab.settle();
+    lab[2].options.tuning.delta.stall_max = lab[2].options.links.silence_max = 10min;
+    lab.settle_shards();
     BOOST_TEST(lab.write(12));
-    lab.world().clog(lab.peer(1).machine(), lab.peer(2).machine());
-    lab.peer(2).machine().here().spawn(receive_shard(&lab.space(2), 1));
+    lab.world.clog(lab.machine(1), lab.machine(2));
+    lab.machine(2).here().spawn(receive_shard(&lab.space(2), 1));
     for (int round = 0; round < 40; ++round) {
         lab.assign(2, "late" + std::to_string(round), "tea");
         lab.churn(2, 1);
@@ -426,22 +403,21 @@ BOOST_AUTO_TEST_CASE(a_copy_that_cannot_write_a_snapshot_does_not_pin_the_journa
 
 BOOST_AUTO_TEST_CASE(a_half_filled_copy_does_not_open_without_its_source) {
     disk_lab lab(1, 1);
-    lab.settle();
+    lab.settle_shards();
     lab.fill();
-    lab.add();
+    lab.add_member();
     // Node 2 saves its first batches while it still waits for the others.
-    BOOST_TEST_REQUIRE(
-        lab.world().run_until([&] { return lab.peer(2).is_running() && lab.held(2) > 0; }, 20s));
-    lab.world().lose_power(lab.peer(1).machine());
-    lab.world().run_for(2s);
+    lab.await([&] { return lab[2].is_running() && lab.held(2) > 0; }, 20s);
+    lab.world.lose_power(lab.machine(1));
+    lab.world.run_for(2s);
     lab.lose_power();
     lab.start(2);
-    lab.world().run_for(40s);
+    lab.world.run_for(40s);
     BOOST_TEST(lab.held(2) > 0U);
     BOOST_TEST(lab.space(2).status().holding == 0U);
     lab.start(1);
-    lab.settle();
-    lab.world().run_for(2s);
+    lab.settle_shards();
+    lab.world.run_for(2s);
     lab.lose_power();
     lab.start(2);
     lab.wait_until([&] { return lab.space(2).status().holding > 0; });
@@ -449,19 +425,19 @@ BOOST_AUTO_TEST_CASE(a_half_filled_copy_does_not_open_without_its_source) {
 
 BOOST_AUTO_TEST_CASE(a_node_that_has_lost_its_manifest_keeps_exactly_the_copies_that_it_had) {
     disk_lab lab(2, 2, 8);
-    lab.settle();
+    lab.settle_shards();
     lab.fill();
     BOOST_TEST(lab.write(12));
-    lab.add();
-    lab.settle();
-    lab.world().run_for(2s);
+    lab.add_member();
+    lab.settle_shards();
+    lab.world.run_for(2s);
     const std::size_t kept = lab.held(2);
     BOOST_TEST_REQUIRE((kept > 0 && kept < 12));
     lab.await(2, overwrite("/manifest", 40));
     lab.await(2, overwrite("/manifest", 4096 + 40));
     lab.lose_power();
     lab.start(2);
-    BOOST_TEST_REQUIRE(lab.peer(2).has_said("manifest is missing or cannot be read; peers will repair it"));
+    BOOST_TEST_REQUIRE(lab[2].has_said("manifest is missing or cannot be read; peers will repair it"));
     BOOST_TEST(lab.held(2) == kept);
     lab.start(1);
     lab.start(3);
@@ -474,45 +450,45 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_lost_its_manifest_keeps_exactly_the_copies_
 
 BOOST_AUTO_TEST_CASE(a_removed_replica_of_two_returns_with_its_changes_but_without_removed_data) {
     disk_lab lab(2, 2, 1);
-    lab.settle();
+    lab.settle_shards();
     lab.assign(2, "removed", "tea");
-    lab.world().run_for(1s);
-    lab.world().isolate(lab.peer(2).machine());
+    lab.world.run_for(1s);
+    lab.world.isolate(lab.machine(2));
     lab.assign(2, "kept", "rum");
     lab.churn(2);
-    lab.world().kill(lab.peer(2).machine());
-    lab.wait_until([&] { return lab.peer(1).forget(2, departure::for_now, removal_mode::forced).is_ok(); });
+    lab.world.kill(lab.machine(2));
+    lab.wait_until([&] { return lab.forget(lab[1], 2, departure::for_now, removal_mode::forced).is_ok(); });
     BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
     lab.wait_until([&] { return lab.space(1).status().counters.collected_objects > 0; });
-    lab.world().rejoin(lab.peer(2).machine());
+    lab.world.rejoin(lab.machine(2));
     lab.start(2);
-    lab.settle();
+    lab.settle_shards();
     BOOST_TEST(lab.space(1).find_here<text_set>("removed") == nullptr);
     BOOST_TEST(lab.held(1) == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(two_removed_replicas_of_three_return_with_their_changes_but_without_removed_data) {
     disk_lab lab(3, 3, 1);
-    lab.settle();
+    lab.settle_shards();
     lab.assign(2, "removed", "tea");
-    lab.world().run_for(1s);
-    lab.world().isolate(lab.peer(1).machine());
+    lab.world.run_for(1s);
+    lab.world.isolate(lab.machine(1));
     lab.assign(2, "kept", "rum");
-    lab.world().run_for(1s);
+    lab.world.run_for(1s);
     for (const node_id id : {2, 3}) {
         lab.churn(id);
     }
     for (const node_id id : {2, 3}) {
-        lab.world().kill(lab.peer(id).machine());
+        lab.world.kill(lab.machine(id));
         lab.wait_until(
-            [&] { return lab.peer(1).forget(id, departure::for_now, removal_mode::forced).is_ok(); });
+            [&] { return lab.forget(lab[1], id, departure::for_now, removal_mode::forced).is_ok(); });
     }
     BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
     lab.wait_until([&] { return lab.space(1).status().counters.collected_objects > 0; });
-    lab.world().rejoin(lab.peer(1).machine());
+    lab.world.rejoin(lab.machine(1));
     lab.start(2);
     lab.start(3);
-    lab.settle();
+    lab.settle_shards();
     lab.wait_until([&] { return lab.held(1) > 0; });
     BOOST_TEST(lab.space(1).find_here<text_set>("removed") == nullptr);
     BOOST_TEST(lab.held(1) == 1U);
@@ -520,21 +496,21 @@ BOOST_AUTO_TEST_CASE(two_removed_replicas_of_three_return_with_their_changes_but
 
 BOOST_AUTO_TEST_CASE(a_change_is_kept_until_it_is_on_the_disk_of_the_other_replica) {
     disk_lab lab(2, 2, 1);
-    lab.settle();
+    lab.settle_shards();
     lab.assign(2, "removed", "tea");
-    lab.world().run_for(2s);
-    lab.world().change_disk(lab.peer(1).machine(), {.write_error_rate = 1'000'000});
+    lab.world.run_for(2s);
+    lab.world.change_disk(lab.machine(1), {.write_error_rate = 1'000'000});
     // The later writes exceed the part of the log that is kept after an acknowledgement.
     for (const std::size_t bytes : {3, 10'000, 10'001, 4}) {
         lab.assign(2, "kept", std::string(bytes, 'x'));
-        lab.world().run_for(200ms);
+        lab.world.run_for(200ms);
     }
     lab.churn(2);
     lab.lose_power();
-    lab.world().change_disk(lab.peer(1).machine(), {});
+    lab.world.change_disk(lab.machine(1), {});
     lab.start(1);
-    lab.wait_until([&] { return lab.peer(1).forget(2, departure::for_now, removal_mode::forced).is_ok(); });
-    lab.settle();
+    lab.wait_until([&] { return lab.forget(lab[1], 2, departure::for_now, removal_mode::forced).is_ok(); });
+    lab.settle_shards();
     BOOST_TEST(lab.await(1, lab.space(1).remove<text_set>("removed", consistency_level::local, 1s)).is_ok());
     lab.wait_until([&] { return lab.space(1).status().counters.collected_objects > 0; });
     BOOST_TEST(lab.held(1) == 0U);
@@ -545,11 +521,11 @@ BOOST_AUTO_TEST_CASE(a_change_is_kept_until_it_is_on_the_disk_of_the_other_repli
 
 BOOST_AUTO_TEST_CASE(the_changes_that_are_kept_for_a_failed_disk_have_a_bound) {
     disk_lab lab(2, 2, 1);
-    lab.settle();
-    lab.world().change_disk(lab.peer(1).machine(), {.write_error_rate = 1'000'000});
+    lab.settle_shards();
+    lab.world.change_disk(lab.machine(1), {.write_error_rate = 1'000'000});
     for (int key = 0; key < 80; ++key) {
         lab.assign(2, std::to_string(key), std::string(100'000, 'x'));
-        lab.world().run_for(100ms);
+        lab.world.run_for(100ms);
     }
     BOOST_TEST(lab.held(1) == 80U);
     BOOST_TEST(lab.space(2).status(0).gc.unsent_deltas == 0U);
@@ -558,16 +534,16 @@ BOOST_AUTO_TEST_CASE(the_changes_that_are_kept_for_a_failed_disk_have_a_bound) {
 BOOST_AUTO_TEST_CASE(the_changes_that_are_kept_for_an_absent_replica_have_a_bound) {
     disk_lab lab(3, 3, 1);
     for (const node_id id : {1, 2, 3}) {
-        lab.peer(id).options.gc.pinned_bytes_max = 8UL * 1024 * 1024;
+        lab[id].options.gc.pinned_bytes_max = 8UL * 1024 * 1024;
     }
     lab.restart_all();
-    lab.world().kill(lab.peer(3).machine());
-    lab.world().run_for(10s);
+    lab.world.kill(lab.machine(3));
+    lab.world.run_for(10s);
     const auto write_until = [&](std::size_t keys) {
         while (lab.written.size() < keys) {
             lab.assign(1, std::to_string(lab.written.size()), std::string(100'000, 'x'));
         }
-        lab.world().run_for(10s);
+        lab.world.run_for(10s);
     };
     write_until(70);
     BOOST_TEST(lab.space(1).status(0).gc.unsent_deltas > 0U);
@@ -579,13 +555,13 @@ BOOST_AUTO_TEST_CASE(the_changes_that_are_kept_for_an_absent_replica_have_a_boun
 
 BOOST_AUTO_TEST_CASE(snapshots_make_room_on_a_full_disk) {
     disk_lab lab(2, 2);
-    lab.settle();
+    lab.settle_shards();
     lab.fill();
-    lab.world().change_disk(lab.peer(2).machine(), {.capacity_bytes = lab.await(2, size_of_files("/"))});
+    lab.world.change_disk(lab.machine(2), {.capacity_bytes = lab.await(2, size_of_files("/"))});
     for (int round = 0; round < 60; ++round) {
         lab.write(12, 500);
     }
-    BOOST_TEST(lab.peer(2).has_event("journal_full"));
+    BOOST_TEST(lab[2].has_event("journal_full"));
     lab.wait_until([&] { return lab.write(12); });
     lab.lose_power();
     lab.start(2);
@@ -594,12 +570,12 @@ BOOST_AUTO_TEST_CASE(snapshots_make_room_on_a_full_disk) {
 
 BOOST_AUTO_TEST_CASE(a_failed_disk_confirms_nothing_until_snapshots_have_closed_the_gap) {
     disk_lab lab(1, 1);
-    lab.settle();
+    lab.settle_shards();
     lab.fill();
-    lab.world().change_disk(lab.peer(1).machine(), {.write_error_rate = 1'000'000});
+    lab.world.change_disk(lab.machine(1), {.write_error_rate = 1'000'000});
     BOOST_TEST(!lab.write(2));
     BOOST_TEST(!lab.disk(1).accepts_changes);
-    lab.world().change_disk(lab.peer(1).machine(), {});
+    lab.world.change_disk(lab.machine(1), {});
     lab.wait_until([&] { return lab.disk(1).accepts_changes; });
     lab.restart_all();
     BOOST_TEST(lab.held(1) == 12U);
@@ -607,15 +583,15 @@ BOOST_AUTO_TEST_CASE(a_failed_disk_confirms_nothing_until_snapshots_have_closed_
 
 BOOST_AUTO_TEST_CASE(peers_replace_damaged_snapshots) {
     disk_lab lab(2, 2);
-    lab.settle();
+    lab.settle_shards();
     lab.fill();
     const std::vector<std::string> files = lab.snapshots(2);
     lab.await(2, overwrite("/" + files.at(0), 0));
     lab.await(2, overwrite("/" + files.at(1), 5000));
     lab.await(2, overwrite("/manifest", 40));
     lab.restart_all();
-    BOOST_TEST(lab.peer(2).has_said(files[0] + " is missing or cannot be read"));
-    BOOST_TEST(lab.peer(2).has_said(files[1] + " cannot be read"));
+    BOOST_TEST(lab[2].has_said(files[0] + " is missing or cannot be read"));
+    BOOST_TEST(lab[2].has_said(files[1] + " cannot be read"));
     lab.wait_until([&] { return !lab.disk(2).is_damaged; });
     lab.lose_power();
     lab.start(2);
@@ -625,7 +601,7 @@ BOOST_AUTO_TEST_CASE(peers_replace_damaged_snapshots) {
 
 BOOST_AUTO_TEST_CASE(a_repair_rebuilds_the_manifest_and_keeps_the_intact_shards) {
     disk_lab lab(1, 1);
-    lab.settle();
+    lab.settle_shards();
     lab.fill();
     lab.await(1, copy_files_to("/copy"));
     const std::vector<std::string> files = lab.snapshots(1);
@@ -637,7 +613,7 @@ BOOST_AUTO_TEST_CASE(a_repair_rebuilds_the_manifest_and_keeps_the_intact_shards)
     BOOST_TEST(!before.is_manifest_intact);
     BOOST_TEST(std::ranges::count(before.shards, false, &shard_report::is_snapshot_intact) == 2);
     BOOST_TEST(lab.await(1, inspect_directory("/copy", [](const record&) {})).is_intact());
-    lab.peer(1).options.directory = "/copy";
+    lab[1].options.directory = "/copy";
     lab.restart_all();
     std::erase_if(lab.written, [](const auto& each) { return replication::shard_of(each.first, 4) < 2; });
     BOOST_TEST((!lab.written.empty() && lab.held(1) == lab.written.size()));

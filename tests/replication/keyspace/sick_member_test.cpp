@@ -34,10 +34,8 @@ constexpr std::size_t pinned_max = 20'000;
                 return std::make_unique<placed_adapter>(self, keyspace_options{"lab", shards, factor});
             },
             true,
-            [kept](net::loop& loop, const node_options& options) {
-                type_registry types;
-                types.add<words>(kept);
-                return std::make_unique<node>(loop, types, options);
+            [kept](test_node& added) {
+                added.types.add<words>(kept);
             }};
 }
 
@@ -47,7 +45,9 @@ struct cache_lab : behaviour_lab {
                        std::uint32_t shards = 1, durability kept = durability::interval)
         : behaviour_lab(cache_kind(factor, shards, kept), options) {}
 
-    [[nodiscard]] placed_adapter& placed(node_id id) const { return dynamic_cast<placed_adapter&>(at(id)); }
+    [[nodiscard]] placed_adapter& placed(node_id id) const {
+        return dynamic_cast<placed_adapter&>(state(id));
+    }
 
     /// Writes twice the bound in keys that expire after a second, and waits for the reaction. Returns the last refusal.
     std::string churn(node_id id) {
@@ -55,8 +55,8 @@ struct cache_lab : behaviour_lab {
         for (std::size_t index = 0; index < 2 * pinned_max / 200; ++index) {
             const std::string name = std::to_string(++keys) + std::string(200, 'k');
             const auto written =
-                finish(id, placed(id).space.update(placed(id).add_word, name, "tea", consistency_level::local,
-                                                   patience, {.lifetime = 1s}));
+                await(id, placed(id).space.update(placed(id).add_word, name, "tea", consistency_level::local,
+                                                  request_timeout, {.lifetime = 1s}));
             refusal = written ? refusal : written.reason;
         }
         world.run_for(30s);
@@ -66,14 +66,14 @@ struct cache_lab : behaviour_lab {
     void fill_disk(node_id id) {
         world.change_disk(machine(id), {.capacity_bytes = 1});
         node_id writer = 1;
-        while (writer == id || !node_at(writer).status().durability->accepts_changes) {
+        while (writer == id || !at(writer)->status().durability->accepts_changes) {
             writer = node_id(writer + 1);
         }
-        for (int round = 0; round < 100 && node_at(id).status().durability->accepts_changes; ++round) {
-            node_at(writer).open<words>("filler").update([](auto all) { all.add(std::string(30'000, 'x')); });
+        for (int round = 0; round < 100 && at(id)->status().durability->accepts_changes; ++round) {
+            at(writer)->open<words>("filler").update([](auto all) { all.add(std::string(30'000, 'x')); });
             pause();
         }
-        BOOST_TEST_REQUIRE(!node_at(id).status().durability->accepts_changes);
+        BOOST_TEST_REQUIRE(!at(id)->status().durability->accepts_changes);
     }
 
     /// Each node must be able to write to all shards, and read its writes.
@@ -99,7 +99,7 @@ BOOST_AUTO_TEST_CASE(the_last_replica_goes_on_once_the_cluster_has_excluded_the_
         lab.add_node();
         lab.add_node();
         lab.world.run_for(5s);
-        lab.settle();
+        lab.settle_state();
         id_list down = lab.placed(1).space.status(0).replicas;
         const node_id last = down.back();
         down.pop_back();
@@ -108,9 +108,9 @@ BOOST_AUTO_TEST_CASE(the_last_replica_goes_on_once_the_cluster_has_excluded_the_
         }
         for (int round = 0; round < 2; ++round) {
             BOOST_TEST(lab.churn(last) == "");
-            BOOST_TEST(lab.at(last).objects() == 0U);
+            BOOST_TEST(lab.state(last).objects() == 0U);
         }
-        BOOST_TEST(lab.node_at(last).status().gc.excluded == down);
+        BOOST_TEST(lab[last]->status().gc.excluded == down);
     }
 }
 
@@ -136,7 +136,7 @@ BOOST_AUTO_TEST_CASE(the_policy_to_refuse_writes_keeps_the_renewals_of_an_absent
     BOOST_TEST(lab.expire_after(lab.key, 10s));
     lab.pause();
     lab.set_cut_off(away, true);
-    BOOST_TEST(lab.finish(away, lab.at(away).expire_after(lab.key, std::nullopt)).value);
+    BOOST_TEST(lab.await(away, lab.state(away).expire_after(lab.key, std::nullopt)).value);
     lab.churn(lab.user);
     BOOST_TEST(lab.add(lab.user, "other", "tea").error == make_error_code(errc::members_absent));
     lab.set_cut_off(away, false);
@@ -153,7 +153,7 @@ BOOST_AUTO_TEST_CASE(an_excluded_replica_returns_with_its_changes_and_can_then_o
     BOOST_TEST(lab.add(away, "unsent", "rum").is_ok());
     lab.remove(lab.user, "removed");
     lab.churn(lab.user);
-    BOOST_TEST(lab.at(lab.user).objects() == 0U);
+    BOOST_TEST(lab.state(lab.user).objects() == 0U);
     lab.set_cut_off(away, false);
     lab.world.run_for(20s);
     BOOST_TEST(lab.read(lab.user, "unsent") == " rum");
@@ -164,7 +164,7 @@ BOOST_AUTO_TEST_CASE(an_excluded_replica_returns_with_its_changes_and_can_then_o
     lab.world.start(lab.machine(away));
     lab.world.run_for(20s);
     lab.churn(away);
-    BOOST_TEST(lab.at(away).objects() == 1U);
+    BOOST_TEST(lab.state(away).objects() == 1U);
     BOOST_TEST(lab.read(away, "removed") == "");
 }
 
@@ -178,7 +178,7 @@ BOOST_AUTO_TEST_CASE(replicas_that_are_away_in_turn_do_not_both_forget_removals)
     lab.world.kill(lab.machine(first));
     lab.remove(second, "early");
     lab.churn(second);
-    BOOST_TEST(lab.at(second).objects() == 1U);
+    BOOST_TEST(lab.state(second).objects() == 1U);
     lab.world.kill(lab.machine(second));
     lab.world.start(lab.machine(first));
     lab.world.run_for(20s);
@@ -188,7 +188,7 @@ BOOST_AUTO_TEST_CASE(replicas_that_are_away_in_turn_do_not_both_forget_removals)
     lab.world.start(lab.machine(second));
     lab.world.run_for(100s);
     for (const node_id id : {first, second}) {
-        BOOST_TEST(lab.at(id).objects() == 0U);
+        BOOST_TEST(lab.state(id).objects() == 0U);
         BOOST_TEST(lab.read(id, "early") + lab.read(id, "late") == "");
     }
     BOOST_TEST(lab.churn(first) == "");
@@ -201,7 +201,7 @@ BOOST_AUTO_TEST_CASE(a_full_or_hung_disk_pins_data_only_within_the_bound) {
         is_full ? lab.fill_disk(lab.user) : lab.world.stall_disk(lab.machine(lab.user), 1h);
         lab.world.run_for(1s);
         BOOST_TEST(lab.churn(lab.replicas[0]) == "");
-        BOOST_TEST(lab.at(lab.replicas[0]).objects() == 0U);
+        BOOST_TEST(lab.state(lab.replicas[0]).objects() == 0U);
     }
 }
 
@@ -223,13 +223,13 @@ BOOST_AUTO_TEST_CASE(the_logs_of_the_shards_stay_within_the_bound_beside_a_dead_
 BOOST_AUTO_TEST_CASE(a_full_disk_does_not_hold_up_the_exclusion_of_another_member) {
     cache_lab lab(2);
     node_id bystander = 1;
-    while (lab.at(bystander).is_replica_of(lab.key)) {
+    while (lab.state(bystander).is_replica_of(lab.key)) {
         bystander = node_id(bystander + 1);
     }
     lab.fill_disk(bystander);
     lab.world.kill(lab.machine(lab.replicas[0]));
     lab.churn(lab.user);
-    BOOST_TEST(lab.at(lab.user).objects() == 0U);
+    BOOST_TEST(lab.state(lab.user).objects() == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(one_full_failed_or_hung_disk_fails_no_write) {

@@ -4,8 +4,8 @@
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "../store/tally.hpp"
-#include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -32,15 +32,15 @@ void add_second_tally(type_registry& types) {
     types.add<tally, crdt::grow_counter>("tally", 2);
 }
 
-void add_to_tally(const sim_peer& peer) {
+void add_to_tally(const test_node& peer) {
     peer->open<tally>("hits").update([](auto& state, auto& here) { return state.add(here, 4); });
 }
 
-void add_text(const sim_peer& peer, const std::string& text) {
+void add_text(const test_node& peer, const std::string& text) {
     peer->open<text_set>("texts").update([&](auto set) { set.add(text); });
 }
 
-[[nodiscard]] bool has_default_limit(const sim_peer& peer) {
+[[nodiscard]] bool has_default_limit(const test_node& peer) {
     return unstable::objects(*peer).delta_bytes_max() == codec::limits().object_bytes_max;
 }
 
@@ -54,44 +54,40 @@ net::task<> await_disk(node* writer, std::optional<bool>* is_durable) {
     }
 }
 
-struct admission_lab : sim_lab {
+struct admission_lab : test_cluster {
     /// Adds a node that dials the machines with these numbers.
-    sim_peer& add_node(node_id id, const std::vector<int>& machines = {}) {
-        node_options made = options(id);
-        for (const int each : machines) {
-            made.peers.push_back("10.0.0." + std::to_string(each) + ":7000");
-        }
-        made.tuning.durability.journal.segment_bytes = 16'384;
-        made.tuning.durability.snapshot_after_bytes = 65'536;
-        return add(made);
+    test_node& add_node(node_id id, const std::vector<std::size_t>& machines = {}) {
+        test_node& added = add_dialling(machines);
+        added.options.id = id;
+        added.options.tuning.durability.journal.segment_bytes = 16'384;
+        added.options.tuning.durability.snapshot_after_bytes = 65'536;
+        return added;
     }
 
-    sim_peer& add_small_node(node_id id, const std::vector<int>& machines) {
-        sim_peer& added = add_node(id, machines);
+    test_node& add_small_node(node_id id, const std::vector<std::size_t>& machines) {
+        test_node& added = add_node(id, machines);
         added.options.tuning.delta.frames.object_bytes_max = 4096;
         return added;
     }
 
-    void settle() { all.run_for(12s); }
+    void let_nodes_meet() { world.run_for(12s); }
 
-    void restart(const sim_peer& peer) {
-        all.lose_power(peer.machine());
-        all.run_for(1s);
-        all.start(peer.machine());
-        settle();
+    void power_cycle(const test_node& peer) {
+        restart(peer, net::sim::ending::lost_power, 1s);
+        let_nodes_meet();
     }
 
-    [[nodiscard]] bool is_durable(const sim_peer& peer) {
+    [[nodiscard]] bool is_durable(const test_node& peer) {
         std::optional<bool> result;
         net::scope waiting(peer.machine().here());
         waiting.spawn(await_disk(&*peer, &result));
-        all.run_for(2s);
+        world.run_for(2s);
         return result.value();
     }
 
-    [[nodiscard]] bool is_replicated(const sim_peer& peer) {
+    [[nodiscard]] bool is_replicated(const test_node& peer) {
         const write_mark mark = peer->mark();
-        all.run_for(2s);
+        world.run_for(2s);
         return peer->admin().acknowledged(mark, consistency_level::others(1)).is_ok();
     }
 };
@@ -99,15 +95,15 @@ struct admission_lab : sim_lab {
 } // namespace
 
 BOOST_FIXTURE_TEST_CASE(wire_other_types_stop_writes, admission_lab) {
-    const sim_peer& one = add_node(1, {2});
-    const sim_peer& two = add_node(2, {1});
-    settle();
+    const test_node& one = add_node(1, {2});
+    const test_node& two = add_node(2, {1});
+    let_nodes_meet();
     // The second program even has the id of a member.
     for (const node_id id : {9, 2}) {
-        sim_peer& foreign = add_node(id, {1});
-        foreign.has_usual_types = false;
-        foreign.add_types = add_first_tally;
-        settle();
+        test_node& foreign = add_node(id, {1});
+        foreign.types = {};
+        add_first_tally(foreign.types);
+        let_nodes_meet();
         BOOST_TEST(one.has_said("node 1 refuses node " + std::to_string(id) + ": expected the type"));
         BOOST_TEST(foreign.has_said("missing types or lower limits"));
         BOOST_TEST(foreign.has_said("no type in common"));
@@ -115,15 +111,15 @@ BOOST_FIXTURE_TEST_CASE(wire_other_types_stop_writes, admission_lab) {
         BOOST_CHECK_NO_THROW(add_text(one, "a"));
         BOOST_CHECK_NO_THROW(add_text(two, "b"));
     }
-    BOOST_TEST(!one.forget(9).is_ok());
+    BOOST_TEST(!forget(one, 9).is_ok());
 }
 
 BOOST_FIXTURE_TEST_CASE(a_cluster_of_one_refuses_a_newcomer_that_lacks_one_type, admission_lab) {
-    sim_peer& one = add_node(1);
-    one.add_types = add_second_tally;
-    settle();
-    const sim_peer& two = add_node(2, {1});
-    settle();
+    test_node& one = add_node(1);
+    add_second_tally(one.types);
+    let_nodes_meet();
+    const test_node& two = add_node(2, {1});
+    let_nodes_meet();
     const std::string reason = "node 1 refuses node 2: expected the type \"tally\"";
     BOOST_TEST(one->status().refusals.at(0).reason.find(reason) != std::string::npos);
     BOOST_TEST(two->status().targets.at(0).failure.find(reason) != std::string::npos);
@@ -131,59 +127,61 @@ BOOST_FIXTURE_TEST_CASE(a_cluster_of_one_refuses_a_newcomer_that_lacks_one_type,
 }
 
 BOOST_FIXTURE_TEST_CASE(a_refused_node_does_not_get_in_through_a_member_that_restarts, admission_lab) {
-    sim_peer& one = add_node(1, {2, 3});
-    const sim_peer& two = add_node(2, {1, 3});
+    test_node& one = add_node(1, {2, 3});
+    const test_node& two = add_node(2, {1, 3});
     // The cluster opens before node 3 comes.
     one.options.life.starts_leniently = true;
-    settle();
+    let_nodes_meet();
     one.options.life.starts_leniently = false;
-    const sim_peer& small = add_small_node(3, {1, 2});
-    settle();
+    const test_node& small = add_small_node(3, {1, 2});
+    let_nodes_meet();
     BOOST_TEST(small.has_said("expected object_bytes_max of at least 1073741824, found 4096"));
     testing::cut(*two, 1);
-    restart(one);
+    power_cycle(one);
     BOOST_TEST(small.links() == 0U);
     BOOST_TEST(has_default_limit(one));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_newcomer_cannot_bring_a_restrictive_member_along, admission_lab) {
-    const sim_peer& one = add_node(1);
+    const test_node& one = add_node(1);
     add_small_node(2, {});
-    const sim_peer& three = add_node(3, {2});
-    settle();
+    const test_node& three = add_node(3, {2});
+    let_nodes_meet();
     BOOST_TEST(three.is_linked(2));
     three->admin().dial("10.0.0.1:7000");
-    settle();
+    let_nodes_meet();
     BOOST_TEST(one.has_said("at one of the members that it brings along"));
     BOOST_TEST(has_default_limit(one));
 }
 
 BOOST_FIXTURE_TEST_CASE(members_can_be_upgraded_and_rolled_back_even_if_they_start_alone, admission_lab) {
-    sim_peer& one = add_node(1);
-    sim_peer& two = add_node(2, {1});
-    settle();
-    one.add_types = two.add_types = add_second_tally;
+    test_node& one = add_node(1);
+    test_node& two = add_node(2, {1});
+    let_nodes_meet();
+    const type_registry earlier = two.types;
+    add_second_tally(one.types);
+    add_second_tally(two.types);
     testing::cut(*two, 1);
-    restart(one);
+    power_cycle(one);
     add_text(one, "alone");
     testing::heal(*two, 1);
-    settle();
+    let_nodes_meet();
     BOOST_TEST(one.is_linked(2));
-    restart(two);
+    power_cycle(two);
     BOOST_CHECK_NO_THROW(add_to_tally(one));
-    two.add_types = nullptr;
+    two.types = earlier;
     two.options.tuning.delta.frames.object_bytes_max = 4096;
-    restart(two);
+    power_cycle(two);
     BOOST_TEST(two->open<text_set>("texts")->contains("alone"));
 }
 
 BOOST_FIXTURE_TEST_CASE(wire_small_limit_loses_write, admission_lab) {
     add_node(1, {2}).options.admits_restrictive_nodes = true;
-    sim_peer& two = add_node(2, {1});
+    test_node& two = add_node(2, {1});
     two.options.directory = "/";
-    settle();
-    sim_peer& small = add_small_node(3, {1, 2});
-    settle();
+    let_nodes_meet();
+    test_node& small = add_small_node(3, {1, 2});
+    let_nodes_meet();
     BOOST_TEST(small.links() == 2U);
     add_text(two, std::string(5000, 'x'));
     BOOST_TEST(!is_durable(two));
@@ -191,33 +189,33 @@ BOOST_FIXTURE_TEST_CASE(wire_small_limit_loses_write, admission_lab) {
     BOOST_TEST(!is_durable(two));
     BOOST_TEST(!is_replicated(two));
     small.options.tuning.delta.frames = {};
-    restart(small);
+    power_cycle(small);
     BOOST_TEST(is_durable(two));
     BOOST_TEST(is_replicated(two));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_is_no_holder_of_an_object_that_has_outgrown_its_limit, admission_lab) {
-    sim_peer& one = add_small_node(1, {});
+    test_node& one = add_small_node(1, {});
     one.options.tuning.delta.buffer_bytes_kept = 0;
-    const sim_peer& two = add_small_node(2, {1});
-    settle();
+    const test_node& two = add_small_node(2, {1});
+    let_nodes_meet();
     for (const char letter : {'a', 'b'}) {
         add_text(one, std::string(3000, letter));
         BOOST_TEST(is_replicated(one));
     }
-    restart(two);
+    power_cycle(two);
     BOOST_TEST(two->open<text_set>("texts")->size() == 0U);
     BOOST_TEST(!is_replicated(one));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_write_to_a_new_field_is_confirmed_only_after_the_upgrade, admission_lab) {
-    sim_peer& one = add_node(1);
-    sim_peer& two = add_node(2, {1});
-    one.has_usual_types = two.has_usual_types = false;
-    one.add_types = add_first_tally;
-    two.add_types = add_second_tally;
+    test_node& one = add_node(1);
+    test_node& two = add_node(2, {1});
+    one.types = two.types = {};
+    add_first_tally(one.types);
+    add_second_tally(two.types);
     two.options.directory = "/";
-    settle();
+    let_nodes_meet();
     two->open<tally>("plain").update([](tally& state, auto& here) {
         tally delta(crdt::grow_counter().increment(here, 1));
         state.join(delta);
@@ -229,9 +227,9 @@ BOOST_FIXTURE_TEST_CASE(a_write_to_a_new_field_is_confirmed_only_after_the_upgra
     BOOST_TEST(!is_durable(two));
     BOOST_TEST(!is_replicated(two));
     BOOST_CHECK_THROW(static_cast<void>(two->token()), std::system_error);
-    one.add_types = add_second_tally;
+    one.types = two.types;
     one.options.finalizes_upgrades = true;
-    restart(one);
+    power_cycle(one);
     BOOST_TEST(is_durable(two));
     BOOST_TEST(is_replicated(two));
     BOOST_TEST(one->open<tally>("hits")->largest() == 4U);

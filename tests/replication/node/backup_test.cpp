@@ -3,9 +3,9 @@
 #include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "../persistence/cancellation.hpp"
 #include "../persistence/whole_files.hpp"
-#include "sim_lab.hpp"
 #include "storage/file_io.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -50,67 +50,50 @@ constexpr int cart_count = 40;
 constexpr const char* unfinished_backup = "/.backup-lab-1.new";
 
 /// Three nodes with directories, a keyspace of counters with two copies of each, and a raft::kv.
-class backup_lab {
+class backup_lab : public test_cluster {
 public:
     explicit backup_lab(bool has_group = true) {
-        for (std::uint64_t id = 1; id <= 3; ++id) {
-            node_options options =
-                sim_lab::options(node_id(id), {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
-            options.directory = "/";
-            options.bootstrap_expect = 3;
-            sim_peer& added = *peers_.emplace_back(&lab_.add(options));
-            added.has_usual_types = false;
-            added.add_types = [](type_registry& types) {
-                types.add<counter>();
-                types.add<name_set>();
-                types.add<value<std::string>>();
-                types.add<price_map>();
-                types.add<crdt::grow_counter>("visits");
-                types.add<seat_set>("seats");
-                types.add<set<int>>();
-                types.add<map<int, double>>();
-                types.add<crdt::rw_set<int>>("tables");
-            };
+        task_patience = 120s;
+        for (test_node& added : add_mesh(3)) {
+            added.options.directory = "/";
+            added.options.bootstrap_expect = 3;
+            added.types = {};
+            added.types.add<counter>();
+            added.types.add<name_set>();
+            added.types.add<value<std::string>>();
+            added.types.add<price_map>();
+            added.types.add<crdt::grow_counter>("visits");
+            added.types.add<seat_set>("seats");
+            added.types.add<set<int>>();
+            added.types.add<map<int, double>>();
+            added.types.add<crdt::rw_set<int>>("tables");
         }
-        pass(100ms);
-        for (sim_peer* const each : peers_) {
-            keyspace& space = (*each)->open_keyspace({.name = "carts", .shards = 8, .factor = 2});
+        world.run_for(100ms);
+        for (test_node& each : nodes()) {
+            keyspace& space = each->open_keyspace({.name = "carts", .shards = 8, .factor = 2});
             spaces_.push_back(&space);
             add_ = space.define<counter, std::int64_t>(
                 "add", [](auto editor, std::int64_t amount) { editor.increment(amount); });
             if (has_group) {
-                static_cast<void>((*each)->open_kv("settings"));
+                static_cast<void>(each->open_kv("settings"));
             }
         }
-        pass(20s);
+        world.run_for(20s);
     }
 
-    [[nodiscard]] node& at(std::size_t id) const { return **peers_.at(id - 1); }
+    ~backup_lab() { shut_down(); }
 
-    [[nodiscard]] raft::kv settings() const { return at(1).open_kv("settings"); }
-
-    void pass(net::nanoseconds time) { lab_.all.run_for(time); }
-
-    [[nodiscard]] bool run_until(const std::function<bool()>& is_done) {
-        return lab_.all.run_until(is_done, 60s);
-    }
-
-    void isolate(std::size_t id) { lab_.all.isolate(peers_.at(id - 1)->machine()); }
-
-    void rejoin(std::size_t id) { lab_.all.rejoin(peers_.at(id - 1)->machine()); }
-
-    void stall_disk(std::size_t id) { lab_.all.stall_disk(peers_.at(id - 1)->machine(), 1h); }
+    [[nodiscard]] raft::kv settings() const { return at(1)->open_kv("settings"); }
 
     void empty(std::size_t id) {
-        peers_.at(id - 1)->options.directory.clear();
-        lab_.all.kill(peers_.at(id - 1)->machine());
-        lab_.all.start(peers_.at(id - 1)->machine());
-        pass(20s);
+        at(id).options.directory.clear();
+        restart_at_once(at(id));
+        world.run_for(20s);
     }
 
     void lose(std::size_t id) {
-        lab_.all.lose_power(peers_.at(id - 1)->machine());
-        pass(10s);
+        world.lose_power(machine(id));
+        world.run_for(10s);
     }
 
     [[nodiscard]] keyspace& carts() const { return *spaces_.front(); }
@@ -128,8 +111,8 @@ public:
 
     /// Saves a backup, and gives nodes 1 and 2 the file.
     void save() {
-        await(write_backup(at(1), "/monday"));
-        await(store_whole_file("/monday", await(load_whole_file("/monday"))), 2);
+        await(1, write_backup(*at(1), "/monday"));
+        await(2, store_whole_file("/monday", await(1, load_whole_file("/monday"))));
     }
 
     struct running_restore {
@@ -140,89 +123,73 @@ public:
     /// The result lasts as long as the lab.
     const running_restore& start_restore(std::size_t id, restore_options options = {}) {
         running_restore& added = restores_.emplace_back();
-        peers_.at(id - 1)->machine().here().spawn(
-            keep(restore_backup(at(id), "/monday", std::move(options)), &added.done, &added.failure));
+        machine(id).here().spawn(
+            record_restore(restore_backup(*at(id), "/monday", std::move(options)), &added));
         return added;
     }
 
-    /// Runs a task on a node, and passes its exception on.
-    template <class Result>
-    Result await(net::task<Result> work, std::size_t id = 1) {
-        std::optional<Result> outcome;
-        std::exception_ptr failure;
-        peers_.at(id - 1)->machine().here().spawn(keep(std::move(work), &outcome, &failure));
-        BOOST_TEST_REQUIRE(lab_.all.run_until([&] { return outcome || failure; }, 120s));
-        if (failure) {
-            std::rethrow_exception(failure);
-        }
-        return *std::move(outcome);
-    }
-
     restore_result restore(restore_options options = {}) {
-        restore_result done = await(restore_backup(at(1), "/monday", std::move(options)));
-        pass(1s);
+        restore_result done = await(1, restore_backup(*at(1), "/monday", std::move(options)));
+        world.run_for(1s);
         return done;
     }
 
     /// Writes 4 ordinary objects, the carts, a setting and a lock. Returns the revision of the lock.
     raft::log_index fill() {
-        at(2).open<counter>("hits").update([](auto hits) { hits.decrement(5); });
-        at(2).open<name_set>("guests").update([](auto guests) { guests.add("ann"); });
-        at(2).open<price_map>("prices").update([](auto prices) { prices.put("tea", "3"); });
-        at(2).open<value<std::string>>("motto").update([](auto motto) { motto.set("tea first"); });
-        at(2).open<name_set>("guests").expire_after(1h);
+        at(2)->open<counter>("hits").update([](auto hits) { hits.decrement(5); });
+        at(2)->open<name_set>("guests").update([](auto guests) { guests.add("ann"); });
+        at(2)->open<price_map>("prices").update([](auto prices) { prices.put("tea", "3"); });
+        at(2)->open<value<std::string>>("motto").update([](auto motto) { motto.set("tea first"); });
+        at(2)->open<name_set>("guests").expire_after(1h);
         for (int number = 0; number < cart_count; ++number) {
-            await(spaces_[0]->update(*add_, cart_key(number), 2, consistency_level::all, 5s))
+            await(1, spaces_[0]->update(*add_, cart_key(number), 2, consistency_level::all, 5s))
                 .throw_if_failed();
-            await(settings().put("serial", std::to_string(number))).throw_if_failed();
+            await(1, settings().put("serial", std::to_string(number))).throw_if_failed();
         }
-        return await(settings().put("lock", "ann", 1h)).value_or_throw();
+        return await(1, settings().put("lock", "ann", 1h)).value_or_throw();
     }
 
     void remove_all() {
-        at(3).open<counter>("hits").remove();
-        at(3).open<name_set>("guests").remove();
-        at(3).open<price_map>("prices").remove();
-        at(3).open<value<std::string>>("motto").remove();
+        at(3)->open<counter>("hits").remove();
+        at(3)->open<name_set>("guests").remove();
+        at(3)->open<price_map>("prices").remove();
+        at(3)->open<value<std::string>>("motto").remove();
         for (int number = 0; number < cart_count; ++number) {
-            await(spaces_[0]->remove<counter>(cart_key(number), consistency_level::all, 5s))
+            await(1, spaces_[0]->remove<counter>(cart_key(number), consistency_level::all, 5s))
                 .throw_if_failed();
         }
-        await(settings().erase("serial")).throw_if_failed();
-        await(settings().erase("lock")).throw_if_failed();
+        await(1, settings().erase("serial")).throw_if_failed();
+        await(1, settings().erase("lock")).throw_if_failed();
     }
 
     [[nodiscard]] std::int64_t total_in_carts() {
         std::int64_t total = 0;
         for (int number = 0; number < cart_count; ++number) {
             const auto found =
-                await(spaces_[0]->read<counter>(cart_key(number), consistency_level::local, 5s));
+                await(1, spaces_[0]->read<counter>(cart_key(number), consistency_level::local, 5s));
             total += found.value_or_throw().value();
         }
         return total;
     }
 
     [[nodiscard]] std::string setting(const std::string& key) {
-        const std::optional<raft::kv::item> found = await(settings().get(key)).value_or_throw();
+        const std::optional<raft::kv::item> found = await(1, settings().get(key)).value_or_throw();
         return found ? found->value : "missing";
     }
 
 private:
     [[nodiscard]] static std::string cart_key(int number) { return "cart:" + std::to_string(number); }
 
-    template <class Result>
-    static net::task<> keep(net::task<Result> work, std::optional<Result>* outcome,
-                            std::exception_ptr* failure) {
+    static net::task<> record_restore(net::task<restore_result> work, running_restore* into) {
         try {
-            *outcome = co_await std::move(work);
+            into->done = co_await std::move(work);
         } catch (...) {
-            *failure = std::current_exception();
+            into->failure = std::current_exception();
         }
     }
 
     std::deque<running_restore> restores_;
-    sim_lab lab_;
-    std::vector<sim_peer*> peers_;
+
     std::vector<keyspace*> spaces_;
     std::optional<keyspace_operation<counter, std::int64_t>> add_;
 };
@@ -237,10 +204,9 @@ private:
     };
 }
 
-[[nodiscard]] net::task<bool> cancel_a_backup(node* source) {
+[[nodiscard]] net::task<> cancel_a_backup(node* source) {
     net::task<> work = cancel_once_it_exists(write_backup(*source, "/monday"), unfinished_backup);
     co_await std::move(work);
-    co_return true;
 }
 
 } // namespace
@@ -248,8 +214,8 @@ private:
 BOOST_AUTO_TEST_CASE(a_restore_undoes_removals_once_and_revives_no_lock) {
     backup_lab lab;
     lab.fill();
-    const auto deadline = lab.at(2).open<name_set>("guests").deadline();
-    const backup_summary saved = lab.await(write_backup(lab.at(1), "/monday"));
+    const auto deadline = lab[2]->open<name_set>("guests").deadline();
+    const backup_summary saved = lab.await(1, write_backup(*lab[1], "/monday"));
     BOOST_TEST(saved.objects == 4U);
     BOOST_TEST(saved.keyspaces.at("carts") == 40U);
     BOOST_TEST((saved.groups.size() == 1 && saved.omitted.empty()));
@@ -261,11 +227,11 @@ BOOST_AUTO_TEST_CASE(a_restore_undoes_removals_once_and_revives_no_lock) {
     BOOST_TEST(lab.restore().restored == 0U);
     BOOST_TEST(lab.restore({.overwrite = true}).restored == 44U);
     BOOST_TEST(lab.total_in_carts() == 80);
-    BOOST_TEST(lab.at(3).open<counter>("hits")->value() == -5);
-    BOOST_TEST(lab.at(3).open<name_set>("guests")->contains("ann"));
-    BOOST_TEST((lab.at(3).open<name_set>("guests").deadline() == deadline));
-    BOOST_TEST(lab.at(3).open<price_map>("prices")->contains("tea"));
-    BOOST_TEST(lab.at(3).open<value<std::string>>("motto")->get_or("") == "tea first");
+    BOOST_TEST(lab[3]->open<counter>("hits")->value() == -5);
+    BOOST_TEST(lab[3]->open<name_set>("guests")->contains("ann"));
+    BOOST_TEST((lab[3]->open<name_set>("guests").deadline() == deadline));
+    BOOST_TEST(lab[3]->open<price_map>("prices")->contains("tea"));
+    BOOST_TEST(lab[3]->open<value<std::string>>("motto")->get_or("") == "tea first");
     BOOST_TEST(lab.setting("serial") == "39");
     BOOST_TEST(lab.setting("lock") == "missing");
 }
@@ -273,13 +239,13 @@ BOOST_AUTO_TEST_CASE(a_restore_undoes_removals_once_and_revives_no_lock) {
 BOOST_AUTO_TEST_CASE(overwrite_lowers_no_number_in_a_group_and_expired_keys_stay_gone) {
     backup_lab lab;
     lab.fill();
-    lab.at(2).open<name_set>("guests").expire_after(10s);
-    lab.await(write_backup(lab.at(1), "/monday"));
-    lab.await(lab.settings().put("serial", "100")).throw_if_failed();
-    lab.pass(20s);
+    lab[2]->open<name_set>("guests").expire_after(10s);
+    lab.await(1, write_backup(*lab[1], "/monday"));
+    lab.await(1, lab.settings().put("serial", "100")).throw_if_failed();
+    lab.world.run_for(20s);
     BOOST_TEST(lab.restore({.overwrite = true}).expired == 2U);
     BOOST_TEST(lab.setting("serial") == "100");
-    BOOST_TEST(lab.at(1).open<name_set>("guests")->empty());
+    BOOST_TEST(lab[1]->open<name_set>("guests")->empty());
 }
 
 BOOST_AUTO_TEST_CASE(revisions_go_on_rising_in_a_new_cluster) {
@@ -288,31 +254,31 @@ BOOST_AUTO_TEST_CASE(revisions_go_on_rising_in_a_new_cluster) {
     {
         backup_lab lost;
         fence = lost.fill();
-        lost.await(write_backup(lost.at(1), "/monday"));
-        file = lost.await(load_whole_file("/monday"));
+        lost.await(1, write_backup(*lost[1], "/monday"));
+        file = lost.await(1, load_whole_file("/monday"));
     }
     backup_lab lab;
-    lab.await(store_whole_file("/monday", {file.begin(), file.end() - 8}));
+    lab.await(1, store_whole_file("/monday", {file.begin(), file.end() - 8}));
     BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error,
                           [](const auto& e) { return e.code() == errc::unreadable_data; });
     BOOST_TEST(lab.total_in_carts() == 0);
-    lab.await(store_whole_file("/monday", file));
+    lab.await(1, store_whole_file("/monday", file));
     BOOST_TEST(lab.restore().restored == 45U);
     const raft::log_index next =
-        lab.await(lab.settings().compare_and_set("lock", raft::kv::absent, "bob", 1h)).value_or_throw();
+        lab.await(1, lab.settings().compare_and_set("lock", raft::kv::absent, "bob", 1h)).value_or_throw();
     BOOST_TEST(next.value > fence.value);
-    BOOST_TEST(lab.await(lab.settings().erase("lock", next)).is_ok());
+    BOOST_TEST(lab.await(1, lab.settings().erase("lock", next)).is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(default_types_are_restored_whatever_their_elements) {
     backup_lab lab;
-    auto primes = lab.at(2).open<set<int>>("primes");
-    auto roots = lab.at(2).open<map<int, double>>("roots");
+    auto primes = lab[2]->open<set<int>>("primes");
+    auto roots = lab[2]->open<map<int, double>>("roots");
     primes.update([](auto numbers) { numbers.add(7); });
     roots.update([](auto table) { table.put(9, 3.0); });
     roots.expire_after(1h);
     const std::optional<std::uint64_t> deadline = roots.deadline();
-    lab.await(write_backup(lab.at(1), "/monday"));
+    lab.await(1, write_backup(*lab[1], "/monday"));
 
     roots.remove();
     primes.update([](auto numbers) { numbers.add(8); });
@@ -325,19 +291,19 @@ BOOST_AUTO_TEST_CASE(default_types_are_restored_whatever_their_elements) {
 
 BOOST_AUTO_TEST_CASE(an_overwritten_object_outlives_a_deadline_that_the_restore_has_not_seen) {
     backup_lab lab;
-    lab.at(1).open<set<int>>("primes").update([](auto numbers) { numbers.add(7); });
-    lab.await(write_backup(lab.at(1), "/monday"));
-    lab.isolate(3);
-    BOOST_TEST(lab.at(3).open<set<int>>("primes").expire_after(1min));
+    lab[1]->open<set<int>>("primes").update([](auto numbers) { numbers.add(7); });
+    lab.await(1, write_backup(*lab[1], "/monday"));
+    lab.world.isolate(lab.machine(3));
+    BOOST_TEST(lab[3]->open<set<int>>("primes").expire_after(1min));
     BOOST_TEST(lab.restore({.overwrite = true}).restored == 1U);
-    lab.rejoin(3);
-    lab.pass(2min);
-    BOOST_TEST(lab.at(3).open<set<int>>("primes")->contains(7));
+    lab.world.rejoin(lab.machine(3));
+    lab.world.run_for(2min);
+    BOOST_TEST(lab[3]->open<set<int>>("primes")->contains(7));
 }
 
 BOOST_AUTO_TEST_CASE(another_kind_of_file_is_refused) {
     backup_lab lab;
-    lab.await(store_whole_file("/monday", std::vector<std::byte>(4096, std::byte{'x'})));
+    lab.await(1, store_whole_file("/monday", std::vector<std::byte>(4096, std::byte{'x'})));
     BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error, [](const auto& e) {
         return std::string(e.what()).find("another kind of file") != std::string::npos;
     });
@@ -345,9 +311,9 @@ BOOST_AUTO_TEST_CASE(another_kind_of_file_is_refused) {
 
 BOOST_AUTO_TEST_CASE(a_removable_type_without_restore_traits_is_named) {
     backup_lab lab;
-    auto tables = lab.at(1).open<crdt::rw_set<int>>("hall");
+    auto tables = lab[1]->open<crdt::rw_set<int>>("hall");
     tables.update([](auto numbers) { numbers.add(7); });
-    lab.await(write_backup(lab.at(1), "/monday"));
+    lab.await(1, write_backup(*lab[1], "/monday"));
     tables.remove();
     BOOST_TEST(lab.restore().skipped.at("type tables: it needs restore_traits") == 1U);
 }
@@ -357,26 +323,26 @@ BOOST_AUTO_TEST_CASE(a_type_that_cannot_be_removed_is_restored_but_never_overwri
     const auto add_visits = [](object<crdt::grow_counter>& visits, std::uint64_t amount) {
         visits.update([amount](auto& state, auto& here) { return state.increment(here, amount); });
     };
-    auto visits = lab.at(1).open<crdt::grow_counter>("visits");
+    auto visits = lab[1]->open<crdt::grow_counter>("visits");
     add_visits(visits, 3);
-    lab.await(write_backup(lab.at(1), "/monday"));
-    const std::vector<std::byte> file = lab.await(load_whole_file("/monday"));
+    lab.await(1, write_backup(*lab[1], "/monday"));
+    const std::vector<std::byte> file = lab.await(1, load_whole_file("/monday"));
 
     backup_lab other;
-    other.await(store_whole_file("/monday", file));
+    other.await(1, store_whole_file("/monday", file));
     BOOST_TEST(other.restore().restored == 1U);
-    BOOST_TEST(other.at(2).open<crdt::grow_counter>("visits")->value() == 3U);
+    BOOST_TEST(other[2]->open<crdt::grow_counter>("visits")->value() == 3U);
     const std::string reason = "type visits: it cannot be overwritten, since its type cannot be removed";
     BOOST_TEST(other.restore({.overwrite = true}).skipped.at(reason) == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(restore_traits_undo_the_removal_of_another_type) {
     backup_lab lab;
-    lab.at(2).open<seat_set>("row 1").update([](auto seats) { seats.add(7); });
-    lab.await(write_backup(lab.at(1), "/monday"));
-    lab.at(2).open<seat_set>("row 1").remove();
+    lab[2]->open<seat_set>("row 1").update([](auto seats) { seats.add(7); });
+    lab.await(1, write_backup(*lab[1], "/monday"));
+    lab[2]->open<seat_set>("row 1").remove();
     BOOST_TEST(lab.restore().restored == 1U);
-    BOOST_TEST(lab.at(3).open<seat_set>("row 1")->contains(7));
+    BOOST_TEST(lab[3]->open<seat_set>("row 1")->contains(7));
 }
 
 BOOST_AUTO_TEST_CASE(counters_need_a_member_that_may_have_restored_them) {
@@ -386,24 +352,24 @@ BOOST_AUTO_TEST_CASE(counters_need_a_member_that_may_have_restored_them) {
     lab.remove_all();
     lab.lose(3);
     BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error, names_all({"all members", "Node 3"}));
-    BOOST_TEST(lab.at(1).open<name_set>("guests")->empty());
+    BOOST_TEST(lab[1]->open<name_set>("guests")->empty());
     BOOST_TEST(lab.restore({.prefix = "guests"}).restored == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(a_restore_whose_disk_hangs_fails_and_frees_the_lock) {
     backup_lab lab(false);
-    lab.at(1).open<counter>("hits").update([](auto hits) { hits.decrement(5); });
+    lab[1]->open<counter>("hits").update([](auto hits) { hits.decrement(5); });
     lab.save();
-    lab.at(1).open<counter>("hits").remove();
-    lab.pass(1s);
+    lab[1]->open<counter>("hits").remove();
+    lab.world.run_for(1s);
     const backup_lab::running_restore& stuck = lab.start_restore(2);
-    BOOST_TEST_REQUIRE(lab.run_until([&] { return lab.at(2).open<counter>("hits")->value() != 0; }));
-    lab.stall_disk(2);
-    lab.pass(30s);
+    lab.await([&] { return lab[2]->open<counter>("hits")->value() != 0; });
+    lab.world.stall_disk(lab.machine(2), 1h);
+    lab.world.run_for(30s);
     BOOST_TEST_REQUIRE(static_cast<bool>(stuck.failure));
     BOOST_CHECK_EXCEPTION(std::rethrow_exception(stuck.failure), std::system_error, names_all({"disk"}));
     BOOST_TEST(lab.restore().restored == 0U);
-    BOOST_TEST(lab.at(1).open<counter>("hits")->value() == -5);
+    BOOST_TEST(lab[1]->open<counter>("hits")->value() == -5);
 }
 
 BOOST_AUTO_TEST_CASE(two_restores_at_once_double_no_counter) {
@@ -414,10 +380,10 @@ BOOST_AUTO_TEST_CASE(two_restores_at_once_double_no_counter) {
     for (int round = 0; round < 2; ++round) {
         const auto& first = lab.start_restore(1, {.overwrite = round > 0});
         const auto& second = lab.start_restore(2, {.overwrite = round > 0});
-        lab.pass(10s);
+        lab.world.run_for(10s);
         BOOST_TEST((first.done && second.done));
         BOOST_TEST(lab.total_in_carts() == 80);
-        BOOST_TEST(lab.at(3).open<counter>("hits")->value() == -5);
+        BOOST_TEST(lab[3]->open<counter>("hits")->value() == -5);
     }
 }
 
@@ -427,18 +393,18 @@ BOOST_AUTO_TEST_CASE(a_restore_that_is_cut_off_is_completed_elsewhere_and_only_o
     lab.save();
     lab.remove_all();
     const auto& first = lab.start_restore(2);
-    while (lab.at(2).open<counter>("hits")->value() == 0) {
-        lab.pass(10us);
+    while (lab[2]->open<counter>("hits")->value() == 0) {
+        lab.world.run_for(10us);
     }
-    lab.isolate(2);
+    lab.world.isolate(lab.machine(2));
     BOOST_CHECK_EXCEPTION(lab.restore(), std::system_error, names_all({"Node 2"}));
-    lab.pass(30s);
+    lab.world.run_for(30s);
     BOOST_TEST_REQUIRE(static_cast<bool>(first.failure));
     BOOST_CHECK_EXCEPTION(std::rethrow_exception(first.failure), std::system_error, names_all({"shard"}));
-    lab.rejoin(2);
+    lab.world.rejoin(lab.machine(2));
     BOOST_TEST(lab.restore().restored > 0U);
     BOOST_TEST(lab.total_in_carts() == 80);
-    BOOST_TEST(lab.at(3).open<counter>("hits")->value() == -5);
+    BOOST_TEST(lab[3]->open<counter>("hits")->value() == -5);
 }
 
 BOOST_AUTO_TEST_CASE(a_replica_refuses_a_late_write_of_an_earlier_restore) {
@@ -450,9 +416,9 @@ BOOST_AUTO_TEST_CASE(a_replica_refuses_a_late_write_of_an_earlier_restore) {
     crdt::write_value(late, false);
     late.write_varint(17); // its ticket
     const std::uint64_t operation = crdt::bytes_hash(std::string("phoenix.restore carts"));
-    const auto written = lab.await(unstable::raw(lab.carts())
-                                       .call_raw(operation, operation_kind::update, "cart:1", late.take(),
-                                                 consistency_level::local, 1s, {}));
+    const auto written = lab.await(1, unstable::raw(lab.carts())
+                                          .call_raw(operation, operation_kind::update, "cart:1", late.take(),
+                                                    consistency_level::local, 1s, {}));
     BOOST_TEST((written.error == errc::conflict));
 }
 
@@ -461,12 +427,12 @@ BOOST_AUTO_TEST_CASE(a_majority_of_the_cluster_is_no_majority_of_a_shard) {
     lab.fill();
     lab.lose(3);
     const std::string shards = lab.shards_on(3);
-    BOOST_CHECK_EXCEPTION(lab.await(write_backup(lab.at(1), "/monday")), std::system_error,
+    BOOST_CHECK_EXCEPTION(lab.await(1, write_backup(*lab[1], "/monday")), std::system_error,
                           names_all({"'carts': " + shards + "; missing nodes: 3"}));
-    const auto page = lab.await(lab.carts().list<counter>("", 0, 99, consistency_level::majority, 1s));
+    const auto page = lab.await(1, lab.carts().list<counter>("", 0, 99, consistency_level::majority, 1s));
     BOOST_TEST(page.reason.starts_with("listing shard " + shards.substr(0, 1)));
 
-    const backup_summary saved = lab.await(write_backup(lab.at(1), "/monday", {.allows_partial = true}));
+    const backup_summary saved = lab.await(1, write_backup(*lab[1], "/monday", {.allows_partial = true}));
     BOOST_TEST(saved.keyspaces.at("carts") == 40U);
     BOOST_TEST(saved.omitted ==
                std::vector<std::string>{"recent writes in these shards of keyspace carts: " + shards});
@@ -477,10 +443,10 @@ BOOST_AUTO_TEST_CASE(a_majority_of_the_cluster_is_no_majority_of_a_shard) {
 BOOST_AUTO_TEST_CASE(the_last_survivor_saves_what_it_has_if_it_may) {
     backup_lab lab;
     lab.fill();
-    lab.pass(1s);
+    lab.world.run_for(1s);
     lab.lose(2);
     lab.lose(3);
-    const backup_summary saved = lab.await(write_backup(lab.at(1), "/monday", {.allows_partial = true}));
+    const backup_summary saved = lab.await(1, write_backup(*lab[1], "/monday", {.allows_partial = true}));
     BOOST_TEST(saved.objects == 4U);
     BOOST_TEST(saved.keyspaces.at("carts") == lab.carts().status().objects);
     BOOST_TEST(saved.groups.contains("settings"));
@@ -493,7 +459,7 @@ BOOST_AUTO_TEST_CASE(the_last_survivor_saves_what_it_has_if_it_may) {
 
 BOOST_AUTO_TEST_CASE(an_emptied_member_completes_no_majority) {
     backup_lab lab(false);
-    lab.at(1).open<name_set>("guests").update([](auto guests) { guests.add("ann"); });
+    lab[1]->open<name_set>("guests").update([](auto guests) { guests.add("ann"); });
     lab.save();
     lab.lose(3);
     lab.empty(2);
@@ -504,26 +470,26 @@ BOOST_AUTO_TEST_CASE(an_emptied_member_completes_no_majority) {
 BOOST_AUTO_TEST_CASE(a_minority_restores_nothing) {
     backup_lab lab;
     lab.fill();
-    lab.await(write_backup(lab.at(1), "/monday"));
+    lab.await(1, write_backup(*lab[1], "/monday"));
     lab.remove_all();
     lab.lose(2);
     lab.lose(3);
     BOOST_CHECK_EXCEPTION(lab.restore({.prefix = "motto"}), std::system_error, names_all({"1 of 3 members"}));
-    BOOST_TEST(lab.at(1).open<value<std::string>>("motto")->empty());
+    BOOST_TEST(lab[1]->open<value<std::string>>("motto")->empty());
 }
 
 BOOST_AUTO_TEST_CASE(a_backup_that_is_cancelled_or_misses_a_shard_leaves_no_file) {
     backup_lab lab;
     lab.fill();
-    lab.await(cancel_a_backup(&lab.at(1)));
-    BOOST_TEST(!lab.await(exists(unfinished_backup)));
+    lab.await(1, cancel_a_backup(lab[1].get()));
+    BOOST_TEST(!lab.await(1, exists(unfinished_backup)));
     lab.lose(2);
     lab.lose(3);
     BOOST_CHECK_EXCEPTION(
-        lab.await(write_backup(lab.at(1), "/monday")), std::system_error,
+        lab.await(1, write_backup(*lab[1], "/monday")), std::system_error,
         [](const auto& e) { return std::string(e.what()).find("shard") != std::string::npos; });
-    BOOST_TEST(!lab.await(exists(unfinished_backup)));
-    BOOST_TEST(!lab.await(exists("/monday")));
+    BOOST_TEST(!lab.await(1, exists(unfinished_backup)));
+    BOOST_TEST(!lab.await(1, exists("/monday")));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -13,8 +13,8 @@
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "base/number_max.hpp"
-#include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -60,15 +60,17 @@ private:
 };
 
 /// Nodes 1 and 2 have disks. Node 3 is the buggy one.
-struct buggy_trio {
+struct buggy_trio : test_cluster {
     buggy_trio() {
-        buggy.own_protocol = &injector;
-        lab.all.run_for(1s);
+        buggy.start_with(injector);
+        world.run_for(1s);
         write(one, "first");
     }
 
-    [[nodiscard]] static node_options options(node_id id) {
-        node_options made = sim_lab::options(id, {"10.0.0.1:7000", "10.0.0.2:7000"});
+    ~buggy_trio() { shut_down(); }
+
+    [[nodiscard]] static node_options options_of(node_id id) {
+        node_options made = options(id, addresses(2));
         made.directory = id < 3 ? "/" : "";
         made.tuning.durability.journal.segment_bytes = made.tuning.durability.snapshot_after_bytes =
             64UL * 1024;
@@ -77,12 +79,12 @@ struct buggy_trio {
 
     void send(node_id node, codec::frame frame) {
         injector.send(node, std::move(frame));
-        lab.all.run_for(500ms);
+        world.run_for(500ms);
     }
 
-    void write(const sim_peer& peer, const std::string& word) {
+    void write(const test_node& peer, const std::string& word) {
         peer->open<words>("words").update([&](auto set) { set.add(word); });
-        lab.all.run_for(100ms);
+        world.run_for(100ms);
     }
 
     /// Returns a batch of a former process of node 3, with one valid entry.
@@ -107,17 +109,17 @@ struct buggy_trio {
             {{.about = to_wire(buggy->self()), .has = {{to_wire(one->self()), one->mark().number + 1}}}}});
     }
 
-    void restart(net::nanoseconds clock_jump = {}) {
-        lab.all.kill(buggy.machine());
-        lab.all.run_for(2s);
-        for (const sim_peer* const each : {&one, &two}) {
-            lab.all.kill(each->machine());
-            lab.all.jump_clock(each->machine(), clock_jump);
+    void restart_others(net::nanoseconds clock_jump = {}) {
+        world.kill(buggy.machine());
+        world.run_for(2s);
+        for (const test_node* const each : {&one, &two}) {
+            world.kill(each->machine());
+            world.jump_clock(each->machine(), clock_jump);
         }
-        lab.all.run_for(1s);
-        lab.all.start(one.machine());
-        lab.all.start(two.machine());
-        lab.all.run_for(3s);
+        world.run_for(1s);
+        world.start(one.machine());
+        world.start(two.machine());
+        world.run_for(3s);
     }
 
     /// Checks that nodes 1 and 2 accept writes, and count each other's acknowledgements.
@@ -132,10 +134,9 @@ struct buggy_trio {
     }
 
     frame_injector injector;
-    sim_lab lab;
-    sim_peer& one = lab.add(options(1));
-    sim_peer& two = lab.add(options(2));
-    sim_peer& buggy = lab.add(options(3));
+    test_node& one = add(options_of(1));
+    test_node& two = add(options_of(2));
+    test_node& buggy = add(options_of(3));
 };
 
 } // namespace
@@ -161,7 +162,7 @@ BOOST_FIXTURE_TEST_CASE(a_peer_that_insists_on_unmade_batches_causes_one_new_inc
     for (int round = 0; round < 6; ++round) {
         incarnations.insert(one->self());
         send(1, high_acknowledgement());
-        lab.all.run_for(3s);
+        world.run_for(3s);
     }
     BOOST_TEST(incarnations.size() == 2U);
     expect_service();
@@ -170,15 +171,15 @@ BOOST_FIXTURE_TEST_CASE(a_peer_that_insists_on_unmade_batches_causes_one_new_inc
 BOOST_FIXTURE_TEST_CASE(an_unmade_batch_cannot_be_confirmed_as_durable, buggy_trio) {
     send(1, codec::encode(codec::durable_batches{{{to_wire(one->self()), 2}}}));
     write(one, "second");
-    lab.all.run_for(2s);
+    world.run_for(2s);
     BOOST_TEST(!one->admin().acknowledged(one->mark(), consistency_level::all.durable()).is_ok());
 }
 
 BOOST_FIXTURE_TEST_CASE(wire_stamp_returns_from_journal, buggy_trio) {
     const std::uint64_t now = one->cluster_time();
     send(1, batch(set_type(), {now * 1000, 0}));
-    restart();
-    for (const sim_peer* const each : {&one, &two}) {
+    restart_others();
+    for (const test_node* const each : {&one, &two}) {
         BOOST_TEST((*each)->open<words>("good")->contains("tea"));
         BOOST_TEST((*each)->stamp().wall_us < now + 60'000'000);
     }
@@ -187,7 +188,7 @@ BOOST_FIXTURE_TEST_CASE(wire_stamp_returns_from_journal, buggy_trio) {
 BOOST_FIXTURE_TEST_CASE(an_accepted_stamp_returns_from_the_journal_although_the_clock_is_behind, buggy_trio) {
     const std::uint64_t ahead = one->cluster_time() + 50'000'000;
     send(1, batch(set_type(), {ahead, 0}));
-    restart(-1000h);
+    restart_others(-1000h);
     BOOST_TEST(one->stamp().wall_us >= ahead);
 }
 
@@ -198,24 +199,24 @@ BOOST_AUTO_TEST_CASE(a_node_outlives_any_incarnation_that_a_peer_makes_up) {
                                          incarnation_max_at(all.two->cluster_time()), number_max};
         all.send(2, codec::encode(codec::members{{{.node = 1, .incarnation = claimed[choice]}}}));
         BOOST_TEST(!all.one->admin().is_fenced());
-        all.lab.all.run_for(3s);
+        all.world.run_for(3s);
         all.expect_service();
-        all.restart();
+        all.restart_others();
         all.expect_service();
     }
 }
 
 BOOST_FIXTURE_TEST_CASE(a_process_is_fenced_only_while_the_later_one_runs, buggy_trio) {
-    const sim_peer& later = lab.add(options(1));
-    lab.all.run_for(40s);
+    const test_node& later = add(options_of(1));
+    world.run_for(40s);
     BOOST_TEST((one->admin().is_fenced() && !later->admin().is_fenced()));
-    lab.all.isolate(one.machine());
-    lab.all.run_for(40s);
-    lab.all.rejoin(one.machine());
-    lab.all.run_for(10s);
+    world.isolate(one.machine());
+    world.run_for(40s);
+    world.rejoin(one.machine());
+    world.run_for(10s);
     BOOST_TEST((one->admin().is_fenced() && !later->admin().is_fenced()));
-    lab.all.kill(later.machine());
-    lab.all.run_for(12s);
+    world.kill(later.machine());
+    world.run_for(12s);
     expect_service();
 }
 
@@ -223,13 +224,13 @@ BOOST_FIXTURE_TEST_CASE(a_node_with_the_highest_listing_can_be_forgotten, buggy_
     for (int round = 0; round < 3; ++round) {
         send(1, codec::encode(codec::members{{{.node = 9, .incarnation = 1, .listing = number_max}}}));
     }
-    const sim_peer& newcomer = lab.add(options(4));
-    lab.all.run_for(1s);
-    BOOST_TEST(newcomer.forget(9).is_ok());
-    restart();
+    const test_node& newcomer = add(options_of(4));
+    world.run_for(1s);
+    BOOST_TEST(forget(newcomer, 9).is_ok());
+    restart_others();
     expect_service();
     BOOST_TEST(one->status().peer_counts.linked == 2U);
-    BOOST_TEST(!one.forget(9).is_ok());
+    BOOST_TEST(!forget(one, 9).is_ok());
 }
 
 BOOST_FIXTURE_TEST_CASE(an_invalid_entry_is_named_and_leaves_the_nodes_equal, buggy_trio) {
@@ -258,14 +259,14 @@ BOOST_FIXTURE_TEST_CASE(a_falsely_announced_type_does_not_outlast_its_member, bu
                 codec::members{{{.node = 3, .incarnation = buggy->self().incarnation, .skipped = {0x77}}}}));
     send(1, batch(0x77));
     BOOST_TEST_REQUIRE(!unstable::objects(*one).skipped_types().empty());
-    lab.all.kill(buggy.machine());
-    lab.all.run_for(10s);
-    BOOST_TEST(one.forget(3).is_ok());
+    world.kill(buggy.machine());
+    world.run_for(10s);
+    BOOST_TEST(forget(one, 3).is_ok());
     expect_service();
-    restart();
+    restart_others();
     expect_service();
-    const sim_peer& newcomer = lab.add(options(4));
-    lab.all.run_for(5s);
+    const test_node& newcomer = add(options_of(4));
+    world.run_for(5s);
     BOOST_TEST(newcomer->open<words>("words")->size() == 2U);
 }
 
@@ -279,16 +280,16 @@ BOOST_FIXTURE_TEST_CASE(an_invalid_entry_that_was_skipped_does_not_prevent_an_up
     send(1, codec::encode(
                 codec::members{{{.node = 3, .incarnation = buggy->self().incarnation, .skipped = {type}}}}));
     send(1, batch(type));
-    one.add_types = add_type;
-    restart();
+    add_type(one.types);
+    restart_others();
     BOOST_TEST_REQUIRE(one.is_running());
     BOOST_TEST(one.has_said("the journal has a batch of node 3/1 with an invalid entry"));
     write(one, "more");
     BOOST_TEST(two->open<words>("words")->contains("more"));
     // Node 2 still passes the batch on, and is not to blame.
-    sim_peer& newcomer = lab.add(sim_lab::options(4, {"10.0.0.2:7000"}));
-    newcomer.add_types = add_type;
-    lab.all.run_for(1s);
+    test_node& newcomer = add(options(4, {"10.0.0.2:7000"}));
+    add_type(newcomer.types);
+    world.run_for(1s);
     BOOST_TEST(newcomer.has_said("with an invalid entry"));
     BOOST_TEST(!newcomer.has_said("ended"));
 }
@@ -308,32 +309,30 @@ BOOST_FIXTURE_TEST_CASE(a_watermark_of_unreported_batches_drops_no_state, buggy_
 BOOST_FIXTURE_TEST_CASE(a_barrier_in_the_name_of_another_node_does_not_block_forgetting, buggy_trio) {
     send(1, codec::encode(codec::barrier{.about = to_wire(two->self()), .version = number_max}));
     one->open<words>("words").remove();
-    lab.all.run_for(5s);
+    world.run_for(5s);
     BOOST_TEST(unstable::objects(*one).size() == 0U);
 }
 
 BOOST_FIXTURE_TEST_CASE(presence_entries_return_after_a_relay_has_made_up_a_heartbeat, buggy_trio) {
     const auto entry = two->open_presence<std::string>("room").join("Ann");
-    lab.all.run_for(1s);
+    world.run_for(1s);
     send(1, codec::encode(codec::presence_owners{
                 {{.owner = to_wire(two->self()), .heartbeat = 1'000'000, .version = 1}}}));
-    lab.all.run_for(10s);
+    world.run_for(10s);
     BOOST_TEST(one->open_presence<std::string>("room").size() == 1U);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_peer_without_a_raft_managed_list_cannot_keep_a_node_loading_as_a_non_member,
                         buggy_trio) {
-    lab.all.kill(two.machine());
-    lab.all.kill(one.machine());
-    lab.all.run_for(10ms);
-    lab.all.start(one.machine());
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return !buggy->status().links.empty(); }, 5s));
+    world.kill(two.machine());
+    restart(one);
+    await([&] { return !buggy->status().links.empty(); }, 5s);
     injector.send(
         1, codec::encode(codec::bye{static_cast<std::uint16_t>(close_reason::not_member), "go away", 0}));
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return one.has_said("go away"); }, 1s));
-    lab.all.kill(buggy.machine());
+    await([&] { return one.has_said("go away"); }, 1s);
+    world.kill(buggy.machine());
     BOOST_TEST_REQUIRE(one->is_loading());
-    BOOST_TEST(lab.all.run_until([&] { return !one->is_loading(); }, 30s));
+    BOOST_TEST(world.run_until([&] { return !one->is_loading(); }, 30s));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -8,12 +8,12 @@
 #include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "../store/tally.hpp"
 #include "member_lab.hpp"
 #include "services/client/client_copy.hpp"
 #include "services/client/copy_stream.hpp"
 #include "sim_client.hpp"
-#include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -51,35 +51,26 @@ void add_client_types(type_registry& types) {
 }
 
 /// Three members, which also have a type that the clients lack.
-struct client_lab : sim_lab {
+struct client_lab : test_cluster {
     explicit client_lab(const std::function<void(node_options&)>& adjust = {}) {
-        for (node_id id = 1; id <= 3; ++id) {
-            node_options chosen = options(id, addresses);
-            chosen.finalizes_upgrades = true;
+        for (test_node& each : add_mesh(3)) {
+            each.options.finalizes_upgrades = true;
             if (adjust) {
-                adjust(chosen);
+                adjust(each.options);
             }
-            members.push_back(&add(chosen));
-            members.back()->has_usual_types = false;
-            members.back()->add_types = [](type_registry& types) {
-                add_client_types(types);
-                types.add<tally, crdt::grow_counter>("tally", 2);
-            };
+            each.types = client_types();
+            each.types.add<tally, crdt::grow_counter>("tally", 2);
         }
-        all.run_for(2s);
-        for (const sim_peer* const each : members) {
-            accept_client_writes<words>(**each);
-            accept_client_writes<visits>(**each);
-            accept_client_writes<prices>(**each);
+        world.run_for(2s);
+        for (const test_node& each : nodes()) {
+            accept_client_writes<words>(*each);
+            accept_client_writes<visits>(*each);
+            accept_client_writes<prices>(*each);
         }
     }
 
-    [[nodiscard]] node& member(std::size_t id) const { return **members[id - 1]; }
-
-    [[nodiscard]] net::sim::node& machine(std::size_t id) const { return members[id - 1]->machine(); }
-
     void put(std::size_t id, const std::string& key, const std::string& word = "tea") const {
-        member(id).open<words>(key).update([&](auto set) { set.add(word); });
+        at(id)->open<words>(key).update([&](auto set) { set.add(word); });
     }
 
     void fill(const std::string& key, int count) const {
@@ -87,9 +78,6 @@ struct client_lab : sim_lab {
             put(1, key, "word " + std::to_string(index));
         }
     }
-
-    const std::vector<std::string> addresses{"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"};
-    std::vector<sim_peer*> members;
 };
 
 [[nodiscard]] bool is_rejected(const result<>& result, errc code, std::string_view reason) {
@@ -159,7 +147,7 @@ net::task<result<>> visit_twice(const sim_client* guest) {
 }
 
 net::task<> write_as_admin_client(net::loop* loop) {
-    admin_client guest(*loop, {.cluster = "lab", .secret = sim_lab::options(1).secret});
+    admin_client guest(*loop, {.cluster = "lab", .secret = test_cluster::options(1).secret});
     const net::endpoint address = net::endpoint::parse("10.0.0.1:7000");
     co_await guest.connect(address);
     const codec::frame write = codec::encode(
@@ -241,9 +229,9 @@ BOOST_AUTO_TEST_CASE(a_stalled_stream_fills_only_its_window_and_fails_once_it_ha
 BOOST_AUTO_TEST_CASE(a_client_follows_its_types_and_reads_its_writes) {
     client_lab lab([](node_options& options) { options.members = {1, 2, 3}; });
     lab.put(2, "shelf");
-    lab.member(1).open<tally>("other").update([](tally& state, auto& here) { return state.add(here, 1); });
-    lab.all.run_for(100ms);
-    sim_client guest(lab.all, client_types());
+    lab[1]->open<tally>("other").update([](tally& state, auto& here) { return state.add(here, 1); });
+    lab.world.run_for(100ms);
+    sim_client guest(lab.world, client_types());
     guest.catch_up();
     const auto shelf = guest->open<words>("shelf");
     BOOST_TEST((shelf->contains("tea") && guest->status().objects == 1));
@@ -256,9 +244,9 @@ BOOST_AUTO_TEST_CASE(a_client_follows_its_types_and_reads_its_writes) {
     BOOST_TEST(guest.succeeds(shelf.update(add_word{large})));
     BOOST_TEST(shelf->contains(large));
     BOOST_TEST(guest.succeeds(shelf.remove({.wanted = consistency_level::all})));
-    BOOST_TEST(lab.member(3).open<words>("shelf")->size() == 0U);
+    BOOST_TEST(lab[3]->open<words>("shelf")->size() == 0U);
     BOOST_TEST((guest->status().objects == 0 && std::ranges::count(sizes, 3U) == 1 && sizes.back() == 0));
-    const client_counts counted = lab.member(1).status().clients;
+    const client_counts counted = lab[1]->status().clients;
     BOOST_TEST((counted.linked == 1 && counted.applied_writes == 2));
 }
 
@@ -305,10 +293,10 @@ BOOST_AUTO_TEST_CASE(a_later_copy_of_a_large_set_arrives_in_slices_and_appears_a
 BOOST_AUTO_TEST_CASE(a_client_frees_a_large_set_that_was_removed) {
     client_lab lab;
     lab.fill("large", 5000);
-    sim_client guest(lab.all, client_types());
+    sim_client guest(lab.world, client_types());
     guest.catch_up();
     BOOST_TEST(guest.succeeds(guest->open<words>("large").remove()));
-    lab.all.run_for(100ms);
+    lab.world.run_for(100ms);
     const crdt::reclaimer& garbage = const_cast<object_store&>(unstable::objects(*guest)).reclaimer();
     BOOST_TEST((garbage.empty() && garbage.steps() > 4));
 }
@@ -316,13 +304,13 @@ BOOST_AUTO_TEST_CASE(a_client_frees_a_large_set_that_was_removed) {
 BOOST_AUTO_TEST_CASE(small_changes_of_a_large_object_travel_as_deltas) {
     client_lab lab([](node_options& options) { options.links.compression = link_compression::none; });
     lab.fill("large", 2000);
-    sim_client guest(lab.all, client_types());
+    sim_client guest(lab.world, client_types());
     guest.catch_up();
-    lab.all.run_for(100ms);
+    lab.world.run_for(100ms);
     const std::uint64_t before = guest->status().received_bytes;
     for (std::size_t id = 1; id <= 3; ++id) {
         lab.put(id, "large", std::to_string(id));
-        lab.all.run_for(50ms);
+        lab.world.run_for(50ms);
         BOOST_TEST(guest->open<words>("large")->size() == 2000 + id);
     }
     BOOST_TEST(guest->status().received_bytes - before < 1500U);
@@ -331,28 +319,28 @@ BOOST_AUTO_TEST_CASE(small_changes_of_a_large_object_travel_as_deltas) {
 
 BOOST_AUTO_TEST_CASE(the_result_of_a_write_waits_while_the_member_is_throttled) {
     client_lab lab([](node_options& options) { options.slow_peers.lag_max = 100ms; });
-    sim_client guest(lab.all, client_types());
+    sim_client guest(lab.world, client_types());
     guest.catch_up();
     const auto shelf = guest->open<words>("shelf");
-    lab.all.pause(lab.machine(2), 600ms);
+    lab.world.pause(lab.machine(2), 600ms);
     lab.put(1, "shelf");
-    lab.all.run_for(200ms);
+    lab.world.run_for(200ms);
     const sim_client::future written = guest.begin(shelf.update(add_word{"rice"}));
-    lab.all.run_for(300ms);
+    lab.world.run_for(300ms);
     BOOST_TEST(!written->has_value());
-    lab.all.run_for(200ms);
+    lab.world.run_for(200ms);
     BOOST_TEST((written->has_value() && written->value()));
 }
 
 BOOST_AUTO_TEST_CASE(the_clock_of_a_client_decides_nothing) {
     client_lab lab;
-    sim_client guest(lab.all, client_types());
-    lab.all.jump_clock(guest.machine(), 24h);
+    sim_client guest(lab.world, client_types());
+    lab.world.jump_clock(guest.machine(), 24h);
     const auto set_price = [](const crdt::timestamp& time) {
         return prices::operations::update{"tea",
                                           crdt::timed_register_operations<std::string>::set{"3", time}};
     };
-    const std::uint64_t began = lab.member(1).cluster_time();
+    const std::uint64_t began = lab[1]->cluster_time();
     const auto menu = guest->open<prices>("menu");
     BOOST_TEST(guest.succeeds(menu.update(set_price({2 * began, 0}))));
     BOOST_TEST((*menu->find("tea")->siblings().begin()).time.wall_us - began < 1'000'000U);
@@ -365,7 +353,7 @@ BOOST_AUTO_TEST_CASE(the_clock_of_a_client_decides_nothing) {
     }
     BOOST_TEST(guest.succeeds(lasting.persist()));
     BOOST_TEST(brief->value() == 5);
-    lab.all.run_for(1010ms);
+    lab.world.run_for(1010ms);
     BOOST_TEST((brief->value() == 0 && lasting->value() == 5));
     BOOST_TEST(guest.succeeds(brief.update(increment{1})));
     BOOST_TEST(brief->value() == 1);
@@ -375,7 +363,7 @@ BOOST_AUTO_TEST_CASE(a_rejected_write_changes_nothing_and_names_the_reason) {
     client_lab lab;
     type_registry types = client_types();
     types.add<crdt::pn_counter>("unknown");
-    sim_client guest(lab.all, types);
+    sim_client guest(lab.world, types);
     const auto rejects = [&](net::task<result<>> write, std::string_view reason) {
         return is_rejected(guest.finish(std::move(write)), errc::invalid_request, reason);
     };
@@ -385,12 +373,12 @@ BOOST_AUTO_TEST_CASE(a_rejected_write_changes_nothing_and_names_the_reason) {
     BOOST_TEST(rejects(guest->open<crdt::pn_counter>("hits").update(increment{}), "upgrade members"));
     BOOST_TEST(rejects(shelf.expire_after(1s), "crdt::expiring"));
     BOOST_TEST(rejects(shelf.update(add_word{std::string(2'000'000, 'x')}), "at most"));
-    unstable::objects(lab.member(1)).set_disk_full(true);
+    unstable::objects(*lab[1]).set_disk_full(true);
     BOOST_TEST(is_rejected(guest.finish(shelf.update(add_word{"tea"})), errc::unavailable, "disk"));
-    set_client_handler<words>(lab.member(1), {});
+    set_client_handler<words>(*lab[1], {});
     BOOST_TEST(rejects(shelf.remove(), "accept_client_writes"));
-    BOOST_TEST(unstable::objects(lab.member(1)).changes() == 0U);
-    BOOST_TEST((lab.member(1).status().clients.rejected_writes == 6 && guest->status().copies == 1));
+    BOOST_TEST(unstable::objects(*lab[1]).changes() == 0U);
+    BOOST_TEST((lab[1]->status().clients.rejected_writes == 6 && guest->status().copies == 1));
 }
 
 BOOST_AUTO_TEST_CASE(a_result_waits_for_the_level_and_for_the_disk_of_a_strict_type) {
@@ -399,19 +387,19 @@ BOOST_AUTO_TEST_CASE(a_result_waits_for_the_level_and_for_the_disk_of_a_strict_t
         options.tuning.durability.journal.segment_bytes = 16'384;
         options.tuning.durability.journal.sync_interval = 1h;
     });
-    sim_client guest(lab.all, client_types());
+    sim_client guest(lab.world, client_types());
     const auto hits = guest->open<visits>("hits");
-    lab.all.kill(lab.machine(3));
+    lab.world.kill(lab.machine(3));
     BOOST_TEST(guest.succeeds(hits.update(increment{}, {consistency_level::majority.durable(), 500ms})));
     const result<> late = guest.finish(hits.update(increment{}, {consistency_level::others(2), 100ms}));
     BOOST_TEST((late.outcome == outcome::unconfirmed && late.reason.ends_with("missing 3")), late.reason);
     BOOST_TEST((late.error == errc::level_not_met));
     BOOST_TEST(hits->value() == 2);
 
-    lab.all.stall_disk(lab.machine(1), 1s);
+    lab.world.stall_disk(lab.machine(1), 1s);
     const auto strict = guest.begin(guest->open<prices>("menu").update(
         prices::operations::update{"tea", crdt::timed_register_operations<std::string>::set{"3", {}}}));
-    lab.all.run_for(500ms);
+    lab.world.run_for(500ms);
     BOOST_TEST(!strict->has_value());
     BOOST_TEST((guest.finish(strict).outcome == outcome::ok));
 }
@@ -420,32 +408,32 @@ BOOST_AUTO_TEST_CASE(after_a_broken_link_the_copy_is_replaced_and_writes_are_unk
     client_lab lab;
     lab.put(1, "kept");
     lab.put(1, "gone");
-    lab.all.run_for(100ms);
-    sim_client guest(lab.all, client_types(), sim_client::lab_options(lab.addresses));
+    lab.world.run_for(100ms);
+    sim_client guest(lab.world, client_types(), sim_client::lab_options(lab.addresses(3)));
     guest.catch_up();
     std::multiset<std::string> changed;
     const subscription watching =
         guest->on_change([&](const change& seen) { changed.emplace(seen.object.key()); });
     const std::uint64_t first = guest->status().member;
-    lab.all.clog(lab.machine(first), guest.machine());
-    lab.member(1).open<words>("gone").remove();
+    lab.world.clog(lab.machine(first), guest.machine());
+    lab[1]->open<words>("gone").remove();
 
     const auto hits = guest->open<visits>("hits");
     BOOST_TEST((guest.finish(hits.update(increment{})).outcome == outcome::unknown));
     BOOST_TEST(guest->open<words>("gone")->size() == 1U, "the old copy stays readable");
-    BOOST_TEST(lab.member(first).status().gc.collected_objects == 1U);
+    BOOST_TEST(lab[first]->status().gc.collected_objects == 1U);
     guest.catch_up();
-    lab.all.run_for(1s);
+    lab.world.run_for(1s);
     BOOST_TEST(guest->status().member != first);
     BOOST_TEST((hits->value() == 1 && guest->open<words>("gone")->size() == 0));
     BOOST_TEST((changed == std::multiset<std::string>{"gone", "hits"}));
 }
 
 BOOST_AUTO_TEST_CASE(a_loading_member_serves_no_copy) {
-    sim_lab lab;
-    sim_peer& member = lab.add(sim_lab::options(1, {"10.0.0.9:7000"}));
+    test_cluster lab;
+    test_node& member = lab.add(test_cluster::options(1, {"10.0.0.9:7000"}));
     member.options.life.starts_leniently = true;
-    sim_client guest(lab.all, client_types());
+    sim_client guest(lab.world, client_types());
     BOOST_TEST(is_rejected(guest.finish(guest->open<words>("shelf").remove({.timeout = 1s})),
                            errc::unavailable, "not complete"));
     guest.catch_up();
@@ -456,8 +444,7 @@ BOOST_AUTO_TEST_CASE(a_loading_member_serves_no_copy) {
 BOOST_AUTO_TEST_CASE(a_repair_changes_only_the_client) {
     for (const repair_method method : {repair_method::tree_and_sketches, repair_method::tree}) {
         client_lab lab([&](node_options& options) { options.repair.method = method; });
-        lab.member(1).open<tally>("other").update(
-            [](tally& state, auto& here) { return state.add(here, 1); });
+        lab[1]->open<tally>("other").update([](tally& state, auto& here) { return state.add(here, 1); });
         lab.fill("large", 500);
         for (int index = 0; index < 200; ++index) {
             lab.put(1, std::to_string(index));
@@ -466,21 +453,21 @@ BOOST_AUTO_TEST_CASE(a_repair_changes_only_the_client) {
         options.repair = method;
         options.repair_interval = 4s;
         options.tuning.frames.frame_bytes_max = 2048;
-        sim_client guest(lab.all, client_types(), options);
+        sim_client guest(lab.world, client_types(), options);
         guest.catch_up();
         BOOST_TEST(guest.repair() == 0U);
 
-        const std::uint64_t changes = unstable::objects(lab.member(1)).changes();
+        const std::uint64_t changes = unstable::objects(*lab[1]).changes();
         auto& copy = const_cast<object_store&>(unstable::objects(*guest));
         const std::uint64_t type = copy.types().at<words>().id();
         copy.restore(type, "large", crdt::encode(words()));
         for (int index = 170; index < 210; ++index) {
             copy.join(type, std::to_string(index), crdt::encode(words().add({9, 9}, "forged")));
         }
-        lab.all.run_for(7s);
+        lab.world.run_for(7s);
         BOOST_TEST(guest->status().repaired == 41U, guest->status().last_failure);
         BOOST_TEST((guest->open<words>("large")->size() == 500 && guest->open<words>("170")->size() == 1));
-        BOOST_TEST((guest->status().objects == 201 && unstable::objects(lab.member(1)).changes() == changes));
+        BOOST_TEST((guest->status().objects == 201 && unstable::objects(*lab[1]).changes() == changes));
     }
 }
 
@@ -489,9 +476,9 @@ BOOST_AUTO_TEST_CASE(a_repair_keeps_the_objects_of_a_type_that_members_stop_comp
     for (int index = 0; index < 10; ++index) {
         lab.put(1, std::to_string(index));
     }
-    sim_client guest(lab.all, client_types());
+    sim_client guest(lab.world, client_types());
     guest.catch_up();
-    lab.all.run_for(100ms);
+    lab.world.run_for(100ms);
     auto& copy = const_cast<object_store&>(unstable::objects(*guest));
     const std::uint64_t type = copy.types().at<words>().id();
     copy.join(type, "0", crdt::encode(words().add({9, 9}, "forged")));
@@ -499,18 +486,17 @@ BOOST_AUTO_TEST_CASE(a_repair_keeps_the_objects_of_a_type_that_members_stop_comp
     // Once the client has the digest, the member learns of a node without the type.
     const std::uint64_t before = guest->status().received_bytes;
     guest.machine().here().post([&] { guest->repair_now(); });
-    BOOST_REQUIRE(lab.all.run_until([&] { return guest->status().received_bytes > before; }, 1s));
-    unstable::objects(lab.member(1))
-        .select_versions([&](std::uint64_t id) { return id == type ? 4U : 0U; },
-                         [](const object_type&) { return true; });
-    lab.all.run_for(3s);
+    lab.await([&] { return guest->status().received_bytes > before; }, 1s);
+    unstable::objects(*lab[1]).select_versions([&](std::uint64_t id) { return id == type ? 4U : 0U; },
+                                               [](const object_type&) { return true; });
+    lab.world.run_for(3s);
     BOOST_TEST(guest->status().objects == 10U);
     BOOST_TEST(guest->open<words>("0")->size() == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(a_waiting_write_is_not_overtaken_by_later_ones) {
     client_lab lab;
-    sim_client guest(lab.all, client_types());
+    sim_client guest(lab.world, client_types());
     guest.catch_up();
     const auto hits = guest->open<visits>("hits");
     for (std::size_t slot = 1; slot < codec::client_write::in_flight_max; ++slot) {
@@ -522,28 +508,28 @@ BOOST_AUTO_TEST_CASE(a_waiting_write_is_not_overtaken_by_later_ones) {
     // Now all slots are taken. A write that gives up is never sent.
     const result<> late = guest.finish(hits.update(increment{}, {consistency_level::local, 100ms}));
     BOOST_TEST(is_rejected(late, errc::unavailable, "too many writes"));
-    lab.all.run_for(7s);
+    lab.world.run_for(7s);
     BOOST_TEST(hits->value() == std::int64_t{codec::client_write::in_flight_max + 2});
 }
 
 BOOST_AUTO_TEST_CASE(a_client_may_have_an_earlier_or_later_version_of_a_type) {
     client_lab lab;
-    lab.member(1).open<tally>("hits").update([](tally& state, auto& here) { return state.add(here, 7); });
+    lab[1]->open<tally>("hits").update([](tally& state, auto& here) { return state.add(here, 7); });
     type_registry earlier;
     earlier.add<crdt::grow_counter>("tally");
     type_registry later;
     later.add<late_tally, tally>("tally", 3);
-    sim_client behind(lab.all, earlier);
-    const sim_client ahead(lab.all, later);
-    lab.all.run_for(1s);
+    sim_client behind(lab.world, earlier);
+    const sim_client ahead(lab.world, later);
+    lab.world.run_for(1s);
     BOOST_TEST(behind->open<crdt::grow_counter>("hits")->value() == 7U);
     BOOST_TEST(ahead->open<late_tally>("hits")->value() == 7U);
 
     const auto hits = behind->open<crdt::grow_counter>("hits");
-    accept_client_writes<tally>(lab.member(1));
+    accept_client_writes<tally>(*lab[1]);
     BOOST_TEST(
         is_rejected(behind.finish(hits.update(increment{})), errc::invalid_request, "upgrade the client"));
-    accept_client_writes<tally, crdt::grow_counter::operation>(lab.member(1));
+    accept_client_writes<tally, crdt::grow_counter::operation>(*lab[1]);
     BOOST_TEST(behind.succeeds(hits.update(increment{})));
     BOOST_TEST(hits->value() == 8U);
 }
@@ -551,15 +537,15 @@ BOOST_AUTO_TEST_CASE(a_client_may_have_an_earlier_or_later_version_of_a_type) {
 BOOST_AUTO_TEST_CASE(a_member_bounds_its_clients_and_lets_no_admin_client_write) {
     client_lab lab([](node_options& options) { options.clients.clients_max = 1; });
     lab.put(1, "kept");
-    sim_client first(lab.all, client_types());
+    sim_client first(lab.world, client_types());
     first.catch_up();
-    sim_client second(lab.all, client_types());
+    sim_client second(lab.world, client_types());
     const net::sim::node& guest =
-        lab.all.add_node([](net::sim::node& on) { return write_as_admin_client(&on.here()); });
-    lab.all.run_for(1s);
+        lab.world.add_node([](net::sim::node& on) { return write_as_admin_client(&on.here()); });
+    lab.world.run_for(1s);
     BOOST_TEST(second->status().last_failure.find("clients_max") != std::string::npos);
     BOOST_TEST(guest.failure().find("only from a client") != std::string::npos, guest.failure());
-    lab.all.stop(first.machine());
+    lab.world.stop(first.machine());
     second.catch_up();
     BOOST_TEST(second->open<words>("kept")->size() == 1U);
 }
@@ -567,17 +553,17 @@ BOOST_AUTO_TEST_CASE(a_member_bounds_its_clients_and_lets_no_admin_client_write)
 BOOST_AUTO_TEST_CASE(a_client_stays_outside_a_raft_managed_list_and_leaves_a_former_member) {
     listed::lab lab;
     lab.bootstrap({listed::equipment::disk, listed::equipment::memory});
-    accept_client_writes<words>(*lab[3].self);
+    accept_client_writes<words>(*lab[3]);
     type_registry types;
     types.add<words>("names");
     client_options options = sim_client::lab_options({lab[3].address()});
     options.cluster = "tea";
-    sim_client guest(lab.all, types, options);
+    sim_client guest(lab.world, types, options);
     BOOST_TEST(guest.succeeds(
         guest->open<words>("shelf").update(add_word{"tea"}, {.wanted = consistency_level::all})));
-    BOOST_TEST((lab[1].holds("shelf") && lab[1].listed() == listed::ids{1, 2, 3}));
-    BOOST_TEST(lab.finish(lab[3], lab[3].members->leave()).is_ok());
-    lab.all.run_for(1s);
+    BOOST_TEST((listed::holds(lab[1], "shelf") && listed::listed_by(lab[1]) == listed::ids{1, 2, 3}));
+    BOOST_TEST(lab.await(lab[3], listed::list_of(lab[3]).leave()).is_ok());
+    lab.world.run_for(1s);
     BOOST_TEST(!guest->status().is_current);
 }
 
@@ -586,7 +572,7 @@ BOOST_AUTO_TEST_CASE(a_type_that_the_member_does_not_know_is_not_read_as_empty) 
     type_registry types;
     types.add<words>("sett");
     types.add<visits>("visits");
-    sim_client guest(lab.all, types);
+    sim_client guest(lab.world, types);
     guest.catch_up();
     BOOST_TEST(guest.said.find("does not know the type \"sett\"") != std::string::npos);
     BOOST_TEST(guest.said.find("visits") == std::string::npos);
@@ -603,7 +589,8 @@ BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behi
     client_lab lab;
     std::deque<sim_client> guests;
     for (std::size_t index = 0; index < 20; ++index) {
-        guests.emplace_back(lab.all, client_types(), sim_client::lab_options({lab.addresses[index % 3]}));
+        guests.emplace_back(lab.world, client_types(),
+                            sim_client::lab_options({lab[1 + index % 3].address()}));
     }
     std::size_t linked_max = 0;
     for (int wave = 0; wave < waves; ++wave) {
@@ -615,7 +602,7 @@ BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behi
                 guest.begin(guest->open<words>(key).update(add_word{std::to_string(writes.size())})));
             writes.push_back(guest.begin(guest->open<visits>("hits").update(increment{})));
         }
-        lab.all.run_for(100ms);
+        lab.world.run_for(100ms);
         BOOST_REQUIRE(std::ranges::all_of(writes, [](const auto& each) { return *each && **each; }));
         for (std::size_t index = 0; index < guests.size(); ++index) {
             const sim_client& guest = guests[index];
@@ -623,16 +610,16 @@ BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behi
             BOOST_REQUIRE_MESSAGE(guest->status().objects == 2, "nothing removed returns");
             if (index % 2 == 0) {
                 // The member notices this end only by its timeout.
-                BOOST_REQUIRE(lab.all.silence_connection(guest.machine(), lab.machine(index % 3 + 1)));
-                lab.all.kill(guest.machine());
+                BOOST_REQUIRE(lab.world.silence_connection(guest.machine(), lab.machine(index % 3 + 1)));
+                lab.world.kill(guest.machine());
             } else {
-                lab.all.stop(guest.machine());
+                lab.world.stop(guest.machine());
             }
         }
-        lab.member(1).open<words>(key).remove();
-        lab.all.run_for(400ms);
-        for (const sim_peer* const each : lab.members) {
-            const node_status status = (*each)->status();
+        lab[1]->open<words>(key).remove();
+        lab.world.run_for(400ms);
+        for (const test_node& each : lab.nodes()) {
+            const node_status status = each->status();
             BOOST_REQUIRE_MESSAGE(status.gc.waiting < 100ms && status.gc.removed_objects <= 3,
                                   "collection does not wait");
             BOOST_REQUIRE(status.peers.size() == 2 && status.links.size() == 2 && status.has.size() == 3);
@@ -640,24 +627,24 @@ BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behi
         }
         for (const sim_client& guest : guests) {
             if (wave + 1 < waves) {
-                lab.all.start(guest.machine());
+                lab.world.start(guest.machine());
             }
         }
     }
     BOOST_TEST(linked_max > 20U, "dead clients were linked during the collections");
-    lab.all.run_for(7s);
-    for (const sim_peer* const each : lab.members) {
-        const node_status status = (*each)->status();
-        BOOST_TEST((*each)->open<visits>("hits")->value() == 1000);
+    lab.world.run_for(7s);
+    for (const test_node& each : lab.nodes()) {
+        const node_status status = each->status();
+        BOOST_TEST(each->open<visits>("hits")->value() == 1000);
         BOOST_TEST((status.objects == 1 && status.clients.linked == 0));
-        BOOST_TEST((*each)->admin().acknowledged({}, consistency_level::all).value.nodes.size() == 3U);
+        BOOST_TEST(each->admin().acknowledged({}, consistency_level::all).value.nodes.size() == 3U);
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_member_whose_memory_is_full_accepts_only_removals) {
     const client_lab here;
     here.put(1, "basket");
-    node& member = here.member(1);
+    node& member = *here[1];
     unstable::objects(member).set_exceeded_share(1);
     const auto send = [&](const words::operation& operation) {
         codec::client_write write;
@@ -677,10 +664,10 @@ static_assert(detail::removal_of<crdt::sequence<char>::operations::erase, crdt::
 BOOST_AUTO_TEST_CASE(an_idle_client_frees_a_removed_large_set) {
     client_lab lab;
     lab.fill("large", 6000);
-    sim_client guest(lab.all, client_types());
+    sim_client guest(lab.world, client_types());
     guest.catch_up();
-    BOOST_TEST(lab.member(1).open<words>("large").remove());
-    lab.all.run_for(100ms);
+    BOOST_TEST(lab[1]->open<words>("large").remove());
+    lab.world.run_for(100ms);
     const crdt::reclaimer& garbage = const_cast<object_store&>(unstable::objects(*guest)).reclaimer();
     BOOST_TEST((garbage.empty() && garbage.steps() > 5));
 }

@@ -3,10 +3,10 @@
 #include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "../delta/lab.hpp"
 #include "keyspace/keyspace_service.hpp"
 #include "shard/shard.hpp"
-#include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -27,40 +27,36 @@ using namespace std::chrono_literals;
 using lag = differing_object::lag;
 
 /// Linked nodes with automatic repair turned off, and a machine for the admin client, which compares the first two.
-class comparison_lab {
+class comparison_lab : public test_cluster {
 public:
     /// There is a node for each service, or two nodes without keyspaces.
     explicit comparison_lab(std::span<keyspace_service> services = {}) {
-        const std::vector<std::string> addresses{"10.0.0.1:7000", "10.0.0.2:7000"};
         for (std::size_t id = 1; id <= std::max<std::size_t>(services.size(), 2); ++id) {
-            node_options options = sim_lab::options(node_id(id), addresses);
-            options.repair.interval = {};
-            peers_.push_back(&here_.add(options));
-            peers_.back()->own_protocol = services.empty() ? nullptr : &services[id - 1];
+            test_node& added = add(options(node_id(id), addresses(2)));
+            added.options.repair.interval = {};
+            if (!services.empty()) {
+                added.start_with(services[id - 1]);
+            }
         }
-        BOOST_TEST_REQUIRE(here_.all.run_until([&] { return is_linked(0) && is_linked(1); }, 20s));
+        await([&] { return is_linked(at(1)) && is_linked(at(2)); }, 20s);
     }
 
-    [[nodiscard]] node& operator[](std::size_t index) { return **peers_[index]; }
-
-    void add(std::size_t at, const std::string& key, const std::string& element) {
-        unstable::objects((*this)[at]).edit<text_set>(key, [&](auto set) { set.add(element); });
+    void put(std::size_t id, const std::string& key, const std::string& element) {
+        unstable::objects(*at(id)).edit<text_set>(key, [&](auto set) { set.add(element); });
     }
 
     /// Empties the set `key` on one node, as if its elements had never arrived.
-    void lose(std::size_t at, const std::string& key) {
-        object_store& objects = unstable::objects((*this)[at]);
+    void lose(std::size_t id, const std::string& key) {
+        object_store& objects = unstable::objects(*at(id));
         objects.restore(objects.types().at<text_set>().id(), key, crdt::encode(text_set()));
     }
-
-    void pass(net::nanoseconds time) { here_.all.run_for(time); }
 
     [[nodiscard]] comparison compare(const std::string& secret = "a secret of some length") {
         std::optional<comparison> found;
         std::exception_ptr failure;
-        here_.all.add_node(
+        world.add_node(
             [&](net::sim::node& machine) { return visit(&machine.here(), secret, &found, &failure); });
-        BOOST_TEST_REQUIRE(here_.all.run_until([&] { return found || failure; }, 30s));
+        await([&] { return found || failure; }, 30s);
         if (failure) {
             std::rethrow_exception(failure);
         }
@@ -68,8 +64,8 @@ public:
     }
 
 private:
-    [[nodiscard]] bool is_linked(std::size_t index) const {
-        return peers_[index]->is_running() && !(*peers_[index])->is_loading() && peers_[index]->links() > 0;
+    [[nodiscard]] static bool is_linked(const test_node& each) {
+        return each.is_running() && !each->is_loading() && each.links() > 0;
     }
 
     static net::task<> visit(net::loop* here, std::string secret, std::optional<comparison>* found,
@@ -86,9 +82,6 @@ private:
             *failure = std::current_exception();
         }
     }
-
-    sim_lab here_;
-    std::vector<sim_peer*> peers_;
 };
 
 } // namespace
@@ -96,24 +89,24 @@ private:
 BOOST_AUTO_TEST_CASE(equal_nodes_differ_in_nothing) {
     comparison_lab here;
     for (int i = 0; i < 100; ++i) {
-        here.add(0, std::to_string(i), "tea");
+        here.put(1, std::to_string(i), "tea");
     }
-    here.pass(1s);
+    here.world.run_for(1s);
     const comparison found = here.compare();
     BOOST_TEST(found.differing.empty());
     BOOST_TEST(found.first.objects == 100U);
-    BOOST_TEST((found.first.node == here[0].self()));
-    BOOST_TEST((found.second.has == here[1].status().has));
+    BOOST_TEST((found.first.node == here[1]->self()));
+    BOOST_TEST((found.second.has == here[2]->status().has));
 }
 
 BOOST_AUTO_TEST_CASE(each_difference_names_the_node_that_is_behind) {
     comparison_lab here;
     for (int i = 0; i < 300; ++i) {
-        here.add(0, std::to_string(i), "tea");
+        here.put(1, std::to_string(i), "tea");
     }
-    here.pass(1s);
+    here.world.run_for(1s);
     for (int i = 100; i < 300; ++i) {
-        here.lose(i % 2 == 0 ? 0 : 1, std::to_string(i));
+        here.lose(i % 2 == 0 ? 1 : 2, std::to_string(i));
     }
     const comparison found = here.compare();
     BOOST_TEST_REQUIRE(found.differing.size() == 200U);
@@ -134,7 +127,7 @@ BOOST_AUTO_TEST_CASE(the_shards_that_both_nodes_hold_are_compared) {
         }
     }
     comparison_lab here(services);
-    here.pass(15s);
+    here.world.run_for(15s);
 
     std::vector<std::pair<std::string, std::uint32_t>> common;
     for (std::size_t space = 0; space < 2; ++space) {
@@ -149,7 +142,7 @@ BOOST_AUTO_TEST_CASE(the_shards_that_both_nodes_hold_are_compared) {
             common.emplace_back(spaces[0][space]->options().name, number);
             first->objects().edit<text_set>("kept", [](auto set) { set.add("tea"); });
             first->objects().edit<text_set>("lost", [&](auto set) { set.add(element); });
-            here.pass(1s);
+            here.world.run_for(1s);
             object_store& damaged = (number % 2 == 0 ? first : second)->objects();
             damaged.restore(damaged.types().at<text_set>().id(), "lost", crdt::encode(text_set()));
         }
@@ -170,12 +163,12 @@ BOOST_AUTO_TEST_CASE(the_shards_that_both_nodes_hold_are_compared) {
 
 BOOST_AUTO_TEST_CASE(an_admin_client_does_not_join_the_cluster) {
     comparison_lab here;
-    here.add(0, "basket", "tea");
+    here.put(1, "basket", "tea");
     static_cast<void>(here.compare());
-    here.pass(1s);
+    here.world.run_for(1s);
     for (const std::size_t each : {0U, 1U}) {
-        BOOST_TEST(here[each].status().peers.size() == 1U);
-        BOOST_TEST(here[each].status().links.size() == 1U);
+        BOOST_TEST(here[each + 1]->status().peers.size() == 1U);
+        BOOST_TEST(here[each + 1]->status().links.size() == 1U);
     }
 }
 

@@ -5,7 +5,7 @@
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/unstable.hpp>
 
-#include "sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -69,28 +69,24 @@ void for_each_object(node& owner, auto visit) {
 }
 
 /// Two nodes with disks, and without registered types.
-struct two_nodes : sim_lab {
+struct two_nodes : test_cluster {
     two_nodes() {
-        for (sim_peer* const each : {&one, &two}) {
+        for (test_node* const each : {&one, &two}) {
             each->options.directory = "/";
             each->options.tuning.durability.journal.segment_bytes = 16'384;
-            each->has_usual_types = false;
-            each->add_types = [](type_registry& types) {
-                types = types.with_opened_types();
-            };
+            each->types = type_registry().with_opened_types();
         }
-        all.run_for(1s);
+        world.run_for(1s);
     }
 
-    void restart(const sim_peer& peer) {
-        all.run_for(2s);
-        all.kill(peer.machine());
-        all.start(peer.machine());
-        all.run_for(4s);
+    void restart_and_load(const test_node& peer) {
+        world.run_for(2s);
+        restart_at_once(peer);
+        world.run_for(4s);
     }
 
-    sim_peer& one = add(options(1, {"10.0.0.2:7000"}));
-    sim_peer& two = add(options(2, {"10.0.0.1:7000"}));
+    test_node& one = add(options(1, {"10.0.0.2:7000"}));
+    test_node& two = add(options(2, {"10.0.0.1:7000"}));
 };
 
 /// Checks the laws for the stored form of T. `write(editor, number)` makes a change.
@@ -122,7 +118,7 @@ void check_laws(auto write) {
 
 net::task<> count_as_client(net::sim::node& machine, std::int64_t& seen) {
     const client_options options{
-        .cluster = "lab", .secret = sim_lab::options(1).secret, .members = {"10.0.0.1:7000"}};
+        .cluster = "lab", .secret = test_cluster::options(1).secret, .members = {"10.0.0.1:7000"}};
     client writer(machine.here(), options);
     net::scope running(machine.here());
     running.spawn(writer.run());
@@ -151,7 +147,7 @@ BOOST_AUTO_TEST_CASE(the_types_obey_the_laws) {
 
 BOOST_AUTO_TEST_CASE(a_node_without_a_registry_opens_objects_before_it_runs) {
     net::loop loop;
-    node_options options = sim_lab::options(1);
+    node_options options = test_cluster::options(1);
     options.listen = "127.0.0.1:0";
     node alone(loop, options);
     write_each_type(alone);
@@ -179,51 +175,51 @@ BOOST_AUTO_TEST_CASE(names_are_derived_from_the_types_unless_they_are_given) {
 
 BOOST_FIXTURE_TEST_CASE(data_from_a_peer_or_a_disk_waits_until_it_is_opened, two_nodes) {
     write_each_type(*one);
-    all.run_for(1s);
-    all.kill(one.machine());
-    restart(two);
+    world.run_for(1s);
+    world.kill(one.machine());
+    restart_and_load(two);
     BOOST_TEST(summary(*two) == "1 hits, 1 guests, tea, tea=3");
 }
 
 BOOST_FIXTURE_TEST_CASE(the_later_of_concurrent_writes_wins, two_nodes) {
-    all.isolate(one.machine());
+    world.isolate(one.machine());
     write_each_type(*two, "first");
-    all.run_for(100ms);
+    world.run_for(100ms);
     write_each_type(*one, "second");
-    all.rejoin(one.machine());
-    all.run_for(10s);
+    world.rejoin(one.machine());
+    world.run_for(10s);
     BOOST_TEST(summary(*one) == "2 hits, 2 guests, second, tea=6");
     BOOST_TEST(summary(*two) == summary(*one));
 }
 
 BOOST_FIXTURE_TEST_CASE(removed_objects_are_freed, two_nodes) {
     write_each_type(*one);
-    all.run_for(1s);
+    world.run_for(1s);
     for_each_object(*two, [](auto each) { BOOST_TEST(each.remove()); });
-    all.run_for(20s);
+    world.run_for(20s);
     BOOST_TEST(one->status().objects + two->status().objects == 0U);
 }
 
 BOOST_FIXTURE_TEST_CASE(expired_objects_are_hidden_and_then_freed, two_nodes) {
     write_each_type(*one);
     for_each_object(*one, [](auto each) { BOOST_TEST(each.expire_after(2s)); });
-    all.run_for(1900ms);
+    world.run_for(1900ms);
     BOOST_TEST(summary(*two) == "1 hits, 1 guests, tea, tea=3");
-    all.run_for(200ms);
+    world.run_for(200ms);
     BOOST_TEST(summary(*two) == "0 hits, 0 guests, no motto");
-    all.run_for(30s);
+    world.run_for(30s);
     BOOST_TEST(one->status().objects + two->status().objects == 0U);
 }
 
 BOOST_FIXTURE_TEST_CASE(restarts_and_removed_keys_leave_nothing_behind, two_nodes) {
     const auto bytes_after = [&](int first, int last) {
         for (int run = first; run <= last; ++run) {
-            restart(one);
+            restart_and_load(one);
             write_each_type(*one);
             put(*one, std::to_string(run), 1);
             one->open<prices>("prices").update([&](auto list) { list.remove(std::to_string(run)); });
         }
-        all.run_for(30s);
+        world.run_for(30s);
         return stored_bytes(*two);
     };
     const std::size_t early = bytes_after(1, 3);
@@ -237,8 +233,8 @@ BOOST_FIXTURE_TEST_CASE(a_client_needs_no_registry, two_nodes) {
     const auto watching =
         two->on_change([&](const change& each) { notified = each.state<counter>()->value(); });
     std::int64_t seen = 0;
-    all.add_node([&](net::sim::node& machine) { return count_as_client(machine, seen); });
-    all.run_for(5s);
+    world.add_node([&](net::sim::node& machine) { return count_as_client(machine, seen); });
+    world.run_for(5s);
     BOOST_TEST(seen == 3);
     BOOST_TEST(notified == 3);
     BOOST_TEST(two->open<counter>("hits").deadline().has_value());

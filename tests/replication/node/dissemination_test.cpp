@@ -2,14 +2,13 @@
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/replication/testing.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "set_options.hpp"
-#include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
 #include <random>
 #include <string>
-#include <vector>
 
 namespace phoenix::replication::testing {
 
@@ -21,7 +20,7 @@ using namespace std::chrono_literals;
 using text_value = crdt::lww_register<std::string>;
 
 /// A full mesh in which node 1 overwrites keys.
-class wide_mesh : public sim_lab {
+class wide_mesh : public test_cluster {
 public:
     static constexpr std::size_t value_bytes = 2000;
     /// A link of this speed carries one value in each step of 10 ms.
@@ -29,29 +28,21 @@ public:
 
     wide_mesh(std::size_t count, net::nanoseconds round_trip, std::uint64_t bytes_per_second = 0,
               const delta_options& delta = {})
-        : sim_lab(1, plan_of(round_trip, bytes_per_second)) {
-        for (std::size_t id = 1; id <= count; ++id) {
-            node_options made = options(node_id(id));
-            set_options(made, delta);
-            made.tuning.store.key_bytes_max = delta.frames.key_bytes_max;
-            for (std::size_t other = 1; other <= count; ++other) {
-                made.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
-            }
-            nodes_.emplace_back(&add(made))->add_types = [](type_registry& types) {
-                types.add<text_value>("text");
-            };
+        : test_cluster(1, plan_of(round_trip, bytes_per_second)) {
+        for (test_node& each : add_mesh(count)) {
+            set_options(each.options, delta);
+            each.options.tuning.store.key_bytes_max = delta.frames.key_bytes_max;
+            each.types.add<text_value>("text");
         }
-        all.run_for(4s);
+        world.run_for(4s);
     }
 
-    [[nodiscard]] sim_peer& operator[](std::size_t id) const { return *nodes_.at(id - 1); }
-
     void set(std::size_t id, const std::string& key, const std::string& value) const {
-        (*this)[id]->open<text_value>(key).update([&](auto text) { text.set(value, (*this)[id]->stamp()); });
+        at(id)->open<text_value>(key).update([&](auto text) { text.set(value, at(id)->stamp()); });
     }
 
     [[nodiscard]] std::string get(std::size_t id, const std::string& key) const {
-        const auto text = (*this)[id]->open<text_value>(key);
+        const auto text = at(id)->open<text_value>(key);
         return text->value().value_or("0");
     }
 
@@ -60,29 +51,29 @@ public:
         std::string value(value_bytes, ' ');
         std::ranges::generate(value, [this] { return static_cast<char>(random_()); });
         set(1, std::to_string(writes++ % keys), value);
-        set(1, "clock", std::to_string(all.elapsed() / 1ms));
+        set(1, "clock", std::to_string(world.elapsed() / 1ms));
     }
 
     /// The age of the last write that the last node shows, in milliseconds.
     [[nodiscard]] std::int64_t age() const {
-        return all.elapsed() / 1ms - std::stoll(get(nodes_.size(), "clock"));
+        return world.elapsed() / 1ms - std::stoll(get(nodes().size(), "clock"));
     }
 
     /// Writes once in each `interval`, unless the node is throttled. Returns the highest age() of the second half.
     std::int64_t load(net::nanoseconds length, net::nanoseconds interval, std::size_t keys = 10) {
         std::int64_t highest = 0;
         for (net::nanoseconds passed{0}; passed < length; passed += interval) {
-            if (!(*this)[1]->admin().is_throttled()) {
+            if (!at(1)->admin().is_throttled()) {
                 write(keys);
             }
-            all.run_for(interval);
+            world.run_for(interval);
             highest = passed > length / 2 ? std::max(highest, age()) : 0;
         }
         return highest;
     }
 
     [[nodiscard]] delta_counters counters(std::size_t id) const {
-        return (*this)[id]->status(status_scope::brief).delta;
+        return at(id)->status(status_scope::brief).delta;
     }
 
     std::size_t writes = 0;
@@ -96,7 +87,6 @@ private:
         return plan;
     }
 
-    std::vector<sim_peer*> nodes_;
     std::minstd_rand random_;
 };
 
@@ -107,7 +97,7 @@ struct block_mesh : wide_mesh {
         set(1, "first", "0");
         load(400ms, 20ms, 20);
         set(1, "last", "0");
-        all.run_for(100ms);
+        world.run_for(100ms);
     }
 
     [[nodiscard]] static delta_options options_of(std::size_t window_bytes) {
@@ -120,7 +110,7 @@ struct block_mesh : wide_mesh {
 
     void run_blocks(std::size_t writer, std::size_t reader) {
         for (int round = 1; round <= 300; ++round) {
-            (*this)[writer]->batch([&] {
+            at(writer)->batch([&] {
                 set(writer, "first", std::to_string(round));
                 set(writer, "last", std::to_string(round));
             });
@@ -156,7 +146,7 @@ BOOST_AUTO_TEST_CASE(far_links_flood) {
     for (const net::nanoseconds round_trip : {80ms, 300ms}) {
         wide_mesh lab(5, round_trip);
         lab.load(2s, 50ms);
-        lab.all.run_for(1s);
+        lab.world.run_for(1s);
         BOOST_TEST(lab.counters(5).batches_joined == lab.writes);
         BOOST_TEST(lab.counters(5).batches_redundant == 0U);
     }
@@ -165,7 +155,7 @@ BOOST_AUTO_TEST_CASE(far_links_flood) {
 BOOST_AUTO_TEST_CASE(pause_starts_flood) {
     wide_mesh lab(5, 1ms, wide_mesh::slow);
     lab.load(1s, 20ms);
-    lab.all.pause(lab[5].machine(), 1s);
+    lab.world.pause(lab[5].machine(), 1s);
     BOOST_TEST(lab.load(6s, 20ms) < 100);
     BOOST_TEST(lab.counters(5).batches_redundant == 0U);
 }
@@ -173,14 +163,14 @@ BOOST_AUTO_TEST_CASE(pause_starts_flood) {
 BOOST_AUTO_TEST_CASE(a_restarted_node_gets_its_backlog_once) {
     wide_mesh lab(5, 100ms, wide_mesh::slow);
     lab.load(2s, 20ms, 1000);
-    lab.all.kill(lab[5].machine());
+    lab.world.kill(lab[5].machine());
     // The other nodes are linked first, and the origin follows while the backlog is on its way.
-    lab.all.cut(lab[1].machine(), lab[5].machine());
-    lab.all.run_for(100ms);
-    lab.all.start(lab[5].machine());
-    lab.all.run_for(500ms);
-    lab.all.heal(lab[1].machine(), lab[5].machine());
-    lab.all.run_for(5s);
+    lab.world.cut(lab[1].machine(), lab[5].machine());
+    lab.world.run_for(100ms);
+    lab.world.start(lab[5].machine());
+    lab.world.run_for(500ms);
+    lab.world.heal(lab[1].machine(), lab[5].machine());
+    lab.world.run_for(5s);
     BOOST_TEST(lab.counters(5).batches_joined == lab.writes);
     BOOST_TEST(lab.counters(5).batches_redundant == 0U);
     BOOST_TEST(lab.load(1s, 20ms) < 100, "the origin is the source again");
@@ -191,10 +181,10 @@ BOOST_AUTO_TEST_CASE(one_peer_stands_in_for_a_silent_origin_until_it_speaks_agai
     const auto forwarded = [&] {
         return lab.counters(2).batches_sent + lab.counters(3).batches_sent + lab.counters(4).batches_sent;
     };
-    lab.all.clog(lab[1].machine(), lab[5].machine());
+    lab.world.clog(lab[1].machine(), lab[5].machine());
     BOOST_TEST(lab.load(2s, 50ms) < 100);
     BOOST_TEST(forwarded() == lab.writes);
-    lab.all.unclog(lab[1].machine(), lab[5].machine());
+    lab.world.unclog(lab[1].machine(), lab[5].machine());
     lab.load(1s, 50ms);
     const std::uint64_t before = forwarded();
     BOOST_TEST(lab.load(1s, 50ms) < 100);
@@ -223,11 +213,11 @@ BOOST_AUTO_TEST_CASE(a_returning_peer_gets_the_changed_keys_and_not_their_histor
     wide_mesh lab(2, 1ms);
     testing::cut(*lab[1], 2);
     lab.load(10s, 10ms);
-    const std::uint64_t before = lab.all.counted().bytes;
+    const std::uint64_t before = lab.world.counted().bytes;
     testing::heal(*lab[1], 2);
-    lab.all.run_for(5s);
+    lab.world.run_for(5s);
     BOOST_TEST(lab.get(2, "clock") == lab.get(1, "clock"));
-    BOOST_TEST(lab.all.counted().bytes - before < lab.writes * wide_mesh::value_bytes / 10);
+    BOOST_TEST(lab.world.counted().bytes - before < lab.writes * wide_mesh::value_bytes / 10);
 }
 
 BOOST_AUTO_TEST_CASE(blocks_stay_whole_and_fresh_on_a_slow_link) {
@@ -260,7 +250,7 @@ BOOST_AUTO_TEST_CASE(a_growing_lag_is_logged_and_so_is_its_end) {
     lab.load(10s, 4ms, 100'000);
     BOOST_TEST(lab[1].has_said("node 2 is 5 s behind the writes of this node, and its lag grows"));
     BOOST_TEST(!lab[1].has_event("lag_recovered"));
-    lab.all.run_for(25s);
+    lab.world.run_for(25s);
     BOOST_TEST(lab[1].has_event("lag_recovered"));
     BOOST_TEST(lab.counters(1).transfers_sent == 0U, "the objects are no smaller than the batches");
 }
@@ -268,14 +258,14 @@ BOOST_AUTO_TEST_CASE(a_growing_lag_is_logged_and_so_is_its_end) {
 BOOST_AUTO_TEST_CASE(a_throttled_writer_fills_the_link_and_keeps_the_lag_near_its_limit) {
     wide_mesh lab(2, 20ms, wide_mesh::slow, with_lag_max());
     lab[1].machine().here().spawn(write_at_full_speed(&lab, 1000));
-    lab.all.run_for(1s);
+    lab.world.run_for(1s);
     for (int step = 0; step < 50; ++step) {
-        lab.all.run_for(100ms);
+        lab.world.run_for(100ms);
         BOOST_TEST_REQUIRE(lab.age() < 750);
     }
     BOOST_TEST(lab.writes > 500U);
-    lab.all.kill(lab[2].machine());
-    lab.all.run_for(100ms);
+    lab.world.kill(lab[2].machine());
+    lab.world.run_for(100ms);
     BOOST_TEST(lab.writes == 1000U, "an absent peer holds up no writer");
 }
 
@@ -296,12 +286,12 @@ BOOST_AUTO_TEST_CASE(mesh_growth) {
         delta_options options;
         options.acks.links_per_turn = 2;
         wide_mesh lab(count, 1ms, 0, options);
-        const std::uint64_t before = lab.all.counted().bytes;
+        const std::uint64_t before = lab.world.counted().bytes;
         for (int write = 0; write < 60; ++write) {
             lab.set(1, "key", "value");
-            lab.all.run_for(50ms);
+            lab.world.run_for(50ms);
         }
-        return (lab.all.counted().bytes - before) / 60 / (count - 1);
+        return (lab.world.counted().bytes - before) / 60 / (count - 1);
     };
     BOOST_TEST(bytes_per_delivery(12) < 2 * bytes_per_delivery(3));
 }
@@ -312,10 +302,10 @@ BOOST_AUTO_TEST_CASE(a_writer_does_not_wait_for_the_turns_of_its_peers) {
     wide_mesh lab(8, 1ms, 0, options);
     for (const std::size_t origin : {1U, 2U, 3U}) {
         lab.set(origin, "key", "value");
-        lab.all.run_for(5ms);
+        lab.world.run_for(5ms);
         std::optional<bool> is_met;
         lab[1].machine().here().spawn(wait_for_all_received(&*lab[1], &is_met));
-        lab.all.run_for(200ms);
+        lab.world.run_for(200ms);
         BOOST_TEST(is_met.value_or(false));
     }
 }

@@ -3,7 +3,6 @@
 #include <phoenix/replication/status.hpp>
 
 #include "member_lab.hpp"
-#include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -17,14 +16,14 @@ namespace phoenix::replication::listed {
 
 namespace {
 
-[[nodiscard]] readiness_probe readiness_probe_of(const host& which) {
-    return {which.machine->here(), *which.self};
+[[nodiscard]] readiness_probe readiness_probe_of(const test_node& which) {
+    return {which.machine().here(), *which};
 }
 
 /// Restarts a node, and returns as soon as its new process exists.
-void restart_for_probe(lab& here, const host& which) {
+void restart_for_probe(lab& here, const test_node& which) {
     here.restart(which);
-    BOOST_REQUIRE(here.all.run_until([&] { return which.self != nullptr; }, 1s));
+    here.await([&] { return which.is_running(); }, 1s);
 }
 
 net::task<> wait_until_probed(net::event* done) {
@@ -36,19 +35,19 @@ net::task<> wait_until_probed(net::event* done) {
 BOOST_AUTO_TEST_SUITE(health_test)
 
 BOOST_AUTO_TEST_CASE(a_node_is_not_ready_while_it_is_loading_or_fenced) {
-    testing::sim_lab here;
-    const testing::sim_peer& one = here.add(testing::sim_lab::options(1, {"10.0.0.2:7000"}));
-    here.all.run_for(1s);
+    testing::test_cluster here;
+    const testing::test_node& one = here.add(testing::test_cluster::options(1, {"10.0.0.2:7000"}));
+    here.world.run_for(1s);
     readiness_probe probe(one.machine().here(), *one);
     BOOST_TEST(to_string(probe.check()).starts_with("loading: it has no data of its own"));
-    here.add(testing::sim_lab::options(2));
-    here.all.run_for(15s);
+    here.add(testing::test_cluster::options(2));
+    here.world.run_for(15s);
     BOOST_TEST(probe.check().is_ready());
-    const testing::sim_peer& later = here.add(testing::sim_lab::options(1, {"10.0.0.2:7000"}));
-    here.all.run_for(15s);
+    const testing::test_node& later = here.add(testing::test_cluster::options(1, {"10.0.0.2:7000"}));
+    here.world.run_for(15s);
     BOOST_TEST(to_string(probe.check()) == "fenced");
-    here.all.kill(later.machine());
-    here.all.run_for(30s);
+    here.world.kill(later.machine());
+    here.world.run_for(30s);
     BOOST_TEST(to_string(probe.check()) == "ready");
 }
 
@@ -56,7 +55,7 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_is_ready_only_with_its_shards) {
     lab here;
     here.factor = 2;
     here.bootstrap({disk, disk});
-    const std::size_t held = here[3].placed->space.status().holding;
+    const std::size_t held = here.placed(3)->space.status().holding;
     BOOST_REQUIRE(held > 0U);
     restart_for_probe(here, here[3]);
     readiness_probe probe = readiness_probe_of(here[3]);
@@ -65,9 +64,9 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_is_ready_only_with_its_shards) {
         states.push_back(to_string(probe.check()));
         return states.back() == "ready";
     };
-    BOOST_REQUIRE(here.all.run_until(is_ready, 20s));
+    here.await(is_ready, 20s);
     BOOST_TEST(std::ranges::count(states, "receiving_shards") > 0);
-    BOOST_TEST(here[3].placed->space.status().holding == held);
+    BOOST_TEST(here.placed(3)->space.status().holding == held);
 }
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_is_not_ready_but_those_that_take_its_shards_are) {
@@ -75,21 +74,21 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_is_not_ready_but_those_that_take_its_shards_
     here.factor = 2;
     here.bootstrap({disk, disk, disk});
     std::deque<readiness_probe> probes;
-    for (const host& each : here.hosts) {
-        BOOST_REQUIRE(probes.emplace_back(each.machine->here(), *each.self).check().is_ready());
+    for (const test_node& each : here.nodes()) {
+        BOOST_REQUIRE(probes.emplace_back(each.machine().here(), *each).check().is_ready());
     }
     std::optional<result<std::uint64_t>> left;
-    here[4].machine->here().spawn(store_outcome(here[4].members->leave(), &left));
+    here.spawn(here[4], list_of(here[4]).leave(), &left);
     bool has_seen_move = false;
     bool were_all_ready = true;
     const auto has_left = [&] {
         for (std::size_t index = 0; index < 3; ++index) {
-            has_seen_move = has_seen_move || here.hosts[index].placed->space.status().loading > 0;
+            has_seen_move = has_seen_move || here.placed(index + 1)->space.status().loading > 0;
             were_all_ready = were_all_ready && probes[index].check().is_ready();
         }
         return left.has_value();
     };
-    BOOST_REQUIRE(here.all.run_until(has_left, 1min));
+    here.await(has_left);
     BOOST_TEST(has_seen_move);
     BOOST_TEST(were_all_ready);
     BOOST_TEST(to_string(probes[3].check()).ends_with("not_member"));
@@ -99,17 +98,17 @@ BOOST_AUTO_TEST_CASE(shards_that_wait_for_a_missing_member_delay_readiness_only_
     lab here;
     here.factor = 3;
     here.bootstrap({disk, disk});
-    here.all.kill(*here[2].machine);
-    here.all.kill(*here[3].machine);
-    here[1].starts_leniently = true;
+    here.world.kill(here.machine(2));
+    here.world.kill(here.machine(3));
+    here[1].options.life.starts_leniently = true;
     restart_for_probe(here, here[1]);
     readiness_probe probe = readiness_probe_of(here[1]);
-    here.all.run_for(20s);
+    here.world.run_for(20s);
     BOOST_TEST(to_string(probe.check()) == "receiving_shards");
-    here.all.run_for(29s);
+    here.world.run_for(29s);
     BOOST_TEST(to_string(probe.check()) == "receiving_shards");
-    here.all.run_for(2s);
-    BOOST_TEST(here[1].placed->space.status().loading > 0U);
+    here.world.run_for(2s);
+    BOOST_TEST(here.placed(1)->space.status().loading > 0U);
     BOOST_TEST(probe.check().is_ready());
 }
 

@@ -3,8 +3,8 @@
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "../telemetry/scrape.hpp"
-#include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -28,13 +28,8 @@ net::task<> store_text(net::task<result<acknowledgements>> work, std::optional<s
     *result = found ? "level met: " + to_string(found.value) : found.reason;
 }
 
-net::task<> store_error(net::task<result<>> work, std::optional<std::string>* text) {
-    const result<> reached = co_await std::move(work);
-    *text = reached ? "reached" : reached.error.message();
-}
-
 /// Nodes 1 to `count`, which have caught up. Each dials all others, or only its predecessor in a line.
-class levels_lab : public sim_lab {
+class levels_lab : public test_cluster {
 public:
     struct shape {
         std::uint64_t count = 3;
@@ -44,29 +39,22 @@ public:
 
     explicit levels_lab(const shape& settings) {
         for (node_id id = 1; id <= settings.count; ++id) {
-            node_options made = options(id);
-            for (std::uint64_t other = 1; other <= settings.count; ++other) {
-                if (!settings.is_line || other + 1 == id) {
-                    made.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
-                }
+            node_options& made = add(options(id, addresses(settings.count))).options;
+            if (settings.is_line) {
+                made.peers = id > 1 ? std::vector{at(id - 1).address()} : addresses(0);
             }
             made.directory = settings.has_disks ? "/" : "";
             made.tuning.durability.journal.segment_bytes = 16'384;
             made.tuning.durability.journal.sync_interval = 1h;
             made.tuning.durability.snapshot_after_bytes = 65'536;
-            nodes_.push_back(&add(made));
         }
-        all.run_for(12s);
+        world.run_for(12s);
     }
-
-    [[nodiscard]] sim_peer& operator[](node_id id) const { return *nodes_.at(id - 1); }
-
-    [[nodiscard]] net::sim::node& machine(node_id id) const { return (*this)[id].machine(); }
 
     [[nodiscard]] std::uint64_t hits(node_id id) const { return counter(id)->value(); }
 
     [[nodiscard]] object<crdt::or_set<std::string>> guests(node_id id) const {
-        return (*this)[id]->open<crdt::or_set<std::string>>("guests");
+        return at(id)->open<crdt::or_set<std::string>>("guests");
     }
 
     [[nodiscard]] std::optional<std::string>& begin_write(node_id id, consistency_level wanted,
@@ -90,35 +78,32 @@ public:
     }
 
     std::string read(node_id id, consistency_level wanted, net::nanoseconds timeout = 100ms) {
-        return finish(begin(id, (*this)[id]->read_barrier(wanted, timeout)));
+        return finish(begin(id, at(id)->read_barrier(wanted, timeout)));
     }
 
     /// Returns "reached", or the message of the error code. The token travels as text.
     std::string reach(node_id id, const causal_token& token) {
-        std::optional<std::string>& result = results_.emplace_back();
-        machine(id).here().spawn(
-            store_error((*this)[id]->reach(causal_token::parse(token.to_string()), 5s), &result));
-        return finish(result);
+        const result<> reached = await(id, at(id)->reach(causal_token::parse(token.to_string()), 5s));
+        return reached ? "reached" : reached.error.message();
     }
 
     std::string finish(const std::optional<std::string>& result) {
-        BOOST_TEST_REQUIRE(all.run_until([&] { return result.has_value(); }, 1min));
+        await([&] { return result.has_value(); });
         return result.value_or("");
     }
 
-    void restart(node_id id) {
-        all.lose_power(machine(id));
-        all.start(machine(id));
-        BOOST_TEST_REQUIRE(all.run_until([&] { return (*this)[id].is_running(); }, 1s));
+    void power_cycle(node_id id) {
+        restart_at_once(at(id), net::sim::ending::lost_power);
+        await([&] { return at(id).is_running(); }, 1s);
     }
 
     void until_open(node_id id) {
-        BOOST_TEST_REQUIRE(all.run_until([&] { return !(*this)[id]->is_loading(); }, 20s));
+        await([&] { return !at(id)->is_loading(); }, 20s);
     }
 
 private:
     [[nodiscard]] object<crdt::grow_counter> counter(node_id id) const {
-        return (*this)[id]->open<crdt::grow_counter>("hits");
+        return at(id)->open<crdt::grow_counter>("hits");
     }
 
     std::optional<std::string>& begin(node_id id, net::task<result<acknowledgements>> work) {
@@ -127,7 +112,6 @@ private:
         return result;
     }
 
-    std::vector<sim_peer*> nodes_;
     std::list<std::optional<std::string>> results_;
 };
 
@@ -148,20 +132,20 @@ const std::string timed_out = make_error_code(net::errc::timed_out).message();
 BOOST_AUTO_TEST_CASE(levels_count_members_rather_than_links_and_an_unmet_write_stays) {
     levels_lab lab({.count = 4});
     BOOST_TEST(lab.write(1, consistency_level::all) == "level met: acknowledged by 1, 2, 3, 4; missing none");
-    lab.all.isolate(lab.machine(4));
+    lab.world.isolate(lab.machine(4));
     BOOST_TEST(lab.write(1, consistency_level::majority) == "level met: acknowledged by 1, 2, 3; missing 4");
     BOOST_TEST(lab.write(1, consistency_level::all) == "level not met: acknowledged by 1, 2, 3; missing 4");
 
-    lab.all.isolate(lab.machine(3));
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[1].links() == 1; }, 20s));
+    lab.world.isolate(lab.machine(3));
+    lab.await([&] { return lab[1].links() == 1; }, 20s);
     BOOST_TEST(lab.write(1, consistency_level::majority) ==
                "level not met: acknowledged by 1, 2; missing 3, 4");
     BOOST_TEST(lab.write(1, consistency_level::local) == "level met: acknowledged by 1; missing 2, 3, 4");
     BOOST_TEST(is_met(lab.write(1, consistency_level::nodes(2))));
     BOOST_TEST(!is_met(lab.write(1, consistency_level::others(2))));
 
-    lab.all.rejoin(lab.machine(4));
-    BOOST_TEST(lab.all.run_until([&] { return lab.hits(4) == 7; }, 20s));
+    lab.world.rejoin(lab.machine(4));
+    BOOST_TEST(lab.world.run_until([&] { return lab.hits(4) == 7; }, 20s));
 }
 
 BOOST_AUTO_TEST_CASE(writes_and_reads_do_not_wait_for_the_periodic_reports) {
@@ -174,21 +158,21 @@ BOOST_AUTO_TEST_CASE(writes_and_reads_do_not_wait_for_the_periodic_reports) {
 
 BOOST_AUTO_TEST_CASE(a_waiting_write_notices_that_a_member_was_forgotten) {
     levels_lab lab({});
-    lab.all.kill(lab.machine(3));
-    lab.all.run_for(10s);
+    lab.world.kill(lab.machine(3));
+    lab.world.run_for(10s);
     const auto& result = lab.begin_write(1, consistency_level::all, 1h);
-    lab.all.run_for(100ms);
+    lab.world.run_for(100ms);
     BOOST_TEST(!result.has_value());
-    BOOST_TEST(lab[1].forget(3).is_ok());
-    lab.all.run_for(1ms);
+    BOOST_TEST(lab.forget(lab[1], 3).is_ok());
+    lab.world.run_for(1ms);
     BOOST_TEST(result.value_or("") == "level met: acknowledged by 1, 2; missing none");
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_has_met_none_of_its_peers_is_no_majority) {
     levels_lab lab({});
-    lab.all.isolate(lab.machine(1));
+    lab.world.isolate(lab.machine(1));
     lab[1].options.life.starts_leniently = true;
-    lab.restart(1);
+    lab.power_cycle(1);
     lab.until_open(1);
     const std::string alone =
         "level not met: acknowledged by 1; missing none; this node does not know all members yet";
@@ -196,7 +180,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_met_none_of_its_peers_is_no_majority) {
     BOOST_TEST(lab.read(1, consistency_level::majority) == alone);
 
     lab[1].options.members = {1, 2, 3};
-    lab.restart(1);
+    lab.power_cycle(1);
     BOOST_TEST(lab.write(1, consistency_level::majority) == "level not met: acknowledged by 1; missing 2, 3");
 
     BOOST_TEST(is_met(levels_lab({.count = 1}).write(1, consistency_level::majority)));
@@ -206,13 +190,13 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_without_a_disk_does_not_count_for_what_it_
     levels_lab lab({});
     BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
     const write_mark mark = lab[1]->mark();
-    lab.restart(3);
+    lab.power_cycle(3);
     const auto counts_again = [&] {
         return lab[1]->admin().acknowledged(mark, consistency_level::all).is_ok();
     };
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return !counts_again(); }, 5s));
+    lab.await([&] { return !counts_again(); }, 5s);
     BOOST_TEST(lab.hits(3) == 0U);
-    BOOST_TEST_REQUIRE(lab.all.run_until(counts_again, 5s));
+    lab.await(counts_again, 5s);
     BOOST_TEST(lab.hits(3) == 1U);
 }
 
@@ -220,11 +204,11 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_stops_counting_before_its_first_report_is_
     levels_lab lab({.is_line = true});
     BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
     const write_mark mark = lab[1]->mark();
-    lab.all.run_for(1s);
-    lab.restart(3);
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[3].is_linked(2); }, 5s));
-    lab.all.clog(lab.machine(2), lab.machine(3));
-    lab.all.run_for(5ms);
+    lab.world.run_for(1s);
+    lab.power_cycle(3);
+    lab.await([&] { return lab[3].is_linked(2); }, 5s);
+    lab.world.clog(lab.machine(2), lab.machine(3));
+    lab.world.run_for(5ms);
     BOOST_TEST_REQUIRE(lab.hits(3) == 0U);
     BOOST_TEST(lab[1]->admin().acknowledged(mark, consistency_level::all).reason ==
                "level not met: acknowledged by 1, 2; missing 3");
@@ -234,9 +218,9 @@ BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_re
     levels_lab lab({.count = 4});
     lab.guests(1).update([](auto set) { set.add("ann"); });
     BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
-    lab.all.run_for(1s);
-    lab.all.clog(lab.machine(1), lab.machine(3));
-    lab.all.clog(lab.machine(1), lab.machine(4));
+    lab.world.run_for(1s);
+    lab.world.clog(lab.machine(1), lab.machine(3));
+    lab.world.clog(lab.machine(1), lab.machine(4));
     BOOST_TEST(lab.remove(1, "ann", consistency_level::majority) ==
                "level not met: acknowledged by 1, 2; missing 3, 4");
 
@@ -246,20 +230,20 @@ BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_re
     BOOST_TEST(is_met(lab.write(2, consistency_level::majority, 1ms)));
     BOOST_TEST_REQUIRE(lab.guests(3)->contains("ann"));
 
-    lab.all.run_for(1s);
+    lab.world.run_for(1s);
     BOOST_TEST(is_met(lab.remove(2, "ann", consistency_level::majority)));
 }
 
 BOOST_AUTO_TEST_CASE(a_durable_write_makes_the_disks_sync_at_once_and_survives_a_power_failure) {
     levels_lab lab({.has_disks = true});
-    lab.all.stall_disk(lab.machine(3), 10s);
+    lab.world.stall_disk(lab.machine(3), 10s);
     BOOST_TEST(lab.write(1, consistency_level::all.durable()) ==
                "level not met: acknowledged by 1, 2; missing 3");
     BOOST_TEST(is_met(lab.write(1, consistency_level::local.durable())));
     BOOST_TEST(is_met(lab.write(1, consistency_level::majority.durable())));
-    lab.all.lose_power(lab.machine(1));
-    lab.restart(3);
-    lab.restart(2);
+    lab.world.lose_power(lab.machine(1));
+    lab.power_cycle(3);
+    lab.power_cycle(2);
     lab.until_open(3);
     BOOST_TEST(is_met(lab.read(3, consistency_level::majority, 10s)));
     BOOST_TEST(lab.hits(3) == 3U);
@@ -273,9 +257,9 @@ BOOST_AUTO_TEST_CASE(a_node_without_a_disk_never_acknowledges_a_durable_write) {
 BOOST_AUTO_TEST_CASE(only_nodes_with_a_disk_count_for_a_durable_level_before_the_first_write) {
     levels_lab lab({.has_disks = true});
     lab[3].options.directory = "";
-    lab.restart(3);
+    lab.power_cycle(3);
     lab.until_open(3);
-    lab.all.run_for(1s);
+    lab.world.run_for(1s);
     BOOST_TEST(lab[1]->admin().acknowledged({}, consistency_level::all.durable()).reason ==
                "level not met: acknowledged by 1, 2; missing 3");
 }
@@ -285,24 +269,24 @@ BOOST_AUTO_TEST_CASE(only_nodes_with_a_disk_count_for_a_durable_level_before_the
 BOOST_AUTO_TEST_CASE(a_majority_read_does_not_trust_earlier_reports) {
     levels_lab lab({});
     BOOST_TEST(is_met(lab.read(3, consistency_level::majority)));
-    lab.all.isolate(lab.machine(3));
+    lab.world.isolate(lab.machine(3));
     BOOST_TEST(is_met(lab.write(1, consistency_level::majority)));
     BOOST_TEST_REQUIRE(lab[3].links() == 2U);
     BOOST_TEST(lab.read(3, consistency_level::majority) == "level not met: acknowledged by 3; missing 1, 2");
     BOOST_TEST(is_met(lab.read(3, consistency_level::local)));
     BOOST_TEST(lab.hits(3) == 0U);
 
-    lab.all.kill(lab.machine(1));
-    lab.all.rejoin(lab.machine(3));
+    lab.world.kill(lab.machine(1));
+    lab.world.rejoin(lab.machine(3));
     BOOST_TEST(lab.read(3, consistency_level::majority, 20s) == "level met: acknowledged by 2, 3; missing 1");
     BOOST_TEST(lab.hits(3) == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(a_majority_read_does_not_count_a_node_that_is_loading) {
     levels_lab lab({});
-    lab.all.isolate(lab.machine(1));
-    lab.restart(2);
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[2].is_linked(3); }, 1s));
+    lab.world.isolate(lab.machine(1));
+    lab.power_cycle(2);
+    lab.await([&] { return lab[2].is_linked(3); }, 1s);
     BOOST_TEST(!is_met(lab.read(3, consistency_level::majority, 1s)));
     lab.until_open(2);
     BOOST_TEST(is_met(lab.read(3, consistency_level::majority)));
@@ -310,16 +294,16 @@ BOOST_AUTO_TEST_CASE(a_majority_read_does_not_count_a_node_that_is_loading) {
 
 BOOST_AUTO_TEST_CASE(a_read_reaches_members_through_other_nodes) {
     levels_lab lab({.count = 5, .is_line = true});
-    lab.all.clog(lab.machine(3), lab.machine(2));
+    lab.world.clog(lab.machine(3), lab.machine(2));
     BOOST_TEST(lab.write(5, consistency_level::majority) ==
                "level met: acknowledged by 3, 4, 5; missing 1, 2");
     BOOST_TEST(lab.read(1, consistency_level::majority) ==
                "level not met: acknowledged by 1, 2; missing 3, 4, 5");
     BOOST_TEST(lab.hits(1) == 0U);
-    lab.all.unclog(lab.machine(3), lab.machine(2));
+    lab.world.unclog(lab.machine(3), lab.machine(2));
     BOOST_TEST(lab.read(1, consistency_level::majority).starts_with("level met: acknowledged by 1, 2, 3"));
     BOOST_TEST(lab.hits(1) == 1U);
-    lab.all.cut(lab.machine(2), lab.machine(3));
+    lab.world.cut(lab.machine(2), lab.machine(3));
     BOOST_TEST(lab.read(1, consistency_level::majority) ==
                "level not met: acknowledged by 1, 2; missing 3, 4, 5");
 }
@@ -328,7 +312,7 @@ BOOST_AUTO_TEST_CASE(a_read_reaches_members_through_other_nodes) {
 
 BOOST_AUTO_TEST_CASE(a_token_names_what_was_written_or_read_and_tokens_can_be_merged) {
     levels_lab lab({});
-    lab.all.isolate(lab.machine(3));
+    lab.world.isolate(lab.machine(3));
     BOOST_TEST(is_met(lab.write(1, consistency_level::majority)));
     BOOST_TEST(is_met(lab.write(3, consistency_level::local)));
     const causal_token has_read = lab[2]->token();
@@ -339,19 +323,19 @@ BOOST_AUTO_TEST_CASE(a_token_names_what_was_written_or_read_and_tokens_can_be_me
     BOOST_TEST(lab.reach(3, has_read) == timed_out);
     BOOST_TEST(!lab[1]->has_reached(both));
     BOOST_TEST(!lab[3]->has_reached(both));
-    lab.all.rejoin(lab.machine(3));
+    lab.world.rejoin(lab.machine(3));
     BOOST_TEST(lab.reach(3, both) == "reached");
     BOOST_TEST(lab.hits(3) == 2U);
 }
 
 BOOST_AUTO_TEST_CASE(a_token_of_lost_writes_is_never_reached) {
     levels_lab lab({});
-    lab.all.isolate(lab.machine(1));
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[1].links() == 0; }, 20s));
+    lab.world.isolate(lab.machine(1));
+    lab.await([&] { return lab[1].links() == 0; }, 20s);
     BOOST_TEST(is_met(lab.write(1, consistency_level::local)));
     const causal_token lost = lab[1]->token();
-    lab.restart(1);
-    lab.all.rejoin(lab.machine(1));
+    lab.power_cycle(1);
+    lab.world.rejoin(lab.machine(1));
     lab.until_open(1);
     BOOST_TEST(is_met(lab.write(1, consistency_level::all, 20s)));
     BOOST_TEST(lab.hits(2) == 1U);
@@ -362,7 +346,7 @@ BOOST_AUTO_TEST_CASE(a_token_of_lost_writes_is_never_reached) {
 BOOST_AUTO_TEST_CASE(a_token_does_not_grow_with_restarts_but_still_names_their_writes) {
     const auto write_in_incarnation = [](levels_lab& lab, std::uint64_t number) {
         lab[1].options.incarnation = 4'000'000'000'000'000 + number;
-        lab.restart(1);
+        lab.power_cycle(1);
         BOOST_TEST(is_met(lab.write(1, consistency_level::all, 20s)));
         return lab[1]->token();
     };
@@ -386,20 +370,20 @@ BOOST_AUTO_TEST_CASE(a_token_does_not_grow_with_restarts_but_still_names_their_w
 
 BOOST_AUTO_TEST_CASE(a_token_hashes_no_entries_of_which_an_absent_member_may_have_more) {
     levels_lab lab({.has_disks = true});
-    lab.all.isolate(lab.machine(2));
+    lab.world.isolate(lab.machine(2));
     BOOST_TEST(is_met(lab.write(1, consistency_level::others(1).durable())));
-    lab.all.lose_power(lab.machine(3));
+    lab.world.lose_power(lab.machine(3));
     // Node 1 loses its disk. Only node 3 has the first write.
     lab[1].options.directory = "";
-    lab.restart(1);
-    lab.all.rejoin(lab.machine(2));
+    lab.power_cycle(1);
+    lab.world.rejoin(lab.machine(2));
     for (int restarts = 0; restarts < 3; ++restarts) {
-        lab.restart(1);
+        lab.power_cycle(1);
         BOOST_TEST(is_met(lab.write(1, consistency_level::others(1), 20s)));
     }
     const causal_token issued = lab[2]->token();
-    lab.all.start(lab.machine(3));
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab.hits(2) == 4; }, 20s));
+    lab.world.start(lab.machine(3));
+    lab.await([&] { return lab.hits(2) == 4; }, 20s);
     BOOST_TEST(lab.reach(2, issued) == "reached");
 }
 
@@ -408,20 +392,20 @@ BOOST_AUTO_TEST_CASE(a_token_names_the_state_that_a_reloading_node_has_dropped) 
     auto guests = lab.guests(1);
     guests.update([](auto set) { set.add("ann"); });
     BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
-    lab.all.isolate(lab.machine(3));
-    lab.all.run_for(10s);
-    BOOST_TEST(lab[1].forget(3).is_ok());
+    lab.world.isolate(lab.machine(3));
+    lab.world.run_for(10s);
+    BOOST_TEST(lab.forget(lab[1], 3).is_ok());
     BOOST_TEST(guests.remove());
-    lab.all.run_for(20s);
-    lab.all.rejoin(lab.machine(3));
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab.hits(3) == 0; }, 20s));
+    lab.world.run_for(20s);
+    lab.world.rejoin(lab.machine(3));
+    lab.await([&] { return lab.hits(3) == 0; }, 20s);
     BOOST_TEST(lab.reach(3, lab[3]->token()) == "reached");
     BOOST_TEST(lab.hits(3) == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(the_metrics_count_the_waits_for_levels_and_tokens) {
     levels_lab lab({.count = 2});
-    lab.all.isolate(lab.machine(2));
+    lab.world.isolate(lab.machine(2));
     lab.write(2, consistency_level::local);
     lab.write(1, consistency_level::local);
     lab.write(1, consistency_level::local);
@@ -475,7 +459,7 @@ BOOST_AUTO_TEST_CASE(a_token_of_another_cluster_is_refused) {
     levels_lab lab({.count = 1});
     causal_token foreign = lab[1]->token();
     lab[1].options.cluster = "another";
-    lab.restart(1);
+    lab.power_cycle(1);
     BOOST_TEST(lab.reach(1, foreign) == "invalid token");
     BOOST_CHECK_EXCEPTION(foreign.merge(lab[1]->token()), std::system_error, is_invalid_token);
 }

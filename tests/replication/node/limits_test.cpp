@@ -13,7 +13,7 @@ BOOST_AUTO_TEST_SUITE(limits_test)
 namespace {
 
 net::task<> join_with_lower_limits(node_lab& here, node_log& /*log*/) {
-    test_node& first = here.start(options_of_tolerant_node(1));
+    loopback_node& first = here.start(options_of_tolerant_node(1));
     first.count(5);
     first.add(std::string(20'000, 'x'));
     static_cast<void>(first->mark());
@@ -22,7 +22,7 @@ net::task<> join_with_lower_limits(node_lab& here, node_log& /*log*/) {
     options.tuning.delta.frames.frame_bytes_max = 4096;
     options.tuning.delta.frames.key_bytes_max = 1024;
     options.tuning.store.key_bytes_max = 1024;
-    test_node& small = here.start(options);
+    loopback_node& small = here.start(options);
     here.expect("node 2 receives earlier batches, although their frames exceed its limit",
                 [&] { return small.counted() == 5 && small->open<names>("guests")->size() == 1; });
     co_await here.expected();

@@ -21,8 +21,8 @@ namespace {
 using namespace std::chrono_literals;
 
 net::task<> begin_another_incarnation(node_lab& here, node_log& /*log*/) {
-    test_node& peer = here.start(1);
-    test_node& former = here.start(3, {&peer});
+    loopback_node& peer = here.start(1);
+    loopback_node& former = here.start(3, {&peer});
     here.expect("linked", [&] { return former.links() == 1; });
     co_await here.expected();
     co_await here.stop(former);
@@ -31,12 +31,12 @@ net::task<> begin_another_incarnation(node_lab& here, node_log& /*log*/) {
     options.incarnation = peer->self().incarnation + 60'000'000;
     options.peers = {peer.address()};
     const std::uint64_t first = options.incarnation;
-    test_node& before = here.start(options);
+    loopback_node& before = here.start(options);
     here.expect("linked", [&] { return before.links() == 1; });
     co_await here.expected();
     co_await here.stop(before);
     options.incarnation = 0;
-    test_node& after = here.start(options);
+    loopback_node& after = here.start(options);
     after.count();
     here.expect("the node begins another incarnation", [&] { return after->self().incarnation > first; });
     co_await here.expected();
@@ -51,11 +51,11 @@ net::task<> begin_another_incarnation(node_lab& here, node_log& /*log*/) {
 }
 
 net::task<> write_too_much(node_lab& here, node_log& log) {
-    test_node& one = here.start(options_of_tolerant_node(1));
+    loopback_node& one = here.start(options_of_tolerant_node(1));
     node_options options = options_of_node(2);
     options.peers = {one.address()};
     options.tuning.delta.frames.object_bytes_max = 4096;
-    test_node& small = here.start(options);
+    loopback_node& small = here.start(options);
     one.count();
     here.expect("linked", [&] { return small.counted() == 1; });
     co_await here.expected();
@@ -89,7 +89,7 @@ net::task<> stop_while_loading(node_lab& here, node_log& /*log*/) {
     node_options options = options_of_node(1);
     options.peers = {"127.0.0.1:1"};
     options.tuning.loading.links_max = 1h;
-    test_node& alone = here.start(options);
+    loopback_node& alone = here.start(options);
     std::error_code seen;
     net::scope waiting(here.loop());
     waiting.spawn(wait_until_loaded(&*alone, &seen));
@@ -118,7 +118,7 @@ net::task<> add_sets(node* to, int count, std::vector<std::size_t>* pending) {
 net::task<> fill_a_batch(node_lab& here, node_log& /*log*/) {
     node_options options = options_of_node(1);
     options.tuning.delta.batch_objects_max = 3;
-    test_node& alone = here.start(options);
+    loopback_node& alone = here.start(options);
     co_await net::sleep_for(1ms);
     // All writers are ready at the same time, so no tick comes between them.
     std::vector<std::size_t> pending;

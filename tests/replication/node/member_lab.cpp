@@ -3,73 +3,80 @@
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/detail/storage/data_directory.hpp>
-#include <phoenix/replication/protocol.hpp>
-
-#include "set_options.hpp"
-
-#include <utility>
 
 namespace phoenix::replication::listed {
 
-net::task<> run_host(net::loop& here, host* own) {
-    const bool has_disk = own->has_disk();
-    const bool has_directory = co_await exists(own->directory + "/disk");
+namespace {
+
+[[nodiscard]] net::task<> run_until_signal(node* self) {
+    co_await net::when_any(net::until_signal(), self->run());
+}
+
+} // namespace
+
+void equip(test_node& which, equipment has) {
+    const bool has_disk = has == disk || has == disk_with_data;
+    node_options& options = which.options;
+    options.directory = has == disk_with_data ? "/first-data" : "";
+    options.raft = {.directory = has_disk ? "/first" : "", .voters_max = 3};
+    if (has != no_service) {
+        options.raft_members = {
+            .address = which.address(), .directory = options.raft.directory, .may_vote = has_disk};
+    }
+}
+
+net::task<> prepare_disk(node_options options, bool forgets_list) {
+    const bool has_disk = !options.raft.directory.empty();
+    const std::string directory = has_disk ? options.raft.directory : std::string("/first");
+    const std::string data_directory = directory + "-data";
+    const bool has_directory = co_await exists(directory + "/disk");
     if (has_disk && !has_directory) {
-        co_await net::create_directory(own->directory);
-        co_await net::create_directory(own->directory + "-data");
+        co_await net::create_directory(directory);
+        co_await net::create_directory(data_directory);
         co_await net::sync_directory("/");
     }
-    if (has_directory && own->forgets_list) {
-        co_await net::remove_file(own->directory + "/members");
+    if (has_directory && forgets_list) {
+        co_await net::remove_file(directory + "/members");
     }
-    if (!own->data_directory.empty()) {
-        const bool has_data_directory = co_await exists(own->data_directory);
+    if (!options.directory.empty() && options.directory != data_directory) {
+        const bool has_data_directory = co_await exists(options.directory);
         if (!has_data_directory) {
-            co_await net::create_directory(own->data_directory);
+            co_await net::create_directory(options.directory);
             co_await net::sync_directory("/");
         }
     }
-    type_registry types;
-    types.add<names>("names");
-    if (own->can_count) {
-        types.add<crdt::folding_counter>("counter");
+}
+
+test_node& lab::add_host(equipment has, const test_node* through) {
+    test_node& added = add(common);
+    const std::size_t number = nodes().size();
+    added.options.id = node_id(number);
+    added.options.cluster = "tea";
+    if (through != nullptr) {
+        added.options.peers = {through->address()};
     }
-    std::optional<placed_counters> placed;
-    node_options options{.id = own->id,
-                         .cluster = "tea",
-                         .secret = "a secret of some length",
-                         .listen = net::endpoint::any_v4(own->port),
-                         .peers = own->peers};
-    testing::set_options(options, own->delta);
-    options.memory_max = own->memory_max;
-    options.members = own->configured;
-    options.incarnation = own->incarnation;
-    options.admits_restrictive_nodes = own->admits_restrictive_nodes;
-    options.life.starts_leniently = own->starts_leniently;
-    options.directory =
-        own->has == equipment::disk_with_data ? own->directory + "-data" : own->data_directory;
-    options.tuning.durability.journal.segment_bytes = 32UL * 1024;
-    options.raft = {.directory = has_disk ? own->directory : "", .voters_max = 3};
-    options.tuning.raft.log.journal.segment_bytes = 16UL * 1024;
-    if (own->has != equipment::no_service) {
-        options.raft_members = {.address = own->address(),
-                                .directory = options.raft.directory,
-                                .before_leaving = own->before_leaving,
-                                .may_vote = has_disk};
+    added.options.tuning.durability.journal.segment_bytes = 32UL * 1024;
+    added.options.tuning.raft.log.journal.segment_bytes = 16UL * 1024;
+    equip(added, has);
+    added.types = {};
+    added.types.add<names>("names");
+    if (can_count) {
+        added.types.add<crdt::folding_counter>("counter");
     }
-    node self(here, std::move(types), options);
-    if (own->factor > 0) {
-        own->placed = &placed.emplace(self, own->factor, own->is_cache);
+    added.prepare = [&added] {
+        return prepare_disk(added.options);
+    };
+    if (factor > 0) {
+        added.on_start = [this, number, copies = factor, caches = is_cache](node& self) {
+            placed_[number] = &at(number).keep<placed_counters>(self, copies, caches);
+        };
     }
-    if (own->own_protocol != nullptr) {
-        self.admin().add_service(*std::exchange(own->own_protocol, nullptr));
-    }
-    own->self = &self;
-    own->members = self.admin().members();
-    const scope_exit at_end([own] { own->self = nullptr; });
-    co_await net::when_any(net::until_signal(), self.run());
+    added.serve = [](node& self) {
+        return run_until_signal(&self);
+    };
+    world.run_for(1s);
+    return added;
 }
 
 } // namespace phoenix::replication::listed

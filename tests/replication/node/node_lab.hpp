@@ -61,10 +61,10 @@ inline node_options options_of_tolerant_node(node_id id) {
 }
 
 /// A node that runs in a scope of its own, until stop().
-class test_node {
+class loopback_node {
 public:
-    test_node(net::loop& owner, const node_options& options, type_registry types,
-              const std::vector<protocol*>& protocols)
+    loopback_node(net::loop& owner, const node_options& options, type_registry types,
+                  const std::vector<protocol*>& protocols)
         : self_(owner, std::move(types), options), running_(owner) {
         for (protocol* const each : protocols) {
             self_.admin().add_service(*each);
@@ -108,20 +108,21 @@ public:
 
     [[nodiscard]] net::loop& loop() noexcept { return loop_; }
 
-    test_node& start(const node_options& options, type_registry types = node_types(),
-                     const std::vector<protocol*>& protocols = {}) {
-        return *nodes_.emplace_back(std::make_unique<test_node>(loop_, options, std::move(types), protocols));
+    loopback_node& start(const node_options& options, type_registry types = node_types(),
+                         const std::vector<protocol*>& protocols = {}) {
+        return *nodes_.emplace_back(
+            std::make_unique<loopback_node>(loop_, options, std::move(types), protocols));
     }
 
-    test_node& start(node_id id, const std::vector<test_node*>& peers = {}) {
+    loopback_node& start(node_id id, const std::vector<loopback_node*>& peers = {}) {
         node_options options = options_of_node(id);
-        for (test_node* const each : peers) {
+        for (loopback_node* const each : peers) {
             options.peers.push_back(each->address());
         }
         return start(options);
     }
 
-    [[nodiscard]] net::task<> stop(test_node& which) {
+    [[nodiscard]] net::task<> stop(loopback_node& which) {
         co_await which.stop();
         std::erase_if(nodes_, [&](const auto& each) { return each.get() == &which; });
     }
@@ -152,7 +153,7 @@ public:
 
 private:
     net::loop& loop_;
-    std::vector<std::unique_ptr<test_node>> nodes_;
+    std::vector<std::unique_ptr<loopback_node>> nodes_;
     std::string what_;
     std::function<bool()> holds_;
 };

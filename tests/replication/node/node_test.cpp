@@ -18,8 +18,8 @@ namespace {
 using namespace std::chrono_literals;
 
 net::task<> two_share(node_lab& here, node_log&) {
-    test_node& a = here.start(1);
-    test_node& b = here.start(2, {&a});
+    loopback_node& a = here.start(1);
+    loopback_node& b = here.start(2, {&a});
     a.count(3);
     a.add("ann");
     b.count(4);
@@ -37,22 +37,22 @@ net::task<> two_share(node_lab& here, node_log&) {
 }
 
 net::task<> alone(node_lab& here, node_log&) {
-    test_node& a = here.start(1);
+    loopback_node& a = here.start(1);
     here.expect("a node without peers opens", [&] { return !a->is_loading(); });
     co_await here.expected();
 }
 
 net::task<> both_dial(node_lab& here, node_log& log) {
-    test_node& high = here.start(2);
+    loopback_node& high = here.start(2);
     node_options options = options_of_node(1);
     options.peers = {high.address()};
-    test_node& low = here.start(options);
+    loopback_node& low = here.start(options);
     node_options third = options_of_node(3);
     third.peers = {low.address(), high.address()};
-    test_node& other = here.start(third);
+    loopback_node& other = here.start(third);
     node_options again = options_of_node(4);
     again.peers = {low.address(), low.address(), high.address()};
-    test_node& doubled = here.start(again);
+    loopback_node& doubled = here.start(again);
     here.expect("all are linked", [&] {
         return low.links() == 3 && high.links() == 3 && other.links() == 2 && doubled.links() == 2;
     });
@@ -72,13 +72,13 @@ net::task<> both_dial(node_lab& here, node_log& log) {
 net::task<> dial_each_other(node_lab& here, net::nanoseconds between) {
     // Each node needs the other's port before it starts. So start two temporary nodes, and reuse their ports. They
     // listen at an address that no other test uses, so that the ports stay free in between.
-    const auto start_temporary = [&](node_id id) -> test_node& {
+    const auto start_temporary = [&](node_id id) -> loopback_node& {
         node_options options = options_of_node(id);
         options.listen = {net::endpoint::parse("127.0.0.7:0")};
         return here.start(options);
     };
-    test_node& first = start_temporary(7);
-    test_node& second = start_temporary(8);
+    loopback_node& first = start_temporary(7);
+    loopback_node& second = start_temporary(8);
     const std::string to_first = first.address();
     const std::string to_second = second.address();
     co_await here.stop(first);
@@ -90,9 +90,9 @@ net::task<> dial_each_other(node_lab& here, net::nanoseconds between) {
     node_options high = options_of_node(2);
     high.listen = {net::endpoint::parse(to_second)};
     high.peers = {to_first};
-    test_node& b = here.start(high);
+    loopback_node& b = here.start(high);
     co_await net::sleep_for(between);
-    test_node& a = here.start(low);
+    loopback_node& a = here.start(low);
     here.expect("only the session that node 1 dialled is left", [&] {
         const node_status ours = a->status();
         const node_status theirs = b->status();
@@ -119,8 +119,8 @@ net::task<> higher_first(node_lab& here, node_log&) {
 }
 
 net::task<> comes_back(node_lab& here, node_log&) {
-    test_node& a = here.start(1);
-    test_node* b = &here.start(2, {&a});
+    loopback_node& a = here.start(1);
+    loopback_node* b = &here.start(2, {&a});
     b->count(5);
     here.expect("node 1 has the change", [&] { return a.counted() == 5; });
     co_await here.expected();
@@ -137,10 +137,10 @@ net::task<> comes_back(node_lab& here, node_log&) {
 }
 
 net::task<> line_of_four(node_lab& here, node_log&) {
-    test_node& a = here.start(1);
-    test_node& b = here.start(2, {&a});
-    test_node& c = here.start(3, {&b});
-    test_node& d = here.start(4, {&c});
+    loopback_node& a = here.start(1);
+    loopback_node& b = here.start(2, {&a});
+    loopback_node& c = here.start(3, {&b});
+    loopback_node& d = here.start(4, {&c});
     a.count(1);
     d.count(10);
     here.expect("both ends of the chain have both writes",
@@ -154,13 +154,13 @@ net::task<> line_of_four(node_lab& here, node_log&) {
 }
 
 net::task<> who_holds(node_lab& here, node_log&) {
-    test_node& a = here.start(1);
+    loopback_node& a = here.start(1);
     a.count();
     const write_mark alone = a->mark();
     const result<acknowledgements> none =
         co_await a->until_acknowledged(alone, consistency_level::others(1), 20ms);
     BOOST_TEST(none.value.others == 0U);
-    test_node& b = here.start(2, {&a});
+    loopback_node& b = here.start(2, {&a});
     const result<acknowledgements> one =
         co_await a->until_acknowledged(alone, consistency_level::others(1), 30s);
     BOOST_TEST(one.value.others == 1U);
@@ -168,8 +168,8 @@ net::task<> who_holds(node_lab& here, node_log&) {
 }
 
 net::task<> cut_and_healed(node_lab& here, node_log& log) {
-    test_node& a = here.start(1);
-    test_node& b = here.start(2, {&a});
+    loopback_node& a = here.start(1);
+    loopback_node& b = here.start(2, {&a});
     here.expect("linked", [&] { return a.links() == 1 && b.links() == 1; });
     co_await here.expected();
     testing::cut(*a, 2);
@@ -190,8 +190,8 @@ net::task<> cut_and_healed(node_lab& here, node_log& log) {
 }
 
 net::task<> told(node_lab& here, node_log& log) {
-    test_node& a = here.start(1);
-    test_node& b = here.start(2, {&a});
+    loopback_node& a = here.start(1);
+    loopback_node& b = here.start(2, {&a});
     std::vector<std::int64_t> seen;
     int all = 0;
     auto watching =
@@ -228,14 +228,14 @@ net::task<> told(node_lab& here, node_log& log) {
 }
 
 net::task<> one_id_twice(node_lab& here, node_log& log) {
-    test_node& a = here.start(1);
+    loopback_node& a = here.start(1);
     node_options options = options_of_node(2);
     options.peers = {a.address()};
-    test_node& early = here.start(options);
+    loopback_node& early = here.start(options);
     early.count(1);
     here.expect("linked", [&] { return a.counted() == 1; });
     co_await here.expected();
-    test_node& late = here.start(options);
+    loopback_node& late = here.start(options);
     here.expect("the earlier process knows that it was fenced", [&] { return early->admin().is_fenced(); });
     co_await here.expected();
     BOOST_CHECK_EXCEPTION(early.count(1), std::system_error,
@@ -248,17 +248,17 @@ net::task<> one_id_twice(node_lab& here, node_log& log) {
 }
 
 net::task<> clock_set_back(node_lab& here, node_log& log) {
-    test_node& a = here.start(1);
+    loopback_node& a = here.start(1);
     node_options options = options_of_node(2);
     options.peers = {a.address()};
-    test_node& before = here.start(options);
+    loopback_node& before = here.start(options);
     const std::uint64_t first_life = before->self().incarnation;
     before.count(1);
     here.expect("linked", [&] { return a.counted() == 1; });
     co_await here.expected();
     co_await here.stop(before);
     options.incarnation = first_life - 1'000'000;
-    test_node& after = here.start(options);
+    loopback_node& after = here.start(options);
     after.count(10);
     here.expect("both nodes have both increments",
                 [&] { return a.counted() == 11 && after.counted() == 11; });
@@ -274,23 +274,23 @@ net::task<> clock_set_back(node_lab& here, node_log& log) {
 /// Node 2 restarts twice, and dials a different peer each time. Each peer knows only node 2's first incarnation, so
 /// each time, node 2 chooses an incarnation above the first. The two new incarnations must differ.
 net::task<> clock_set_back_twice(node_lab& here, node_log&) {
-    test_node& a = here.start(1);
-    test_node& c = here.start(3);
+    loopback_node& a = here.start(1);
+    loopback_node& c = here.start(3);
     node_options options = options_of_node(2);
     options.peers = {a.address(), c.address()};
     // An incarnation is usually the start time. This one is a minute too high, as if the clock had been fast.
     const std::uint64_t first_life = a->self().incarnation + 60'000'000;
     options.incarnation = first_life;
-    test_node& before = here.start(options);
+    loopback_node& before = here.start(options);
     here.expect("linked", [&] { return before.links() == 2; });
     co_await here.expected();
     co_await here.stop(before);
     options.incarnation = 0;
 
     std::vector<std::uint64_t> lives;
-    for (test_node* const each : {&a, &c}) {
+    for (loopback_node* const each : {&a, &c}) {
         options.peers = {each->address()};
-        test_node& after = here.start(options);
+        loopback_node& after = here.start(options);
         here.expect("linked anew", [&] { return after.links() == 1; });
         co_await here.expected();
         lives.push_back(after->self().incarnation);
@@ -302,12 +302,12 @@ net::task<> clock_set_back_twice(node_lab& here, node_log&) {
 }
 
 net::task<> one_too_many(node_lab& here, node_log& log) {
-    test_node& b = here.start(2);
-    test_node& c = here.start(3);
+    loopback_node& b = here.start(2);
+    loopback_node& c = here.start(3);
     node_options options = options_of_node(1);
     options.tuning.delta.acks.nodes_max = 1;
     options.peers = {b.address(), c.address()};
-    test_node& a = here.start(options);
+    loopback_node& a = here.start(options);
     here.expect("one peer is refused", [&] { return log.has("nodes_max"); });
     co_await here.expected();
     b.count(1);
@@ -318,8 +318,8 @@ net::task<> one_too_many(node_lab& here, node_log& log) {
 }
 
 net::task<> send_three_batches(node_lab& here, node_log& log) {
-    test_node& one = here.start(1);
-    test_node& two = here.start(2, {&one});
+    loopback_node& one = here.start(1);
+    loopback_node& two = here.start(2, {&one});
     here.expect("linked", [&] { return one.links() == 1 && two.links() == 1; });
     co_await here.expected();
     for (std::int64_t number = 1; number <= 3; ++number) {

@@ -4,14 +4,13 @@
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "base/part_options.hpp"
-#include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
 #include <chrono>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -24,7 +23,7 @@ namespace {
 using namespace std::chrono_literals;
 
 /// For each node from 1 on, the nodes that it dials.
-using dial_lists = std::vector<std::vector<std::uint64_t>>;
+using dial_lists = std::vector<std::vector<std::size_t>>;
 
 const dial_lists pair_of_nodes{{2}, {1}};
 const dial_lists chain_of_five{{2}, {1, 3}, {2, 4}, {3, 5}, {4}};
@@ -32,68 +31,50 @@ const dial_lists tree_of_seven{{2, 3}, {1, 4, 5}, {1, 6, 7}, {2}, {2}, {3}, {3}}
 /// Node 4 is three hops from node 1, over node 3 and over node 5.
 const dial_lists ring_of_six{{2}, {3}, {4}, {5}, {6}, {1}};
 
-class partial_mesh : public sim_lab {
+class partial_mesh : public test_cluster {
 public:
     explicit partial_mesh(const dial_lists& dialled, void (*adjust)(node_options&) = nullptr) {
         for (const auto& peers : dialled) {
-            node_options made = options(node_id(nodes_.size() + 1));
-            for (const std::uint64_t other : peers) {
-                made.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
-            }
+            test_node& added = add_dialling(peers);
             if (adjust != nullptr) {
-                adjust(made);
+                adjust(added.options);
             }
-            nodes_.push_back(&add(made));
         }
-        all.run_for(3s);
+        world.run_for(3s);
     }
 
-    [[nodiscard]] sim_peer& operator[](node_id id) const { return *nodes_.at(id - 1); }
-
-    [[nodiscard]] net::sim::node& machine(node_id id) const { return (*this)[id].machine(); }
-
     void count(node_id id, const std::string& key = "hits") const {
-        (*this)[id]->open<crdt::grow_counter>(key).update(
+        at(id)->open<crdt::grow_counter>(key).update(
             [](auto& state, auto& here) { return state.increment(here, 1); });
     }
 
     [[nodiscard]] std::uint64_t hits(node_id id) const {
-        return (*this)[id]->open<crdt::grow_counter>("hits")->value();
+        return at(id)->open<crdt::grow_counter>("hits")->value();
     }
 
     /// Returns the time that an increment at one node takes to reach another.
     net::nanoseconds deliver(node_id from, node_id to) {
-        const net::nanoseconds began = all.elapsed();
+        const net::nanoseconds began = world.elapsed();
         const std::uint64_t before = hits(to);
         count(from);
-        BOOST_TEST_REQUIRE(all.run_until([&] { return hits(to) > before; }, 10s));
-        const net::nanoseconds took = all.elapsed() - began;
-        all.run_for(200ms);
+        await([&] { return hits(to) > before; }, 10s);
+        const net::nanoseconds took = world.elapsed() - began;
+        world.run_for(200ms);
         return took;
     }
 
     [[nodiscard]] std::uint64_t total(std::uint64_t delta_counters::* counter) const {
         std::uint64_t sum = 0;
-        for (const sim_peer* const each : nodes_) {
-            sum += (*each)->status(status_scope::brief).delta.*counter;
+        for (const test_node& each : nodes()) {
+            sum += each->status(status_scope::brief).delta.*counter;
         }
         return sum;
     }
 
     [[nodiscard]] std::string outcome(node_id id, net::task<result<acknowledgements>> work) {
-        std::optional<std::string> text;
-        machine(id).here().spawn(keep_text(std::move(work), &text));
-        BOOST_TEST_REQUIRE(all.run_until([&] { return text.has_value(); }, 10s));
-        return text.value_or("");
+        const result<acknowledgements> found = await(at(id), std::move(work), 10s);
+        return found ? "level met: " + to_string(found.value) : found.reason;
     }
-
-private:
-    static net::task<> keep_text(net::task<result<acknowledgements>> work, std::optional<std::string>* text) {
-        const result<acknowledgements> found = co_await std::move(work);
-        *text = found ? "level met: " + to_string(found.value) : found.reason;
-    }
-
-    std::vector<sim_peer*> nodes_;
 };
 
 } // namespace
@@ -117,7 +98,7 @@ BOOST_AUTO_TEST_CASE(another_source_takes_over_after_one_delay_if_the_first_path
     for (const node_id stalled : {2U, 6U}) {
         partial_mesh lab(ring_of_six);
         lab.deliver(1, 4);
-        lab.all.pause(lab.machine(stalled), 2s);
+        lab.world.pause(lab.machine(stalled), 2s);
         const net::nanoseconds first = lab.deliver(1, 4);
         delayed += first >= delta_options().switch_delay ? 1 : 0;
         BOOST_TEST((first < 2 * delta_options().switch_delay));
@@ -130,7 +111,7 @@ BOOST_AUTO_TEST_CASE(a_stream_of_batches_over_two_equally_fast_paths_keeps_its_s
     partial_mesh lab(ring_of_six);
     for (std::uint64_t written = 1; written <= 1500; ++written) {
         lab.count(1);
-        lab.all.run_for(100us);
+        lab.world.run_for(100us);
         BOOST_TEST_REQUIRE(written - lab.hits(4) < 400U);
     }
     BOOST_TEST(lab.total(&delta_counters::source_switches) == 0U);
@@ -142,26 +123,26 @@ BOOST_AUTO_TEST_CASE(the_end_of_a_chain_hands_over_when_it_stops_and_loads_every
     partial_mesh lab(chain_of_five);
     lab.deliver(1, 5);
     lab.count(5);
-    lab.all.stop(lab.machine(5));
-    BOOST_TEST(lab.all.run_until([&] { return !lab.machine(5).is_up(); }, 1s));
+    lab.world.stop(lab.machine(5));
+    BOOST_TEST(lab.world.run_until([&] { return !lab.machine(5).is_up(); }, 1s));
     BOOST_TEST(!lab[5].has_said("no linked peer has"));
     lab.deliver(1, 4);
     BOOST_TEST(lab.hits(1) == 3U);
-    lab.all.start(lab.machine(5));
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[5].is_running() && !lab[5]->is_loading(); }, 1s));
+    lab.world.start(lab.machine(5));
+    lab.await([&] { return lab[5].is_running() && !lab[5]->is_loading(); }, 1s);
     BOOST_TEST(lab.hits(5) == 3U);
     BOOST_TEST(lab[5]->admin().lag().members.size() == 4U);
 }
 
 BOOST_AUTO_TEST_CASE(the_root_of_a_tree_loads_from_both_halves_and_joins_them_again) {
     partial_mesh lab(tree_of_seven);
-    lab.all.kill(lab.machine(1));
+    lab.world.kill(lab.machine(1));
     lab.deliver(4, 5);
     lab.deliver(7, 6);
-    lab.all.start(lab.machine(1));
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[1].is_running() && !lab[1]->is_loading(); }, 1s));
+    lab.world.start(lab.machine(1));
+    lab.await([&] { return lab[1].is_running() && !lab[1]->is_loading(); }, 1s);
     BOOST_TEST(lab.hits(1) == 2U);
-    lab.all.run_for(1s);
+    lab.world.run_for(1s);
     BOOST_TEST(lab.hits(4) == 2U);
     BOOST_TEST(lab[4]->admin().lag().has_converged(), to_string(lab[4]->admin().lag()));
 }
@@ -174,7 +155,7 @@ BOOST_AUTO_TEST_CASE(levels_count_the_far_leaves_of_a_tree) {
     };
     BOOST_TEST(write(consistency_level::all).starts_with("level met"));
     BOOST_TEST(lab.outcome(7, lab[7]->read_barrier(consistency_level::all, 200ms)).starts_with("level met"));
-    lab.all.cut(lab.machine(3), lab.machine(7));
+    lab.world.cut(lab.machine(3), lab.machine(7));
     BOOST_TEST(write(consistency_level::all) == "level not met: acknowledged by 1, 2, 3, 4, 5, 6; missing 7");
     BOOST_TEST(write(consistency_level::majority).starts_with("level met"));
 }
@@ -183,14 +164,14 @@ BOOST_AUTO_TEST_CASE(a_removal_is_forgotten_only_once_the_far_end_of_a_chain_has
     partial_mesh lab(chain_of_five);
     auto names = lab[1]->open<crdt::or_set<std::string>>("names");
     names.update([](auto set) { set.add("ann"); });
-    lab.all.run_for(1s);
-    lab.all.cut(lab.machine(4), lab.machine(5));
+    lab.world.run_for(1s);
+    lab.world.cut(lab.machine(4), lab.machine(5));
     names.remove();
-    lab.all.run_for(15s);
+    lab.world.run_for(15s);
     BOOST_TEST(unstable::objects(*lab[1]).size() == 1U);
     BOOST_TEST(lab[1]->status().gc.blocked_by == 5U);
-    lab.all.heal(lab.machine(4), lab.machine(5));
-    BOOST_TEST(lab.all.run_until(
+    lab.world.heal(lab.machine(4), lab.machine(5));
+    BOOST_TEST(lab.world.run_until(
         [&] { return unstable::objects(*lab[1]).size() + unstable::objects(*lab[5]).size() == 0; }, 30s));
 }
 
@@ -198,17 +179,17 @@ BOOST_AUTO_TEST_CASE(a_removal_is_forgotten_only_once_the_far_end_of_a_chain_has
 
 BOOST_AUTO_TEST_CASE(the_lag_counts_the_changes_of_all_nodes_and_the_age_of_the_oldest) {
     partial_mesh lab(chain_of_five);
-    lab.all.clog(lab.machine(4), lab.machine(5));
+    lab.world.clog(lab.machine(4), lab.machine(5));
     lab[1]->batch([&] {
         lab.count(1, "a");
         lab.count(1, "b");
     });
     BOOST_TEST(lab[1]->admin().lag().members.at(0).changes == 2U);
-    lab.all.run_for(1s);
+    lab.world.run_for(1s);
     for (const char* const key : {"a", "a", "b", "c"}) {
         lab.count(3, key);
     }
-    lab.all.run_for(2450ms);
+    lab.world.run_for(2450ms);
     BOOST_TEST(to_string(lab[1]->admin().lag()) == "3 of 4 other members have everything that node 1 has\n"
                                                    "node 2 is up to date\n"
                                                    "node 3 is up to date (no direct link)\n"
@@ -216,8 +197,8 @@ BOOST_AUTO_TEST_CASE(the_lag_counts_the_changes_of_all_nodes_and_the_age_of_the_
                                                    "node 5 is 5 changes and 3.4 s behind (no direct link)\n");
     BOOST_TEST(lab[4]->status().peers.back().lag.changes == 5U);
     BOOST_TEST(!lab[1]->admin().lag().has_converged());
-    lab.all.unclog(lab.machine(4), lab.machine(5));
-    lab.all.run_for(1s);
+    lab.world.unclog(lab.machine(4), lab.machine(5));
+    lab.world.run_for(1s);
     BOOST_TEST(lab[1]->admin().lag().has_converged());
 }
 
@@ -230,7 +211,7 @@ BOOST_AUTO_TEST_CASE(the_lag_includes_evicted_batches_and_members_that_were_neve
     for (int batch = 0; batch < 20; ++batch) {
         lab.count(2, "a");
         lab.count(2, "b");
-        lab.all.run_for(100ms);
+        lab.world.run_for(100ms);
     }
     BOOST_TEST(lab[1]->status().evicted_batches == 16U);
     const member_lag absent = lab[1]->admin().lag().members.at(1);
@@ -246,8 +227,8 @@ BOOST_AUTO_TEST_CASE(a_dead_member_of_a_full_mesh_is_unreachable_at_once) {
     testing::cut(*lab[1], 3);
     lab.deliver(3, 1);
     BOOST_TEST(to_string(lab[1]->admin().lag().members.at(1)) == "node 3 is up to date (no direct link)");
-    lab.all.kill(lab.machine(3));
-    lab.all.run_for(1s);
+    lab.world.kill(lab.machine(3));
+    lab.world.run_for(1s);
     BOOST_TEST(to_string(lab[1]->admin().lag().members.at(1)) == "node 3 may be behind (unreachable)");
     BOOST_TEST(!lab[1]->admin().lag().has_converged());
 }
@@ -265,9 +246,9 @@ BOOST_AUTO_TEST_CASE(a_node_that_is_loading_has_not_converged) {
 BOOST_AUTO_TEST_CASE(idle_nodes_have_no_lag_and_stay_reachable_while_another_member_is_down) {
     partial_mesh lab(chain_of_five);
     lab.deliver(3, 5);
-    lab.all.kill(lab.machine(5));
-    lab.all.jump_clock(lab.machine(4), 1h);
-    lab.all.run_for(90s);
+    lab.world.kill(lab.machine(5));
+    lab.world.jump_clock(lab.machine(4), 1h);
+    lab.world.run_for(90s);
     BOOST_TEST(to_string(lab[1]->admin().lag().members.at(2)) == "node 4 is up to date (no direct link)");
     BOOST_TEST(to_string(lab[1]->admin().lag().members.at(3)) == "node 5 may be behind (unreachable)");
     BOOST_TEST(!lab[1]->admin().lag().has_converged());
@@ -277,12 +258,12 @@ BOOST_AUTO_TEST_CASE(a_distant_node_has_no_lag_after_a_long_absence) {
     // Node 6 is a second peer of node 1. When its link ends, node 1 retires the absent node 5, but node 2 does not.
     partial_mesh lab({{2}, {3}, {4}, {5}, {}, {1}});
     lab.deliver(3, 5);
-    lab.all.cut(lab.machine(4), lab.machine(5));
-    lab.all.run_for(70s);
-    BOOST_TEST_REQUIRE(lab.all.reset_connection(lab.machine(1), lab.machine(6)));
-    lab.all.run_for(1s);
-    lab.all.heal(lab.machine(4), lab.machine(5));
-    lab.all.run_for(30s);
+    lab.world.cut(lab.machine(4), lab.machine(5));
+    lab.world.run_for(70s);
+    BOOST_TEST_REQUIRE(lab.world.reset_connection(lab.machine(1), lab.machine(6)));
+    lab.world.run_for(1s);
+    lab.world.heal(lab.machine(4), lab.machine(5));
+    lab.world.run_for(30s);
     BOOST_TEST(lab[1]->admin().lag().has_converged(), to_string(lab[1]->admin().lag()));
 }
 

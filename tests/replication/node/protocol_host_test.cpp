@@ -2,8 +2,8 @@
 // frame that the peer would refuse.
 #include <phoenix/net/loop.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "../transport/memory_transport.hpp"
-#include "sim_lab.hpp"
 #include "transport/protocol_host.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -137,14 +137,14 @@ BOOST_AUTO_TEST_CASE(unread_bulk_frames_end_a_session_once_they_exceed_the_windo
 
 BOOST_AUTO_TEST_CASE(batches_within_their_window_need_no_margin) {
     using words = crdt::or_set<std::string>;
-    sim_lab here;
-    sim_peer& one = here.add(sim_lab::options(1));
-    const sim_peer& two = here.add(sim_lab::options(2, {"10.0.0.1:7000"}));
+    test_cluster here;
+    test_node& one = here.add(test_cluster::options(1));
+    const test_node& two = here.add(test_cluster::options(2, {"10.0.0.1:7000"}));
     one.options.tuning.session.bulk_bytes_max = 1;
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     const std::string large(500'000, 'x');
     one->open<words>("words").update([&](auto set) { set.add(large); });
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     BOOST_TEST(two->open<words>("words")->contains(large));
     BOOST_TEST(!one.has_said("left unread"));
 }

@@ -36,12 +36,12 @@ BOOST_AUTO_TEST_CASE(a_last_copy_is_dropped_only_if_the_loss_is_accepted) {
         }
         BOOST_TEST(here.is_member(3));
         BOOST_TEST(is_outcome(here.remove(1, 3, departure::with_loss), ok, "loses all data of shards "));
-        BOOST_TEST(here[1].has_logged("loss_accepted"));
+        BOOST_TEST(has_logged(here[1], "loss_accepted"));
 
-        here.all.run_for(5s);
+        here.world.run_for(5s);
         here.switch_off({4});
         BOOST_TEST(is_outcome(here.remove(1, 4, departure::for_now), ok, "until node 4 returns"));
-        BOOST_TEST(here[1].has_logged("data_awaits_node"));
+        BOOST_TEST(has_logged(here[1], "data_awaits_node"));
         BOOST_TEST(is_outcome(here.remove(1, 4, departure::for_good), rejected, "may lose all data"));
         BOOST_TEST(here.remove(1, 4, departure::with_loss).is_ok());
     }
@@ -53,8 +53,8 @@ BOOST_AUTO_TEST_CASE(one_replica_of_three_can_be_removed_for_good_but_not_while_
     here.start(5, true);
     here.switch_off({4, 5});
     BOOST_TEST(is_outcome(here.remove(1, 5, departure::for_good), rejected, "recent writes to shard"));
-    here.all.start(*here[4].machine);
-    here.all.run_for(15s);
+    here.world.start(here.machine(4));
+    here.world.run_for(15s);
     BOOST_TEST(to_string(here.remove(1, 5, departure::for_good)) == "ok");
 }
 
@@ -69,7 +69,7 @@ BOOST_AUTO_TEST_CASE(an_emptied_member_vouches_for_ordinary_objects_only_after_i
     here.start_empty(here[2]);
     BOOST_TEST(is_outcome(remove_third(), rejected, "recent writes to the ordinary objects"));
     here.restart(here[3]);
-    here.all.run_for(10s);
+    here.world.run_for(10s);
     here.switch_off({3});
     BOOST_TEST(to_string(remove_third()) == "ok");
 }
@@ -77,27 +77,27 @@ BOOST_AUTO_TEST_CASE(an_emptied_member_vouches_for_ordinary_objects_only_after_i
 BOOST_AUTO_TEST_CASE(an_emptied_node_that_loads_from_a_banned_one_passes_nothing_on) {
     removal_lab here;
     here.start(4, false);
-    here[1].peers = {here[2].address(), here[3].address(), here[4].address()};
-    here.all.isolate(*here[4].machine);
-    here[4].write("unsent");
-    here.all.run_for(10s);
+    here[1].options.peers = {here[2].address(), here[3].address(), here[4].address()};
+    here.world.isolate(here.machine(4));
+    put(here[4], "unsent");
+    here.world.run_for(10s);
     here.switch_off({4});
-    here.all.rejoin(*here[4].machine);
+    here.world.rejoin(here.machine(4));
     BOOST_TEST_REQUIRE(here.remove(1, 4, departure::with_loss).is_ok());
-    here.all.run_for(2s);
+    here.world.run_for(2s);
     here.switch_off({1, 2, 3});
     here.restart(here[4]);
     here.start_empty(here[1]);
-    here.all.run_for(15s);
-    BOOST_TEST_REQUIRE(here[1].holds("unsent"));
+    here.world.run_for(15s);
+    BOOST_TEST_REQUIRE(holds(here[1], "unsent"));
     here.switch_off({4});
 
     here.restart(here[2]);
     here.restart(here[3]);
-    here.all.run_for(20s);
-    BOOST_TEST(here[1].self->admin().is_banned());
-    BOOST_TEST(!here[2].holds("unsent"));
-    BOOST_TEST(!here[3].holds("unsent"));
+    here.world.run_for(20s);
+    BOOST_TEST(here[1]->admin().is_banned());
+    BOOST_TEST(!holds(here[2], "unsent"));
+    BOOST_TEST(!holds(here[3], "unsent"));
 }
 
 BOOST_AUTO_TEST_CASE(missing_facts_count_as_a_loss) {
@@ -133,7 +133,7 @@ BOOST_AUTO_TEST_CASE(a_linked_member_that_does_not_answer_blocks_a_removal_unles
     removal_lab here;
     here.start(5, true);
     here.switch_off({5});
-    here.all.clog(*here[4].machine, *here[1].machine);
+    here.world.clog(here.machine(4), here.machine(1));
     BOOST_TEST(is_outcome(here.remove(1, 5, departure::for_good, removal_mode::checked, 1s), rejected,
                           "node 4 has not reported"));
     BOOST_TEST(here.remove(1, 5, departure::for_good, removal_mode::forced, 2s).is_ok());
@@ -142,7 +142,7 @@ BOOST_AUTO_TEST_CASE(a_linked_member_that_does_not_answer_blocks_a_removal_unles
 BOOST_AUTO_TEST_CASE(a_node_that_another_member_reaches_is_not_removed) {
     removal_lab here;
     here.start(3, true);
-    phoenix::replication::testing::cut(*here[1].self, 3);
+    phoenix::replication::testing::cut(*here[1], 3);
     BOOST_TEST(is_outcome(here.remove(1, 3, departure::with_loss, removal_mode::forced), rejected,
                           "linked to node 2"));
 }
@@ -150,27 +150,27 @@ BOOST_AUTO_TEST_CASE(a_node_that_another_member_reaches_is_not_removed) {
 BOOST_AUTO_TEST_CASE(leaves_and_removals_do_not_overfill_the_other_members) {
     removal_lab here;
     here.factor = 2;
-    here.memory_max = small_memory;
+    here.common.memory_max = small_memory;
     here.start(4, true);
     // Three nodes have room for both copies of the data, but two have not.
     here.fill(270);
     std::optional<result<std::uint64_t>> other;
-    here[3].machine->here().spawn(store_outcome(here[3].members->leave(), &other));
+    here.spawn(here[3], list_of(here[3]).leave(), &other);
     BOOST_TEST(
-        is_outcome(here.finish(here[4], here[4].members->leave()), rejected, "without node 3 and node 4"));
-    here.all.run_for(1s);
+        is_outcome(here.await(here[4], list_of(here[4]).leave()), rejected, "without node 3 and node 4"));
+    here.world.run_for(1s);
     BOOST_TEST_REQUIRE(is_outcome(other.value(), rejected, "out of memory"));
 
-    BOOST_TEST(is_outcome(here.finish(here[4], here[4].members->leave()), ok, ""));
-    here.all.run_for(5s);
-    const result<std::uint64_t> refused = here.finish(here[3], here[3].members->leave());
+    BOOST_TEST(is_outcome(here.await(here[4], list_of(here[4]).leave()), ok, ""));
+    here.world.run_for(5s);
+    const result<std::uint64_t> refused = here.await(here[3], list_of(here[3]).leave());
     BOOST_TEST((refused.error == errc::memory_full));
     BOOST_TEST(is_outcome(refused, rejected, "of 16.0 MiB"));
-    BOOST_CHECK_NO_THROW(here[3].write("still a member"));
-    BOOST_CHECK_NO_THROW(here[1].write("still room"));
+    BOOST_CHECK_NO_THROW(put(here[3], "still a member"));
+    BOOST_CHECK_NO_THROW(put(here[1], "still room"));
 
     here.switch_off({3});
-    BOOST_TEST(is_outcome(here.finish(here[2], here[2].members->leave()), rejected, "no link to node 3"));
+    BOOST_TEST(is_outcome(here.await(here[2], list_of(here[2]).leave()), rejected, "no link to node 3"));
     for (const departure kind : {departure::for_now, departure::for_good, departure::with_loss}) {
         BOOST_TEST(is_outcome(here.remove(1, 3, kind), rejected, "out of memory"));
     }
@@ -180,8 +180,8 @@ BOOST_AUTO_TEST_CASE(leaves_and_removals_do_not_overfill_the_other_members) {
 BOOST_AUTO_TEST_CASE(only_a_majority_forgets_a_node_without_force) {
     removal_lab here;
     here.start(3, false);
-    here.all.isolate(*here[3].machine);
-    here.all.run_for(7s);
+    here.world.isolate(here.machine(3));
+    here.world.run_for(7s);
     BOOST_TEST(is_outcome(here.remove(3, 1, departure::for_now), rejected, "no link to node 1, 2"));
     BOOST_TEST(here.remove(1, 3, departure::for_good).is_ok());
 
@@ -189,10 +189,10 @@ BOOST_AUTO_TEST_CASE(only_a_majority_forgets_a_node_without_force) {
     for (const node_id gone : {1, 2}) {
         BOOST_TEST(here.remove(3, gone, departure::with_loss, removal_mode::forced).is_ok());
     }
-    here.all.rejoin(*here[3].machine);
-    here.all.run_for(15s);
+    here.world.rejoin(here.machine(3));
+    here.world.run_for(15s);
     BOOST_TEST((here[1].links() == 1 && here[3].links() == 0));
-    BOOST_TEST((!here[1].self->admin().is_banned() && !here[3].self->admin().is_banned()));
+    BOOST_TEST((!here[1]->admin().is_banned() && !here[3]->admin().is_banned()));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_good_stays_out_until_its_directory_is_emptied) {
@@ -201,37 +201,36 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_good_stays_out_until_its_direct
         removal_lab here;
         here.factor = 3;
         here.start(3, uses_raft);
-        host& gone = here[3];
-        here.all.isolate(*gone.machine);
-        gone.write("stale");
-        here.all.run_for(7s);
+        test_node& gone = here[3];
+        here.world.isolate(gone.machine());
+        put(gone, "stale");
+        here.world.run_for(7s);
         BOOST_TEST_REQUIRE(here.remove(1, 3, departure::for_good).is_ok());
-        here[1].write("fresh");
-        here.all.rejoin(*gone.machine);
-        here.all.run_for(15s);
+        put(here[1], "fresh");
+        here.world.rejoin(gone.machine());
+        here.world.run_for(15s);
         here.expect_banned(gone);
 
-        for (const host& each : here.hosts) {
+        for (const test_node& each : here.nodes()) {
             here.restart(each);
         }
-        here.all.run_for(15s);
+        here.world.run_for(15s);
         here.expect_banned(gone);
-        BOOST_TEST((!here[1].holds("stale") && !gone.holds("fresh")));
+        BOOST_TEST((!holds(here[1], "stale") && !holds(gone, "fresh")));
 
-        const host before = gone;
         // Not even a clock that is far behind keeps the new data out.
-        gone.incarnation = 1;
+        gone.options.incarnation = 1;
+        const node_options before = gone.options;
         here.start_empty(gone);
-        BOOST_TEST((!gone.self->is_loading() && gone.holds("fresh") && here.is_member(3)));
+        BOOST_TEST((!gone->is_loading() && holds(gone, "fresh") && here.is_member(3)));
         here.restart(gone);
-        here.all.run_for(5s);
+        here.world.run_for(5s);
         BOOST_TEST(gone.links() == 2U);
 
-        gone.directory = before.directory;
-        gone.data_directory = before.data_directory;
+        gone.options = before;
         here.restart(gone);
-        here.all.run_for(15s);
-        BOOST_TEST((gone.self->admin().is_banned() && !here[1].holds("stale")));
+        here.world.run_for(15s);
+        BOOST_TEST((gone->admin().is_banned() && !holds(here[1], "stale")));
     }
 }
 
@@ -241,13 +240,13 @@ BOOST_AUTO_TEST_CASE(a_member_that_hears_of_a_ban_late_closes_its_link_to_the_ba
         removal_lab here;
         here.start(5, uses_raft);
         for (const std::size_t id : {1, 2, 3}) {
-            phoenix::replication::testing::cut(*here[id].self, 4);
-            phoenix::replication::testing::cut(*here[id].self, 5);
+            phoenix::replication::testing::cut(*here[id], 4);
+            phoenix::replication::testing::cut(*here[id], 5);
         }
-        here.all.run_for(1s);
+        here.world.run_for(1s);
         BOOST_TEST_REQUIRE(here.remove(1, 5, departure::for_good).is_ok());
-        phoenix::replication::testing::heal(*here[1].self, 4);
-        here.all.run_for(15s);
+        phoenix::replication::testing::heal(*here[1], 4);
+        here.world.run_for(15s);
         here.expect_banned(here[5]);
     }
 }
@@ -258,10 +257,10 @@ BOOST_AUTO_TEST_CASE(a_node_that_is_no_longer_configured_can_be_forgotten_for_go
     here.start(3, false);
     const auto configure = [&](const ids& members) {
         for (const node_id id : members) {
-            here[id].configured = members;
+            here[id].options.members = members;
             here.restart(here[id]);
         }
-        here.all.run_for(15s);
+        here.world.run_for(15s);
     };
     configure({1, 2, 3});
     here.switch_off({3});
@@ -269,8 +268,8 @@ BOOST_AUTO_TEST_CASE(a_node_that_is_no_longer_configured_can_be_forgotten_for_go
     configure({1, 2});
     BOOST_TEST(is_outcome(here.remove(1, 3, departure::for_good), rejected, "may lose all data"));
     BOOST_TEST(here.remove(1, 3, departure::with_loss).is_ok());
-    here.all.start(*here[3].machine);
-    here.all.run_for(15s);
+    here.world.start(here.machine(3));
+    here.world.run_for(15s);
     here.expect_banned(here[3]);
 }
 

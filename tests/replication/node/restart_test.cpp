@@ -1,8 +1,8 @@
 // How nodes start and stop on simulated machines. The tests include missing peers, pauses and wrong clocks.
 #include <phoenix/codec/detail/identity.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "base/part_options.hpp"
-#include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -19,42 +19,42 @@ namespace {
 
 using namespace std::chrono_literals;
 
-[[nodiscard]] bool is_open(const sim_peer& peer) {
+[[nodiscard]] bool is_open(const test_node& peer) {
     return peer.is_running() && !peer->is_loading();
 }
 
-void count(const sim_peer& peer) {
+void count(const test_node& peer) {
     peer->open<crdt::grow_counter>("hits").update(
         [](auto& counter, auto& here) { return counter.increment(here); });
 }
 
-[[nodiscard]] std::uint64_t counted(const sim_peer& peer) {
+[[nodiscard]] std::uint64_t counted(const test_node& peer) {
     return peer->open<crdt::grow_counter>("hits")->value();
 }
 
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_starting_node_waits_three_seconds_for_a_missing_peer_if_another_peer_is_ready) {
-    sim_lab here;
-    const sim_peer& one = here.add(here.options(1));
-    BOOST_TEST(here.all.run_until([&] { return is_open(one); }, 4s));
-    const sim_peer& two = here.add(here.options(2, {"10.0.0.1:7000", "10.0.0.99:7000"}));
-    here.all.run_for(2900ms);
+    test_cluster here;
+    const test_node& one = here.add(here.options(1));
+    BOOST_TEST(here.world.run_until([&] { return is_open(one); }, 4s));
+    const test_node& two = here.add(here.options(2, {"10.0.0.1:7000", "10.0.0.99:7000"}));
+    here.world.run_for(2900ms);
     BOOST_TEST(!is_open(two));
     // No other event wakes node 2 during this time, so it must have set a timer.
-    BOOST_TEST(here.all.run_until([&] { return is_open(two); }, 200ms));
+    BOOST_TEST(here.world.run_until([&] { return is_open(two); }, 200ms));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_keeps_its_link_after_a_pause_longer_than_its_silence_timeout) {
-    sim_lab here;
+    test_cluster here;
     node_options patient = here.options(1);
     patient.links.silence_max = 20s;
-    const sim_peer& one = here.add(patient);
-    const sim_peer& two = here.add(here.options(2, {"10.0.0.1:7000"}));
-    BOOST_TEST(here.all.run_until([&] { return two.is_linked(1); }, 5s));
+    const test_node& one = here.add(patient);
+    const test_node& two = here.add(here.options(2, {"10.0.0.1:7000"}));
+    BOOST_TEST(here.world.run_until([&] { return two.is_linked(1); }, 5s));
     // The pause exceeds the silence timeout of node 2. When node 2 continues, it finds the pings that node 1 has sent.
-    here.all.pause(two.machine(), 8s);
-    here.all.run_for(10s);
+    here.world.pause(two.machine(), 8s);
+    here.world.run_for(10s);
     BOOST_TEST(one.is_linked(2));
     BOOST_TEST(!two.has_said("nothing came"));
 }
@@ -67,48 +67,48 @@ BOOST_AUTO_TEST_CASE(a_whole_version_vector_fits_into_the_queue_for_control_fram
 
 BOOST_AUTO_TEST_CASE(a_node_that_stops_while_loading_delivers_its_changes_even_with_a_wrong_clock) {
     for (const std::chrono::hours wrong : {-10'000h, 10'000h}) {
-        sim_lab here;
-        const sim_peer& one = here.add(here.options(1));
-        sim_peer& two = here.add(here.options(2, {"10.0.0.1:7000"}));
-        BOOST_TEST(here.all.run_until([&] { return is_open(one) && is_open(two); }, 10s));
-        here.all.stop(two.machine());
-        here.all.run_for(1s);
+        test_cluster here;
+        const test_node& one = here.add(here.options(1));
+        test_node& two = here.add(here.options(2, {"10.0.0.1:7000"}));
+        BOOST_TEST(here.world.run_until([&] { return is_open(one) && is_open(two); }, 10s));
+        here.world.stop(two.machine());
+        here.world.run_for(1s);
         const std::uint64_t time = one->cluster_time();
-        here.all.isolate(two.machine());
-        here.all.jump_clock(two.machine(), wrong);
-        here.all.start(two.machine());
-        here.all.run_for(1s);
+        here.world.isolate(two.machine());
+        here.world.jump_clock(two.machine(), wrong);
+        here.world.start(two.machine());
+        here.world.run_for(1s);
         BOOST_TEST_REQUIRE(two.is_running());
         count(two);
-        here.all.after(1s, [&] { here.all.rejoin(two.machine()); });
-        here.all.stop(two.machine());
+        here.world.after(1s, [&] { here.world.rejoin(two.machine()); });
+        here.world.stop(two.machine());
         BOOST_TEST(counted(one) == 1U);
         BOOST_TEST(one->cluster_time() < time + 12'000'000);
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_node_with_a_wrong_clock_does_not_change_the_cluster_time_of_other_nodes) {
-    sim_lab here;
+    test_cluster here;
     const std::string all[] = {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"};
-    sim_peer& one = here.add(here.options(1, {all[0], all[1], all[2]}));
-    sim_peer& two = here.add(here.options(2, {all[0], all[1], all[2]}));
-    sim_peer& three = here.add(here.options(3, {all[0], all[1], all[2]}));
-    for (sim_peer* const each : {&one, &two, &three}) {
+    test_node& one = here.add(here.options(1, {all[0], all[1], all[2]}));
+    test_node& two = here.add(here.options(2, {all[0], all[1], all[2]}));
+    test_node& three = here.add(here.options(3, {all[0], all[1], all[2]}));
+    for (test_node* const each : {&one, &two, &three}) {
         each->options.life.starts_leniently = true;
     }
-    here.all.stop(three.machine());
+    here.world.stop(three.machine());
     // Node 3 starts alone, with a clock that is a year ahead.
-    here.all.jump_clock(three.machine(), 365 * 24h);
-    here.all.isolate(three.machine());
-    here.all.start(three.machine());
-    BOOST_TEST(here.all.run_until([&] { return is_open(three); }, 15s));
+    here.world.jump_clock(three.machine(), 365 * 24h);
+    here.world.isolate(three.machine());
+    here.world.start(three.machine());
+    BOOST_TEST(here.world.run_until([&] { return is_open(three); }, 15s));
     const std::uint64_t time = one->cluster_time();
-    here.all.rejoin(three.machine());
-    here.all.run_for(10s);
+    here.world.rejoin(three.machine());
+    here.world.run_for(10s);
     BOOST_TEST(three.links() == 2U);
-    here.all.stop(two.machine());
-    here.all.start(two.machine());
-    here.all.run_for(20s);
+    here.world.stop(two.machine());
+    here.world.start(two.machine());
+    here.world.run_for(20s);
     BOOST_TEST(three.links() == 2U);
     BOOST_TEST(one->cluster_time() < time + 60'000'000);
     BOOST_TEST(two->cluster_time() < time + 60'000'000);
@@ -117,29 +117,29 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_wrong_clock_does_not_change_the_cluster_time_
 
 BOOST_AUTO_TEST_CASE(a_node_started_offline_with_a_wrong_clock_is_linked_and_adopts_the_time) {
     for (const std::chrono::hours wrong : {-10'000h, 10'000h}) {
-        sim_lab here;
-        const sim_peer& one = here.add(here.options(1));
-        sim_peer& two = here.add(here.options(2, {"10.0.0.1:7000"}));
-        BOOST_TEST(here.all.run_until([&] { return two.is_linked(1); }, 5s));
-        here.all.stop(two.machine());
-        here.all.isolate(two.machine());
-        here.all.jump_clock(two.machine(), wrong);
+        test_cluster here;
+        const test_node& one = here.add(here.options(1));
+        test_node& two = here.add(here.options(2, {"10.0.0.1:7000"}));
+        BOOST_TEST(here.world.run_until([&] { return two.is_linked(1); }, 5s));
+        here.world.stop(two.machine());
+        here.world.isolate(two.machine());
+        here.world.jump_clock(two.machine(), wrong);
         two.options.life.starts_leniently = true;
-        here.all.start(two.machine());
-        BOOST_TEST(here.all.run_until([&] { return is_open(two); }, 15s));
+        here.world.start(two.machine());
+        BOOST_TEST(here.world.run_until([&] { return is_open(two); }, 15s));
         count(two);
-        here.all.rejoin(two.machine());
-        here.all.run_for(5s);
+        here.world.rejoin(two.machine());
+        here.world.run_for(5s);
         BOOST_TEST(two.links() == 1U);
         // NTP corrects the clock once the network is available.
-        here.all.jump_clock(two.machine(), -wrong);
-        here.all.run_for(10s);
+        here.world.jump_clock(two.machine(), -wrong);
+        here.world.run_for(10s);
         BOOST_TEST(two.is_linked(1));
         BOOST_TEST(!two->admin().is_fenced());
         const auto apart = static_cast<std::int64_t>(two->cluster_time() - one->cluster_time());
         BOOST_TEST(std::abs(apart) < 1'000'000);
         count(two);
-        here.all.run_for(1s);
+        here.world.run_for(1s);
         BOOST_TEST(counted(one) == 2U);
     }
 }

@@ -9,11 +9,12 @@
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 
+#include "../../support/test_cluster.hpp"
+
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
 #include <memory>
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -22,7 +23,7 @@ namespace phoenix::replication::testing {
 
 class sim_client {
 public:
-    using future = std::shared_ptr<std::optional<result<>>>;
+    using future = pending<result<>>;
 
     /// `world` must outlive this object.
     sim_client(net::sim::world& world, type_registry types,
@@ -61,7 +62,7 @@ public:
 
     future begin(net::task<result<>> write) {
         auto result = std::make_shared<future::element_type>();
-        machine_.here().spawn(store(std::move(write), result));
+        machine_.here().spawn(keep_result(std::move(write), result));
         return result;
     }
 
@@ -99,10 +100,6 @@ private:
             said.append(each.message).push_back('\n');
         };
         return options;
-    }
-
-    static net::task<> store(net::task<result<>> write, future result) {
-        *result = co_await std::move(write);
     }
 
     net::task<> run(net::loop* loop) {

@@ -49,7 +49,7 @@ private:
 };
 
 net::task<> slow_callback(node_lab& here, node_log& /*log*/) {
-    test_node& a = here.start(1);
+    loopback_node& a = here.start(1);
     remote_node b(a.address());
     // A peer gets changes only after its first report. So the test waits until the peer has acknowledged a change.
     a.count();

@@ -1,9 +1,8 @@
 // Two nodes with a slow link, in simulated time. The link is closed only if nothing is acknowledged for ten seconds.
 #include <phoenix/crdt/or_set.hpp>
-#include <phoenix/net/sim/world.hpp>
-#include <phoenix/net/task.hpp>
 #include <phoenix/replication/node.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "set_options.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -29,44 +28,29 @@ constexpr std::size_t object_bytes = 20'000;
 constexpr net::nanoseconds patience =
     2 * std::chrono::seconds(objects * object_bytes / link_bytes_per_second);
 
-struct course {
-    delta_options delta;
-    std::size_t arrived = 0;
-};
-
-/// Runs one of the two nodes. Node 1 first writes all objects. Node 2 dials node 1.
-net::task<> run_node(net::sim::node& self, course& its) {
-    type_registry types;
-    types.add<texts>("texts");
-    node_options options;
-    options.id = self.number();
-    options.cluster = "slow";
-    options.secret = "a secret of some length";
-    options.listen = {net::endpoint::any_v4(7000)};
-    testing::set_options(options, its.delta);
-    if (options.id == 2) {
-        options.peers = {"10.0.0.1:7000"};
-    }
-    node peer(self.here(), std::move(types), options);
-    for (std::size_t at = 0; options.id == 1 && at < objects; ++at) {
-        peer.open<texts>(std::to_string(at)).update([](auto set) {
-            set.add(std::string(object_bytes, 'x'));
-        });
-    }
-    const subscription watching =
-        peer.on_change([&](const change&) { ++its.arrived; }, change_source::remote);
-    co_await peer.run();
-}
-
+/// Node 1 first writes all objects. Node 2 dials node 1.
 bool gets_through(const delta_options& delta) {
-    course its{.delta = delta};
-    net::sim::plan options;
-    options.bytes_per_second = link_bytes_per_second;
-    net::sim::world all(1, options);
-    for (int each = 0; each < 2; ++each) {
-        all.add_node([&its](net::sim::node& self) { return run_node(self, its); });
+    std::size_t arrived = 0;
+    net::sim::plan network;
+    network.bytes_per_second = link_bytes_per_second;
+    testing::test_cluster cluster(1, network);
+    for (const node_id id : {1, 2}) {
+        testing::test_node& added = cluster.add();
+        added.options.cluster = "slow";
+        testing::set_options(added.options, delta);
+        added.types = {};
+        added.types.add<texts>("texts");
+        added.on_start = [&added, &arrived, id](node& peer) {
+            for (std::size_t at = 0; id == 1 && at < objects; ++at) {
+                peer.open<texts>(std::to_string(at)).update([](auto set) {
+                    set.add(std::string(object_bytes, 'x'));
+                });
+            }
+            added.keep<subscription>(
+                peer.on_change([&arrived](const change&) { ++arrived; }, change_source::remote));
+        };
     }
-    return all.run_until([&] { return its.arrived == objects; }, patience);
+    return cluster.world.run_until([&] { return arrived == objects; }, patience);
 }
 
 } // namespace

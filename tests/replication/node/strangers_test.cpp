@@ -87,8 +87,8 @@ void check_reason(const codec::bye& heard, close_reason why) {
 net::task<> wrong_words(node_lab& here, node_log& log) {
     node_options options = options_of_node(1);
     options.links.handshake_deadline = short_deadline;
-    test_node& a = here.start(options);
-    test_node& b = here.start(2, {&a});
+    loopback_node& a = here.start(options);
+    loopback_node& b = here.start(2, {&a});
     here.expect("linked", [&] { return a.links() == 1 && b.links() == 1; });
     co_await here.expected();
     const net::endpoint door = *a->local_endpoint();
@@ -166,13 +166,13 @@ net::task<> slow_strangers(node_lab& here, node_log&) {
     node_options options = options_of_node(1);
     options.tuning.session.unauthenticated_max = 8;
     options.links.handshake_deadline = 1min;
-    test_node& a = here.start(options);
+    loopback_node& a = here.start(options);
     std::vector<net::stream> silent;
     for (int i = 0; i < 100; ++i) {
         net::stream one = co_await net::connect(*a->local_endpoint());
         silent.push_back(std::move(one));
     }
-    test_node& b = here.start(2, {&a});
+    loopback_node& b = here.start(2, {&a});
     here.expect("a peer is linked despite the silent connections", [&] { return b.links() == 1; });
     co_await here.expected();
     BOOST_TEST(a->status().sessions.evicted >= 92U);
@@ -193,11 +193,11 @@ net::task<> slow_strangers(node_lab& here, node_log&) {
 }
 
 net::task<> wrong_secret(node_lab& here, node_log& log) {
-    test_node& a = here.start(1);
+    loopback_node& a = here.start(1);
     node_options options = options_of_node(2);
     options.peers = {a.address()};
     options.secret = "another secret of length";
-    test_node& b = here.start(options);
+    loopback_node& b = here.start(options);
     here.expect("refused", [&] { return log.has("does not accept the secret"); });
     co_await here.expected();
     BOOST_TEST(a.links() == 0U);
@@ -205,11 +205,11 @@ net::task<> wrong_secret(node_lab& here, node_log& log) {
 }
 
 net::task<> replayed(node_lab& here, node_log&) {
-    test_node& a = here.start(1);
+    loopback_node& a = here.start(1);
     relay between(here.loop(), *a->local_endpoint());
     node_options options = options_of_node(2);
     options.peers = {between.address()};
-    test_node& b = here.start(options);
+    loopback_node& b = here.start(options);
     b.count();
     here.expect("linked", [&] { return a.counted() == 1; });
     co_await here.expected();
@@ -221,11 +221,11 @@ net::task<> replayed(node_lab& here, node_log&) {
 }
 
 net::task<> half_open(node_lab& here, node_log& log) {
-    test_node& a = here.start(impatient_node(1));
+    loopback_node& a = here.start(impatient_node(1));
     relay between(here.loop(), *a->local_endpoint());
     node_options options = impatient_node(2);
     options.peers = {between.address()};
-    test_node& b = here.start(options);
+    loopback_node& b = here.start(options);
     here.expect("linked", [&] { return a.links() == 1 && b.links() == 1; });
     co_await here.expected();
     between.swallow(true);
@@ -247,16 +247,16 @@ net::task<> slow_reader(node_lab& here, node_log&) {
     first.tuning.delta.window_bytes = 256UL * 1024;
     first.tuning.delta.transfer_window_bytes = 128UL * 1024;
     first.tuning.delta.buffer_bytes_max = 1024UL * 1024;
-    test_node& a = here.start(first);
+    loopback_node& a = here.start(first);
     relay between(here.loop(), *a->local_endpoint());
     node_options options = impatient_node(2);
     options.peers = {between.address()};
     options.tuning.delta = first.tuning.delta;
-    test_node& b = here.start(options);
+    loopback_node& b = here.start(options);
     node_options third = options_of_node(3);
     third.peers = {a.address()};
     third.tuning.delta = first.tuning.delta;
-    test_node& c = here.start(third);
+    loopback_node& c = here.start(third);
     here.expect("linked", [&] { return a.links() == 2 && b.links() == 1; });
     co_await here.expected();
     between.swallow(true);

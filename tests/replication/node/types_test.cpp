@@ -27,13 +27,13 @@ type_registry only_counters() {
     return types;
 }
 
-node_options dialing(node_id id, const test_node& peer) {
+node_options dialing(node_id id, const loopback_node& peer) {
     node_options options = options_of_node(id);
     options.peers = {peer.address()};
     return options;
 }
 
-[[nodiscard]] bool refuses_names(test_node& at, std::string_view why) {
+[[nodiscard]] bool refuses_names(loopback_node& at, std::string_view why) {
     try {
         at.add("ann");
     } catch (const std::system_error& e) {
@@ -44,21 +44,21 @@ node_options dialing(node_id id, const test_node& peer) {
 }
 
 net::task<> add_a_type(node_lab& here, node_log& /*log*/) {
-    test_node& old = here.start(options_of_node(1), only_counters());
+    loopback_node& old = here.start(options_of_node(1), only_counters());
     old.count(5);
-    test_node& upgraded = here.start(dialing(2, old));
+    loopback_node& upgraded = here.start(dialing(2, old));
     here.expect("counters arrive", [&] { return upgraded.counted() == 5; });
     co_await here.expected();
     // Until node 1 knows the new type, no node can use it, not even a node that has no link to node 1.
     BOOST_TEST(refuses_names(upgraded, "node 1 does not know this type yet"));
-    test_node& third = here.start(dialing(3, upgraded));
+    loopback_node& third = here.start(dialing(3, upgraded));
     here.expect("linked", [&] { return third.counted() == 5; });
     co_await here.expected();
     here.expect("node 3 learns that node 1 lacks the type", [&] { return refuses_names(third, "node 1"); });
     co_await here.expected();
     co_await here.stop(old);
     BOOST_TEST(refuses_names(third, "node 1"));
-    test_node& returned = here.start(dialing(1, upgraded));
+    loopback_node& returned = here.start(dialing(1, upgraded));
     here.expect("upgraded", [&] { return returned.counted() == 5 && !refuses_names(third, ""); });
     co_await here.expected();
     here.expect("the new type arrives", [&] { return returned->open<names>("guests")->contains("ann"); });
@@ -77,8 +77,8 @@ net::task<> forget_by_force(node* at, node_id gone) {
 }
 
 net::task<> forget_a_node(node_lab& here, node_log& /*log*/) {
-    test_node& old = here.start(options_of_node(1), only_counters());
-    test_node& upgraded = here.start(dialing(2, old));
+    loopback_node& old = here.start(options_of_node(1), only_counters());
+    loopback_node& upgraded = here.start(dialing(2, old));
     here.expect("refused", [&] { return refuses_names(upgraded, "node 1"); });
     co_await here.expected();
     const result<> early = co_await upgraded->admin().remove_member(1);
@@ -100,7 +100,8 @@ const auto second = tallies<tally, crdt::grow_counter>(2);
 const auto third_version = tallies<late_tally, tally>(3);
 
 /// Restarts both nodes, one after the other. The new processes use `types`.
-net::task<> replace_both(node_lab& here, test_node*& one, test_node*& two, const type_registry& types) {
+net::task<> replace_both(node_lab& here, loopback_node*& one, loopback_node*& two,
+                         const type_registry& types) {
     // A node that has not loaded would wait for the former address of the other.
     here.expect("both nodes have caught up", [&] { return !(*one)->is_loading() && !(*two)->is_loading(); });
     co_await here.expected();
@@ -114,7 +115,7 @@ net::task<> replace_both(node_lab& here, test_node*& one, test_node*& two, const
     co_await here.expected();
 }
 
-net::task<> finalize(node_lab& here, test_node& at) {
+net::task<> finalize(node_lab& here, loopback_node& at) {
     here.expect("all members are upgraded",
                 [&] { return !at->is_loading() && at->status().upgrades.at(0).awaited.empty(); });
     co_await here.expected();
@@ -123,8 +124,8 @@ net::task<> finalize(node_lab& here, test_node& at) {
 }
 
 net::task<> upgrade_a_type_twice(node_lab& here, node_log& /*log*/) {
-    test_node* one = &here.start(options_of_node(1), first);
-    test_node* two = &here.start(dialing(2, *one), first);
+    loopback_node* one = &here.start(options_of_node(1), first);
+    loopback_node* two = &here.start(dialing(2, *one), first);
     (*one)->open<crdt::grow_counter>("hits").update(
         [](auto& state, auto& me) { return state.increment(me, 3); });
     here.expect("the change arrives", [&] { return (*two)->open<crdt::grow_counter>("hits")->value() == 3; });
@@ -138,9 +139,9 @@ net::task<> upgrade_a_type_twice(node_lab& here, node_log& /*log*/) {
 }
 
 net::task<> upgrade_twice_without_a_member(node_lab& here, node_log& /*log*/) {
-    test_node* one = &here.start(options_of_node(1), first);
-    test_node* two = &here.start(dialing(2, *one), first);
-    test_node& absent = here.start(dialing(3, *one), first);
+    loopback_node* one = &here.start(options_of_node(1), first);
+    loopback_node* two = &here.start(dialing(2, *one), first);
+    loopback_node& absent = here.start(dialing(3, *one), first);
     (*one)->open<crdt::grow_counter>("hits").update(
         [](auto& state, auto& me) { return state.increment(me, 3); });
     here.expect("the change arrives", [&] {
@@ -160,8 +161,8 @@ net::task<> upgrade_twice_without_a_member(node_lab& here, node_log& /*log*/) {
 }
 
 net::task<> downgrade_a_type(node_lab& here, node_log& /*log*/) {
-    test_node* one = &here.start(options_of_node(1), second);
-    test_node* two = &here.start(dialing(2, *one), second);
+    loopback_node* one = &here.start(options_of_node(1), second);
+    loopback_node* two = &here.start(dialing(2, *one), second);
     (*one)->open<tally>("hits").update([](auto& state, auto& me) { return state.add(me, 4); });
     here.expect("the change arrives", [&] { return (*two)->open<tally>("hits")->value() == 4; });
     co_await here.expected();
@@ -171,9 +172,9 @@ net::task<> downgrade_a_type(node_lab& here, node_log& /*log*/) {
 }
 
 net::task<> change_a_type(node_lab& here, node_log& /*log*/) {
-    test_node& old = here.start(options_of_node(1), first);
-    test_node& upgraded = here.start(dialing(2, old), second);
-    test_node& third = here.start(dialing(3, upgraded), second);
+    loopback_node& old = here.start(options_of_node(1), first);
+    loopback_node& upgraded = here.start(dialing(2, old), second);
+    loopback_node& third = here.start(dialing(3, upgraded), second);
     const auto old_value = [&] {
         return old->open<crdt::grow_counter>("hits")->value();
     };
@@ -191,7 +192,7 @@ net::task<> change_a_type(node_lab& here, node_log& /*log*/) {
     here.expect("node 2 has caught up", [&] { return !upgraded->is_loading(); });
     co_await here.expected();
     co_await here.stop(old);
-    test_node& returned = here.start(dialing(1, upgraded), second);
+    loopback_node& returned = here.start(dialing(1, upgraded), second);
     here.expect("node 1 has the counter in the new version",
                 [&] { return returned->open<tally>("hits")->value() == 7; });
     co_await here.expected();
@@ -204,9 +205,9 @@ net::task<> change_a_type(node_lab& here, node_log& /*log*/) {
 
 net::task<> write_a_new_type_before_linking(node_lab& here, node_log& /*log*/) {
     using namespace std::chrono_literals;
-    test_node& old = here.start(options_of_node(1), only_counters());
+    loopback_node& old = here.start(options_of_node(1), only_counters());
     old.count(5);
-    test_node& newcomer = here.start(dialing(2, old));
+    loopback_node& newcomer = here.start(dialing(2, old));
     const consistency_level other = consistency_level::others(1);
     auto guests = newcomer->open<names>("guests");
     net::task<result<acknowledgements>> early = guests.update([](auto set) { set.add("ann"); }, other, 50ms);
@@ -231,10 +232,10 @@ net::task<> write_a_new_type_before_linking(node_lab& here, node_log& /*log*/) {
 }
 
 net::task<> join_without_the_type(node_lab& here, node_log& log) {
-    test_node& only = here.start(options_of_tolerant_node(1));
+    loopback_node& only = here.start(options_of_tolerant_node(1));
     only.add("ann");
     const write_mark mark = only->mark();
-    test_node& foreign = here.start(dialing(2, only), only_counters());
+    loopback_node& foreign = here.start(dialing(2, only), only_counters());
     here.expect("the other node skips the set", [&] {
         return !unstable::objects(*foreign).skipped_types().empty() && refuses_names(only, "node 2");
     });

@@ -3,7 +3,7 @@
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/unstable.hpp>
 
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -23,24 +23,24 @@ namespace {
 using namespace std::chrono_literals;
 
 [[nodiscard]] node_options durable(node_id id, std::vector<std::string> peers = {}) {
-    node_options options = sim_lab::options(id, std::move(peers));
+    node_options options = test_cluster::options(id, std::move(peers));
     options.directory = "/";
     options.tuning.durability.journal.segment_bytes = 16'384;
     options.tuning.durability.snapshot_after_bytes = 65'536;
     return options;
 }
 
-void count(const sim_peer& peer, std::uint64_t amount = 1) {
+void count(const test_node& peer, std::uint64_t amount = 1) {
     peer->open<crdt::grow_counter>("hits").update(
         [&](auto& counter, auto& here) { return counter.increment(here, amount); });
 }
 
-[[nodiscard]] std::uint64_t counted(const sim_peer& peer) {
+[[nodiscard]] std::uint64_t counted(const test_node& peer) {
     return peer->open<crdt::grow_counter>("hits")->value();
 }
 
 /// Returns random bytes, which take their full size in a snapshot.
-[[nodiscard]] std::string incompressible(const sim_peer& peer, std::size_t size) {
+[[nodiscard]] std::string incompressible(const test_node& peer, std::size_t size) {
     std::string bytes(size, '\0');
     for (char& each : bytes) {
         each = static_cast<char>(peer.machine().here().random());
@@ -48,7 +48,7 @@ void count(const sim_peer& peer, std::uint64_t amount = 1) {
     return bytes;
 }
 
-[[nodiscard]] bool is_open(const sim_peer& peer) {
+[[nodiscard]] bool is_open(const test_node& peer) {
     return peer.is_running() && !peer->is_loading();
 }
 
@@ -60,53 +60,51 @@ void count(const sim_peer& peer, std::uint64_t amount = 1) {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_lone_node_keeps_its_objects_through_a_loss_of_power) {
-    sim_lab here;
-    const sim_peer& one = here.add(durable(1));
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+    test_cluster here;
+    const test_node& one = here.add(durable(1));
+    here.await([&] { return is_open(one); }, 10s);
     for (std::uint64_t round = 1; round <= 3; ++round) {
         count(one);
-        here.all.run_for(2s);
-        here.all.lose_power(one.machine());
-        here.all.run_for(1s);
-        here.all.start(one.machine());
-        BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+        here.world.run_for(2s);
+        here.restart(one, net::sim::ending::lost_power, 1s);
+        here.await([&] { return is_open(one); }, 10s);
         BOOST_TEST(counted(one) == round);
     }
 }
 
 BOOST_AUTO_TEST_CASE(all_nodes_lose_power_at_once_and_nothing_durable_is_lost) {
-    sim_lab here;
+    test_cluster here;
     const std::vector<std::string> all{"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"};
-    std::vector<const sim_peer*> peers;
+    std::vector<const test_node*> peers;
     for (node_id id = 1; id <= 3; ++id) {
         peers.push_back(&here.add(durable(id, all)));
     }
     const auto are_open = [&] {
-        return std::ranges::all_of(peers, [](const sim_peer* each) { return is_open(*each); });
+        return std::ranges::all_of(peers, [](const test_node* each) { return is_open(*each); });
     };
-    BOOST_TEST_REQUIRE(here.all.run_until(are_open, 20s));
-    for (const sim_peer* const each : peers) {
+    here.await(are_open, 20s);
+    for (const test_node* const each : peers) {
         count(*each);
     }
-    here.all.run_for(2s);
-    for (const sim_peer* const each : peers) {
-        here.all.lose_power(each->machine());
+    here.world.run_for(2s);
+    for (const test_node* const each : peers) {
+        here.world.lose_power(each->machine());
     }
-    here.all.run_for(1s);
-    for (const sim_peer* const each : peers) {
-        here.all.start(each->machine());
+    here.world.run_for(1s);
+    for (const test_node* const each : peers) {
+        here.world.start(each->machine());
     }
-    BOOST_TEST_REQUIRE(here.all.run_until(are_open, 20s));
-    for (const sim_peer* const each : peers) {
+    here.await(are_open, 20s);
+    for (const test_node* const each : peers) {
         BOOST_TEST(counted(*each) == 3U);
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_restarted_node_receives_only_what_has_changed) {
-    sim_lab here;
-    const sim_peer& one = here.add(durable(1));
-    const sim_peer& two = here.add(durable(2, {"10.0.0.1:7000"}));
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one) && is_open(two); }, 20s));
+    test_cluster here;
+    const test_node& one = here.add(durable(1));
+    const test_node& two = here.add(durable(2, {"10.0.0.1:7000"}));
+    here.await([&] { return is_open(one) && is_open(two); }, 20s);
     const auto add = [&](int index) {
         unstable::objects(*one).edit<crdt::or_set<std::string>>(
             std::to_string(index), [](auto set) { set.add(std::string(1000, 'x')); });
@@ -114,26 +112,26 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_receives_only_what_has_changed) {
     for (int index = 0; index < 500; ++index) {
         add(index);
     }
-    here.all.run_for(3s);
-    here.all.kill(two.machine());
-    here.all.run_for(1s);
+    here.world.run_for(3s);
+    here.world.kill(two.machine());
+    here.world.run_for(1s);
     for (int index = 500; index < 510; ++index) {
         add(index);
     }
-    here.all.start(two.machine());
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(two); }, 20s));
+    here.world.start(two.machine());
+    here.await([&] { return is_open(two); }, 20s);
     BOOST_TEST(unstable::objects(*two).size() == 510U);
     BOOST_TEST(two->status().links.front().received_bytes < 30'000U);
     BOOST_TEST(two->status().delta.transfers_joined == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_full_disk_refuses_changes_until_there_is_space_again) {
-    sim_lab here;
-    const sim_peer& one = here.add(durable(1));
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+    test_cluster here;
+    const test_node& one = here.add(durable(1));
+    here.await([&] { return is_open(one); }, 10s);
     net::sim::disk_plan small;
     small.capacity_bytes = 400'000;
-    here.all.change_disk(one.machine(), small);
+    here.world.change_disk(one.machine(), small);
     std::uint64_t accepted = 0;
     const auto fill = [&] {
         // Elements are never removed, so snapshots cannot free their space.
@@ -143,7 +141,7 @@ BOOST_AUTO_TEST_CASE(a_full_disk_refuses_changes_until_there_is_space_again) {
     while (accepted < 1000 && one->status().durability->accepts_changes) {
         fill();
         ++accepted;
-        here.all.run_for(20ms);
+        here.world.run_for(20ms);
     }
     BOOST_TEST(accepted > 20U);
     BOOST_TEST(accepted < 1000U);
@@ -151,36 +149,35 @@ BOOST_AUTO_TEST_CASE(a_full_disk_refuses_changes_until_there_is_space_again) {
                           [](const auto& e) { return e.code() == errc::storage_full; });
     BOOST_TEST(unstable::objects(*one).read<crdt::or_set<std::string>>("basket").size() == accepted);
 
-    here.all.change_disk(one.machine(), {});
-    BOOST_TEST(here.all.run_until([&] { return one->status().durability->accepts_changes; }, 10s));
+    here.world.change_disk(one.machine(), {});
+    BOOST_TEST(here.world.run_until([&] { return one->status().durability->accepts_changes; }, 10s));
     fill();
-    here.all.run_for(2s);
-    here.all.lose_power(one.machine());
-    here.all.start(one.machine());
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+    here.world.run_for(2s);
+    here.restart_at_once(one, net::sim::ending::lost_power);
+    here.await([&] { return is_open(one); }, 10s);
     BOOST_TEST(unstable::objects(*one).read<crdt::or_set<std::string>>("basket").size() == accepted + 1);
 }
 
 BOOST_AUTO_TEST_CASE(restarts_on_a_full_disk_do_not_use_up_the_reserved_segment) {
-    sim_lab here;
-    const sim_peer& one = here.add(durable(1));
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+    test_cluster here;
+    const test_node& one = here.add(durable(1));
+    here.await([&] { return is_open(one); }, 10s);
     // Make enough changes that all segments contain old records when the disk becomes full.
     for (int round = 0; round < 100; ++round) {
         unstable::objects(*one).edit<crdt::or_set<std::string>>("churn", [&](auto set) {
             set.clear();
             set.add(std::to_string(round) + std::string(4000, 'x'));
         });
-        here.all.run_for(20ms);
+        here.world.run_for(20ms);
     }
     BOOST_TEST(one->status().durability->snapshots > 1U);
     net::sim::disk_plan small;
     small.capacity_bytes = 400'000;
-    here.all.change_disk(one.machine(), small);
+    here.world.change_disk(one.machine(), small);
     for (int added = 0; added < 1000 && one->status().durability->accepts_changes; ++added) {
         unstable::objects(*one).edit<crdt::or_set<std::string>>(
             "basket", [&](auto set) { set.add(incompressible(one, 2000)); });
-        here.all.run_for(20ms);
+        here.world.run_for(20ms);
     }
     BOOST_TEST_REQUIRE(!one->status().durability->accepts_changes);
     for (std::int64_t restart = 1; restart <= 10; ++restart) {
@@ -188,45 +185,44 @@ BOOST_AUTO_TEST_CASE(restarts_on_a_full_disk_do_not_use_up_the_reserved_segment)
         one->open<crdt::pn_counter>("restarts").update([](auto& counter, auto& self) {
             return counter.increment(self, 1);
         });
-        here.all.run_for(3s);
-        here.all.lose_power(one.machine());
-        here.all.start(one.machine());
-        BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+        here.world.run_for(3s);
+        here.restart_at_once(one, net::sim::ending::lost_power);
+        here.await([&] { return is_open(one); }, 10s);
         BOOST_TEST(one->open<crdt::pn_counter>("restarts")->value() == restart);
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_slow_disk_is_noticed_before_changes_are_refused) {
-    sim_lab here;
+    test_cluster here;
     node_options options = durable(1);
     options.tuning.durability.journal.backlog_bytes_max = 65'536;
-    const sim_peer& one = here.add(options);
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+    const test_node& one = here.add(options);
+    here.await([&] { return is_open(one); }, 10s);
     net::sim::disk_plan slow;
     slow.operation = 2s;
-    here.all.change_disk(one.machine(), slow);
+    here.world.change_disk(one.machine(), slow);
     BOOST_TEST(!one->admin().is_disk_behind());
     for (int added = 0; added < 100; ++added) {
         unstable::objects(*one).edit<crdt::or_set<std::string>>(
             "basket", [&](auto set) { set.add(std::to_string(added) + std::string(2000, 'x')); });
-        here.all.run_for(10ms);
+        here.world.run_for(10ms);
         // A real program would await until_durable() instead of polling.
-        BOOST_TEST_REQUIRE(here.all.run_until([&] { return !one->admin().is_disk_behind(); }, 60s));
+        here.await([&] { return !one->admin().is_disk_behind(); });
     }
     BOOST_TEST(one->status().durability->interruptions == 0U);
     BOOST_TEST(one->status().durability->accepts_changes);
 }
 
 BOOST_AUTO_TEST_CASE(a_burst_from_a_peer_delays_durable_writes_but_does_not_fail_them) {
-    sim_lab here;
+    test_cluster here;
     node_options options = durable(1);
     options.tuning.durability.journal.backlog_bytes_max = 65'536;
-    const sim_peer& one = here.add(options);
-    const sim_peer& two = here.add(sim_lab::options(2, {"10.0.0.1:7000"}));
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one) && is_open(two); }, 10s));
+    const test_node& one = here.add(options);
+    const test_node& two = here.add(test_cluster::options(2, {"10.0.0.1:7000"}));
+    here.await([&] { return is_open(one) && is_open(two); }, 10s);
     net::sim::disk_plan slow;
     slow.operation = 500ms;
-    here.all.change_disk(one.machine(), slow);
+    here.world.change_disk(one.machine(), slow);
 
     std::uint64_t written = 0;
     std::uint64_t confirmed = 0;
@@ -238,44 +234,42 @@ BOOST_AUTO_TEST_CASE(a_burst_from_a_peer_delays_durable_writes_but_does_not_fail
         one.machine().here().spawn(confirm(*one, confirmed));
         unstable::objects(*two).edit<crdt::or_set<std::string>>(
             std::to_string(round), [](auto set) { set.add(std::string(10'000, 'x')); });
-        here.all.run_for(10ms);
+        here.world.run_for(10ms);
     }
     BOOST_TEST(one->status().durability->interruptions > 0U);
-    here.all.kill(two.machine());
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return confirmed == 20; }, 600s));
+    here.world.kill(two.machine());
+    here.await([&] { return confirmed == 20; }, 600s);
 
-    here.all.lose_power(one.machine());
-    here.all.change_disk(one.machine(), {});
-    here.all.run_for(1s);
-    here.all.start(one.machine());
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 60s));
+    here.world.lose_power(one.machine());
+    here.world.change_disk(one.machine(), {});
+    here.world.run_for(1s);
+    here.world.start(one.machine());
+    here.await([&] { return is_open(one); });
     BOOST_TEST(counted(one) == written);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_with_damaged_data_opens_only_if_a_peer_can_replace_the_data) {
     for (const bool has_peer : {false, true}) {
-        sim_lab here;
-        const sim_peer& one = here.add(
+        test_cluster here;
+        const test_node& one = here.add(
             durable(1, has_peer ? std::vector<std::string>{"10.0.0.2:7000"} : std::vector<std::string>()));
         if (has_peer) {
             here.add(durable(2, {"10.0.0.1:7000"}));
         }
-        BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 20s));
+        here.await([&] { return is_open(one); }, 20s);
         for (int round = 0; round < 20; ++round) {
             count(one);
-            here.all.run_for(1100ms);
+            here.world.run_for(1100ms);
         }
         net::sim::disk_plan damaging;
         damaging.corrupt_rate = 1'000'000;
-        here.all.change_disk(one.machine(), damaging);
+        here.world.change_disk(one.machine(), damaging);
         // Each read flips a bit, but not always in a part of the file that matters.
         for (int start = 0; start < 50 && !one.has_said("is damaged"); ++start) {
-            here.all.kill(one.machine());
-            here.all.run_for(100ms);
-            here.all.start(one.machine());
-            here.all.run_for(1s);
+            here.restart(one, net::sim::ending::killed, 100ms);
+            here.world.run_for(1s);
         }
-        here.all.run_for(20s);
+        here.world.run_for(20s);
         BOOST_TEST(one.has_said("is damaged"));
         BOOST_TEST(is_open(one) == has_peer);
         if (has_peer) {
@@ -285,18 +279,18 @@ BOOST_AUTO_TEST_CASE(a_node_with_damaged_data_opens_only_if_a_peer_can_replace_t
 }
 
 BOOST_AUTO_TEST_CASE(a_node_warns_once_about_the_directory_of_another_id) {
-    sim_lab here;
-    sim_peer& one = here.add(durable(1));
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+    test_cluster here;
+    test_node& one = here.add(durable(1));
+    here.await([&] { return is_open(one); }, 10s);
     const auto warns_as = [&](node_id id) {
         count(one);
-        here.all.run_for(2s);
-        here.all.kill(one.machine());
-        here.all.run_for(1s);
+        here.world.run_for(2s);
+        here.world.kill(one.machine());
+        here.world.run_for(1s);
         one.options.id = id;
         one.said.clear();
-        here.all.start(one.machine());
-        BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 30s));
+        here.world.start(one.machine());
+        here.await([&] { return is_open(one); }, 30s);
         return one.has_said("found that of node 1");
     };
     BOOST_TEST(!warns_as(1));
@@ -306,24 +300,24 @@ BOOST_AUTO_TEST_CASE(a_node_warns_once_about_the_directory_of_another_id) {
 }
 
 BOOST_AUTO_TEST_CASE(a_fresh_node_needs_4_megabytes_and_reserves_more_as_it_grows) {
-    sim_lab here;
+    test_cluster here;
     node_options options = durable(1);
     options.tuning.durability = {};
-    const sim_peer& one = here.add(options);
-    here.all.change_disk(one.machine(), {.capacity_bytes = 4'000'000});
+    const test_node& one = here.add(options);
+    here.world.change_disk(one.machine(), {.capacity_bytes = 4'000'000});
     const auto lacks_reserve = [&] {
         return std::ranges::any_of(one.said, [](const std::string& line) {
             return line.find("space in reserve") != std::string::npos;
         });
     };
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     BOOST_TEST(one->status().durability->accepts_changes);
     BOOST_TEST(!lacks_reserve());
-    here.all.change_disk(one.machine(), {.capacity_bytes = 5'000'000});
+    here.world.change_disk(one.machine(), {.capacity_bytes = 5'000'000});
     for (int round = 0; round < 6; ++round) {
         unstable::objects(*one).edit<crdt::or_set<std::string>>(
             "basket", [&](auto set) { set.add(incompressible(one, 100'000)); });
-        here.all.run_for(2s);
+        here.world.run_for(2s);
     }
     BOOST_TEST(lacks_reserve());
 }

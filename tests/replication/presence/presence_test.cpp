@@ -2,7 +2,7 @@
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/testing.hpp>
 
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 #include "../telemetry/scrape.hpp"
 #include "cluster/failure_detector.hpp"
 #include "services/presence/entry_table.hpp"
@@ -25,11 +25,11 @@ namespace {
 
 using user = presence_handle<std::string>;
 
-[[nodiscard]] presence<std::string> lobby(const sim_peer& at) {
+[[nodiscard]] presence<std::string> lobby(const test_node& at) {
     return at->open_presence<std::string>("lobby");
 }
 
-[[nodiscard]] std::vector<user> crowd(const sim_peer& at, std::size_t size) {
+[[nodiscard]] std::vector<user> crowd(const test_node& at, std::size_t size) {
     std::vector<user> made;
     while (made.size() < size) {
         made.push_back(lobby(at).join("user " + std::to_string(made.size())));
@@ -39,7 +39,7 @@ using user = presence_handle<std::string>;
 
 /// Records the events of the lobby, as in "+Ann ~Anne -Anne ".
 struct lobby_log {
-    explicit lobby_log(const sim_peer& at)
+    explicit lobby_log(const test_node& at)
         : watching(lobby(at).on_change([this](presence_event what, const presence_entry<std::string>& entry) {
               text += "+~-"[static_cast<std::size_t>(what)] + entry.value + " ";
           })) {}
@@ -51,28 +51,24 @@ struct lobby_log {
     subscription watching;
 };
 
-struct presence_lab : sim_lab {
+struct presence_lab : test_cluster {
     /// Adds a node that dials the given ones.
-    sim_peer& start(const std::vector<int>& dialled, const presence_options& limits = {}) {
-        node_options settings = options(node_id(all.nodes().size() + 1));
-        settings.presence = limits;
-        for (const int each : dialled) {
-            settings.peers.push_back("10.0.0." + std::to_string(each) + ":7000");
-        }
-        sim_peer& added = add(settings);
-        all.run_for(100ms);
+    test_node& start(const std::vector<std::size_t>& dialled, const presence_options& limits = {}) {
+        test_node& added = add_dialling(dialled);
+        added.options.presence = limits;
+        world.run_for(100ms);
         return added;
     }
 };
 
 /// Three nodes in a line: 1 - 2 - 3.
 struct line_of_three : presence_lab {
-    sim_peer& one = start({});
-    sim_peer& two = start({1});
-    sim_peer& three = start({2});
+    test_node& one = start({});
+    test_node& two = start({1});
+    test_node& three = start({2});
 };
 
-[[nodiscard]] double hidden_entries(const sim_peer& at) {
+[[nodiscard]] double hidden_entries(const test_node& at) {
     return scrape(*at).value("phoenix_presence_entries", {{"state", "hidden"}});
 }
 
@@ -92,25 +88,25 @@ BOOST_FIXTURE_TEST_CASE(an_entry_lives_as_long_as_its_handle, line_of_three) {
     user ann = lobby(one).join("Ann");
     const user elsewhere = one->open_presence<std::string>("kitchen").join("Bob");
     BOOST_TEST(lobby(one).size() == 1U);
-    all.run_for(50ms);
+    world.run_for(50ms);
     BOOST_TEST_REQUIRE(lobby(three).entries().size() == 1U);
     BOOST_TEST((lobby(three).entries().front().owner == one->self()));
     ann.update("Anne");
-    all.run_for(50ms);
+    world.run_for(50ms);
     ann = lobby(one).join("Anne"); // another entry with the same value
-    all.run_for(1min);
+    world.run_for(1min);
     BOOST_TEST(far.take() == "+Ann ~Anne +Anne -Anne ");
     ann = {};
-    all.run_for(50ms);
+    world.run_for(50ms);
     BOOST_TEST(far.take() == "-Anne ");
 }
 
 BOOST_FIXTURE_TEST_CASE(the_entries_of_a_killed_node_are_hidden_everywhere_within_six_seconds, presence_lab) {
-    const std::vector<sim_peer*> peers{&start({}), &start({1}), &start({1, 2}), &start({1, 2, 3}),
-                                       &start({1, 2, 3, 4})};
+    const std::vector<test_node*> peers{&start({}), &start({1}), &start({1, 2}), &start({1, 2, 3}),
+                                        &start({1, 2, 3, 4})};
     std::vector<std::vector<user>> users;
     users.reserve(peers.size());
-    for (const sim_peer* const each : peers) {
+    for (const test_node* const each : peers) {
         users.push_back(crowd(*each, 1000));
     }
     const auto expect_four_to_show = [&](std::size_t entries) {
@@ -118,11 +114,11 @@ BOOST_FIXTURE_TEST_CASE(the_entries_of_a_killed_node_are_hidden_everywhere_withi
             BOOST_TEST(lobby(*peers[index]).size() == entries);
         }
     };
-    all.run_for(1s);
-    all.kill(peers.back()->machine());
-    all.run_for(4700ms);
+    world.run_for(1s);
+    world.kill(peers.back()->machine());
+    world.run_for(4700ms);
     expect_four_to_show(5000);
-    all.run_for(400ms);
+    world.run_for(400ms);
     expect_four_to_show(4000);
 
     // A hidden owner causes no traffic: all that remains is four heartbeats per second for each of the three links.
@@ -131,7 +127,7 @@ BOOST_FIXTURE_TEST_CASE(the_entries_of_a_killed_node_are_hidden_everywhere_withi
             .value("phoenix_protocol_frames_total", {{"direction", "out"}, {"protocol", "presence"}});
     };
     const double before = frames();
-    all.run_for(2s);
+    world.run_for(2s);
     BOOST_TEST(frames() - before == 2 * 4 * 3);
 }
 
@@ -139,11 +135,11 @@ BOOST_FIXTURE_TEST_CASE(an_owner_is_heard_through_other_nodes_when_its_link_fail
     three->admin().dial("10.0.0.1:7000");
     lobby_log events(three);
     user ann = lobby(one).join("Ann");
-    all.run_for(2s);
-    all.cut(one.machine(), three.machine());
-    all.run_for(20s);
+    world.run_for(2s);
+    world.cut(one.machine(), three.machine());
+    world.run_for(20s);
     ann.update("Anne");
-    all.run_for(50ms);
+    world.run_for(50ms);
     BOOST_TEST(events.take() == "+Ann ~Anne ");
     BOOST_TEST(three->admin().is_suspected(1));
 }
@@ -152,25 +148,24 @@ BOOST_FIXTURE_TEST_CASE(a_returning_owner_shows_only_the_entries_that_it_still_h
     lobby_log far(three);
     const user ann = lobby(one).join("Ann");
     user bob = lobby(one).join("Bob");
-    all.run_for(1s);
-    all.isolate(one.machine());
-    all.run_for(1min);
+    world.run_for(1s);
+    world.isolate(one.machine());
+    world.run_for(1min);
     BOOST_TEST(far.take() == "+Ann +Bob -Ann -Bob ");
     BOOST_TEST(hidden_entries(three) == 2);
     BOOST_TEST(lobby(one).size() == 2U);
     bob.leave();
-    all.rejoin(one.machine());
-    all.run_for(5s);
+    world.rejoin(one.machine());
+    world.run_for(5s);
     BOOST_TEST(far.take() == "+Ann ");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_restart_leaves_no_ghosts, line_of_three) {
     lobby_log far(three);
     const user ann = lobby(one).join("Ann");
-    all.run_for(1s);
-    all.kill(one.machine());
-    all.start(one.machine());
-    all.run_for(300ms);
+    world.run_for(1s);
+    restart_at_once(one);
+    world.run_for(300ms);
     BOOST_TEST(far.take() == "+Ann -Ann ");
     BOOST_TEST(hidden_entries(three) == 0);
     BOOST_TEST(lobby(one).size() == 0U);
@@ -178,12 +173,12 @@ BOOST_FIXTURE_TEST_CASE(a_restart_leaves_no_ghosts, line_of_three) {
 
 BOOST_FIXTURE_TEST_CASE(the_entries_of_a_removed_member_are_deleted, line_of_three) {
     const user ann = lobby(one).join("Ann");
-    all.run_for(1s);
-    all.kill(one.machine());
-    all.run_for(1s);
+    world.run_for(1s);
+    world.kill(one.machine());
+    world.run_for(1s);
     BOOST_TEST(lobby(three).size() == 1U);
-    BOOST_TEST_REQUIRE(two.forget(1).is_ok());
-    all.run_for(50ms);
+    BOOST_TEST_REQUIRE(forget(two, 1).is_ok());
+    world.run_for(50ms);
     BOOST_TEST(lobby(three).size() == 0U);
     BOOST_TEST(hidden_entries(three) == 0);
 }
@@ -191,9 +186,9 @@ BOOST_FIXTURE_TEST_CASE(the_entries_of_a_removed_member_are_deleted, line_of_thr
 BOOST_FIXTURE_TEST_CASE(an_orderly_stop_removes_the_entries_at_once, line_of_three) {
     const presence<std::string> room = lobby(one);
     const user ann = lobby(one).join("Ann");
-    all.run_for(5s);
-    all.stop(one.machine());
-    all.run_for(50ms);
+    world.run_for(5s);
+    world.stop(one.machine());
+    world.run_for(50ms);
     BOOST_TEST(!one.is_running());
     BOOST_TEST(lobby(three).size() == 0U);
     BOOST_TEST(hidden_entries(three) == 0);
@@ -203,17 +198,17 @@ BOOST_FIXTURE_TEST_CASE(an_orderly_stop_removes_the_entries_at_once, line_of_thr
 BOOST_FIXTURE_TEST_CASE(a_room_that_outlives_its_node_is_empty, line_of_three) {
     const presence<std::string> room = lobby(one);
     const user bob = lobby(two).join("Bob");
-    all.run_for(5s);
+    world.run_for(5s);
     BOOST_TEST(room.size() == 1U);
-    all.stop(one.machine());
-    all.run_for(50ms);
+    world.stop(one.machine());
+    world.run_for(50ms);
     BOOST_TEST(room.size() == 0U);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_fenced_process_refuses_its_first_entry, line_of_three) {
-    all.run_for(5s);
+    world.run_for(5s);
     add(options(1, {"10.0.0.2:7000"}));
-    all.run_for(1s);
+    world.run_for(1s);
     BOOST_TEST(join_error(lobby(one), "Ann").starts_with("presence: a later process runs as node 1"));
 }
 
@@ -221,11 +216,11 @@ BOOST_FIXTURE_TEST_CASE(a_fenced_process_loses_its_entries, line_of_three) {
     lobby_log here(one);
     lobby_log far(three);
     const user ann = lobby(one).join("Ann");
-    all.run_for(5s);
-    const sim_peer& later = add(options(1, {"10.0.0.2:7000"}));
-    all.run_for(1s);
+    world.run_for(5s);
+    const test_node& later = add(options(1, {"10.0.0.2:7000"}));
+    world.run_for(1s);
     const user bob = lobby(later).join("Bob");
-    all.run_for(1s);
+    world.run_for(1s);
     BOOST_TEST(far.take() == "+Ann -Ann +Bob ");
     BOOST_TEST(here.take() == "+Ann -Ann +Bob ");
     BOOST_TEST(join_error(lobby(one), "Cy").starts_with("presence: a later process runs as node 1"));
@@ -235,17 +230,17 @@ BOOST_FIXTURE_TEST_CASE(a_stalled_node_hides_nobody_who_is_alive, line_of_three)
     lobby_log stalled(three);
     const user ann = lobby(one).join("Ann");
     const user bob = lobby(two).join("Bob");
-    all.run_for(1s);
+    world.run_for(1s);
     for (const auto stall : {4900ms, 5100ms, 60'000ms}) {
-        all.pause(three.machine(), stall);
-        all.run_for(stall + 10s);
+        world.pause(three.machine(), stall);
+        world.run_for(stall + 10s);
     }
     BOOST_TEST(stalled.take().size() == std::string("+Ann +Bob ").size());
 
-    all.kill(one.machine());
+    world.kill(one.machine());
     for (int stalls = 0; stalls < 40; ++stalls) {
-        all.pause(three.machine(), 900ms);
-        all.run_for(901ms);
+        world.pause(three.machine(), 900ms);
+        world.run_for(901ms);
     }
     BOOST_TEST(stalled.take() == "-Ann ");
 }
@@ -262,7 +257,7 @@ BOOST_FIXTURE_TEST_CASE(a_subscriber_gets_each_entry_once_however_it_races_with_
             throw std::runtime_error("no tea");
         });
     BOOST_TEST(early.text.empty());
-    all.run_for(1ms);
+    world.run_for(1ms);
     BOOST_TEST(early.take() == "+Ann +Bob -Ann -Bob ");
     BOOST_TEST(late.take() == "+Bob -Bob ");
     BOOST_TEST(one.has_said("a subscriber's callback failed: no tea"));
@@ -271,47 +266,47 @@ BOOST_FIXTURE_TEST_CASE(a_subscriber_gets_each_entry_once_however_it_races_with_
 BOOST_FIXTURE_TEST_CASE(a_node_that_missed_too_many_removals_catches_up_without_flicker, line_of_three) {
     std::vector<user> users = crowd(one, 1500);
     lobby_log far(three);
-    all.run_for(1s);
+    world.run_for(1s);
     BOOST_TEST(far.take().ends_with("+user 1499 "));
     testing::cut(*three, 2);
     users[0].update("Ann"); // moves from the first page to the last
     users[1].leave();
     static_cast<void>(crowd(one, 1600));
-    all.run_for(1s);
+    world.run_for(1s);
     testing::heal(*three, 2);
-    all.run_for(1s);
+    world.run_for(1s);
     BOOST_TEST(far.take() == "~Ann -user 1 ");
     BOOST_TEST(scrape(*three).value("phoenix_presence_resets_total") == 1);
 }
 
 BOOST_FIXTURE_TEST_CASE(memory_is_bounded, presence_lab) {
-    const sim_peer& one = start({}, {.own_bytes_max = 4000});
-    const sim_peer& two = start({1}, {.others_bytes_max = 2000});
-    const sim_peer& behind = start({2});
+    const test_node& one = start({}, {.own_bytes_max = 4000});
+    const test_node& two = start({1}, {.others_bytes_max = 2000});
+    const test_node& behind = start({2});
     BOOST_TEST(
         join_error(lobby(two), std::string(4096, 'x'))
             .starts_with("presence: expected a room and a value of at most 4096 bytes together, found 4104"));
     BOOST_TEST(join_error(one->open_presence<std::string>(""), "Ann")
                    .starts_with("presence: expected the name of a room"));
     const user ann = lobby(one).join("Ann");
-    all.run_for(1s);
+    world.run_for(1s);
     BOOST_TEST(lobby(two).size() == 1U);
 
     std::vector<user> users = crowd(one, 11);
     BOOST_TEST(join_error(lobby(one), "Bob")
                    .starts_with("presence: expected this node's entries to take at most 4000 bytes"));
-    all.run_for(6s);
+    world.run_for(6s);
     BOOST_TEST(lobby(behind).size() == 0U);
     BOOST_TEST(scrape(*two).value("phoenix_presence_used_bytes", {{"owner", "others"}}) == 0);
     BOOST_TEST(scrape(*two).value("phoenix_presence_refused_owners") == 1);
     users.resize(4);
-    all.run_for(1s);
+    world.run_for(1s);
     BOOST_TEST(lobby(two).size() == 5U);
 
     // Hidden entries make room for those of a living node.
-    all.kill(one.machine());
+    world.kill(one.machine());
     const std::vector<user> others = crowd(behind, 3);
-    all.run_for(6s);
+    world.run_for(6s);
     BOOST_TEST(lobby(two).size() == 3U);
     BOOST_TEST(hidden_entries(two) == 0);
 }
@@ -319,7 +314,7 @@ BOOST_FIXTURE_TEST_CASE(memory_is_bounded, presence_lab) {
 BOOST_FIXTURE_TEST_CASE(an_entry_of_another_type_is_an_error, line_of_three) {
     const auto number = one->open_presence<std::uint64_t>("lobby").join(77);
     lobby_log events(two);
-    all.run_for(1s);
+    world.run_for(1s);
     BOOST_TEST(lobby(two).size() == 1U);
     BOOST_CHECK_EXCEPTION(static_cast<void>(lobby(two).entries()), std::system_error,
                           [](const std::system_error& e) { return e.code() == errc::schema_mismatch; });
@@ -329,8 +324,8 @@ BOOST_FIXTURE_TEST_CASE(an_entry_of_another_type_is_an_error, line_of_three) {
 
 BOOST_FIXTURE_TEST_CASE(a_cluster_without_entries_sends_nothing_and_keeps_its_timeouts, line_of_three) {
     const lobby_log events(two);
-    all.pause(one.machine(), 3500ms);
-    all.run_for(10s);
+    world.pause(one.machine(), 3500ms);
+    world.run_for(10s);
     const scrape found(*two);
     BOOST_TEST(
         found.value("phoenix_protocol_frames_total", {{"direction", "out"}, {"protocol", "presence"}}) == 0);
@@ -341,24 +336,23 @@ BOOST_FIXTURE_TEST_CASE(a_silent_link_is_replaced_after_two_seconds_so_a_short_c
                         line_of_three) {
     lobby_log events(two);
     const user ann = lobby(one).join("Ann");
-    all.run_for(5s);
-    all.cut(one.machine(), two.machine());
-    all.run_for(1700ms);
+    world.run_for(5s);
+    world.cut(one.machine(), two.machine());
+    world.run_for(1700ms);
     BOOST_TEST(two.is_linked(1));
-    all.run_for(600ms);
+    world.run_for(600ms);
     BOOST_TEST(!two.is_linked(1));
-    all.run_for(699ms);
-    all.heal(one.machine(), two.machine());
-    all.run_for(10s);
+    world.run_for(699ms);
+    world.heal(one.machine(), two.machine());
+    world.run_for(10s);
     BOOST_TEST(events.take() == "+Ann ");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_restarted_node_stays_idle_if_no_entry_is_left, line_of_three) {
     const user ann = lobby(one).join("Ann");
-    all.run_for(1s);
-    all.kill(one.machine());
-    all.start(one.machine());
-    all.run_for(5s);
+    world.run_for(1s);
+    restart_at_once(one);
+    world.run_for(5s);
     const scrape found(*one);
     BOOST_TEST(found.value("phoenix_protocol_frames_total", {{"direction", "in"}, {"protocol", "presence"}}) >
                0);
@@ -368,16 +362,14 @@ BOOST_FIXTURE_TEST_CASE(a_restarted_node_stays_idle_if_no_entry_is_left, line_of
 
 BOOST_FIXTURE_TEST_CASE(a_node_without_support_for_presence_is_left_alone, line_of_three) {
     one.options.admits_restrictive_nodes = true;
-    all.lose_power(one.machine());
-    all.run_for(1s);
-    all.start(one.machine());
-    all.run_for(5s);
+    restart(one, net::sim::ending::lost_power, 1s);
+    world.run_for(5s);
     node_options settings = options(4, {"10.0.0.1:7000"});
     settings.tuning.delta.frames.frame_bytes_max = 4096;
     settings.tuning.store.key_bytes_max = settings.tuning.delta.frames.key_bytes_max = 64;
-    const sim_peer& plain = add(settings);
+    const test_node& plain = add(settings);
     const user ann = lobby(one).join("Ann");
-    all.run_for(20s);
+    world.run_for(20s);
     BOOST_TEST(lobby(plain).size() == 0U);
     BOOST_TEST(scrape(*plain).value("phoenix_link_sessions_total") == 1);
     BOOST_TEST(join_error(lobby(plain), "Bob").starts_with("presence: expected limits::frame_bytes_max"));
@@ -484,18 +476,18 @@ BOOST_FIXTURE_TEST_CASE(a_stall_of_this_node_is_not_blamed_on_the_peer, detector
 
 BOOST_FIXTURE_TEST_CASE(a_suspicion_shows_in_status_and_metrics_but_removes_no_member,
                         presence_test::line_of_three) {
-    all.run_for(20s);
+    world.run_for(20s);
     BOOST_TEST(scrape(*two).value("phoenix_peer_suspected", {{"peer", "1"}}) == 0);
-    all.pause(one.machine(), 1min);
-    all.run_for(2s);
+    world.pause(one.machine(), 1min);
+    world.run_for(2s);
     BOOST_TEST(
         (two->admin().is_suspected(1) && !two->admin().is_suspected(3) && !three->admin().is_suspected(1)));
     BOOST_TEST(scrape(*two).value("phoenix_peer_phi", {{"peer", "1"}}) > 8);
-    all.run_for(57s);
+    world.run_for(57s);
     const peer_status frozen = two->status().peers.front();
     BOOST_TEST((frozen.is_suspected && frozen.is_member && !frozen.is_linked));
     BOOST_TEST(!one->admin().is_suspected(2));
-    all.run_for(5s);
+    world.run_for(5s);
     BOOST_TEST(!two->admin().is_suspected(1));
 }
 

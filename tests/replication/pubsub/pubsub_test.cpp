@@ -3,7 +3,7 @@
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/unstable.hpp>
 
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 #include "../telemetry/scrape.hpp"
 #include "cluster/member_source.hpp"
 #include "services/pubsub/packet_inbox.hpp"
@@ -26,7 +26,7 @@ namespace {
 
 /// Records messages, as in "news=tea ".
 struct reader {
-    reader(const sim_peer& at, std::string_view name, topic_kind kind = topic_kind::channel)
+    reader(const test_node& at, std::string_view name, topic_kind kind = topic_kind::channel)
         : reading(at->channels().subscribe(kind, name, [this](const channel_message& got) {
               text.append(got.channel).append("=").append(got.payload).append(" ");
           })) {}
@@ -37,18 +37,14 @@ struct reader {
     subscription reading;
 };
 
-struct pubsub_lab : sim_lab {
-    using sim_lab::sim_lab;
+struct pubsub_lab : test_cluster {
+    using test_cluster::test_cluster;
 
     /// Adds a node that dials the given ones.
-    sim_peer& start(const std::vector<int>& dialled) {
-        node_options settings = options(node_id(all.nodes().size() + 1));
-        settings.pubsub.backlog_bytes_max = 1024UL * 1024;
-        for (const int each : dialled) {
-            settings.peers.push_back("10.0.0." + std::to_string(each) + ":7000");
-        }
-        sim_peer& added = add(settings);
-        all.run_for(100ms);
+    test_node& start(const std::vector<std::size_t>& dialled) {
+        test_node& added = add_dialling(dialled);
+        added.options.pubsub.backlog_bytes_max = 1024UL * 1024;
+        world.run_for(100ms);
         return added;
     }
 
@@ -57,16 +53,16 @@ struct pubsub_lab : sim_lab {
         then();
     }
 
-    static void once_subscribed(const sim_peer& at, std::function<void()> then) {
+    static void once_subscribed(const test_node& at, std::function<void()> then) {
         at.machine().here().spawn(confirm(&*at, std::move(then)));
     }
 };
 
 /// Three nodes in a line: 1 - 2 - 3.
 struct line_of_three : pubsub_lab {
-    sim_peer& one = start({});
-    sim_peer& two = start({1});
-    sim_peer& three = start({2});
+    test_node& one = start({});
+    test_node& two = start({1});
+    test_node& three = start({2});
 };
 
 /// Makes its node announce what the node of a program without these parts announces.
@@ -96,33 +92,33 @@ BOOST_FIXTURE_TEST_CASE(messages_reach_channels_and_patterns_on_all_nodes, line_
     reader far(three, "news");
     reader twin(three, "news");
     reader wide(three, "n[a-e]*", topic_kind::pattern);
-    all.run_for(50ms);
+    world.run_for(50ms);
     BOOST_TEST(two->channels().subscribers(topic_kind::channel, "news") == 3U);
     BOOST_TEST(two->channels().topics(topic_kind::channel) == std::vector<std::string>{"news"});
     BOOST_TEST(one->channels().publish("news", "tea") == 4U);
     BOOST_TEST(one->channels().publish("names", "") == 1U);
     BOOST_TEST(one->channels().publish("notes", "none") == 0U);
-    all.run_for(50ms);
+    world.run_for(50ms);
     BOOST_TEST(near.take() + far.take() + twin.take() == "news=tea news=tea news=tea ");
     BOOST_TEST(wide.take() == "news=tea names= ");
     BOOST_TEST(scrape(*two).value("phoenix_pubsub_received_total") == 0);
     twin.reading.end();
     wide.reading.end();
-    all.run_for(50ms);
+    world.run_for(50ms);
     BOOST_TEST(one->channels().publish("news", "cake") == 2U);
-    all.kill(three.machine());
-    all.run_for(50ms);
+    world.kill(three.machine());
+    world.run_for(50ms);
     BOOST_TEST(two->channels().subscribers(topic_kind::channel, "news") == 1U);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_large_message_keeps_its_place, line_of_three) {
     reader far(three, "a");
-    all.run_for(50ms);
+    world.run_for(50ms);
     const std::string large = std::string(700'000, 'x') + "y";
     one->channels().publish("a", "1");
     one->channels().publish("a", large);
     one->channels().publish("a", "2");
-    all.run_for(1s);
+    world.run_for(1s);
     BOOST_TEST((far.take() == "a=1 a=" + large + " a=2 "));
     BOOST_CHECK_THROW(one->channels().publish("a", std::string(pubsub::payload_bytes_max + 1, 'x')),
                       std::system_error);
@@ -136,12 +132,12 @@ BOOST_FIXTURE_TEST_CASE(a_message_follows_the_earlier_writes_of_its_publisher, l
     const subscription reading = three->channels().subscribe("done", [&](const channel_message&) {
         seen += std::to_string(three->open<crdt::or_set<std::string>>("results")->size());
     });
-    all.run_for(5s);
+    world.run_for(5s);
     for (const char letter : {'a', 'b', 'c'}) {
         one->open<crdt::or_set<std::string>>("results").update(
             [&](auto set) { set.add(std::string(600'000, letter)); });
         one->channels().publish("done", "");
-        all.run_for(300ms);
+        world.run_for(300ms);
     }
     BOOST_TEST(seen == "123");
 }
@@ -150,36 +146,36 @@ BOOST_FIXTURE_TEST_CASE(a_confirmed_subscription_misses_nothing, line_of_three) 
     reader first(two, "a");
     std::size_t receivers = 0;
     once_subscribed(two, [&] { receivers = one->channels().subscribers(topic_kind::channel, "a"); });
-    all.run_for(50ms);
+    world.run_for(50ms);
     BOOST_TEST(receivers == 1U);
 
     // A frozen node delays only one subscription.
-    all.pause(three.machine(), 3s);
+    world.pause(three.machine(), 3s);
     int confirmed = 0;
     const reader second(two, "b");
     once_subscribed(two, [&] { ++confirmed; });
-    all.run_for(900ms);
+    world.run_for(900ms);
     BOOST_TEST(confirmed == 0);
-    all.run_for(200ms);
+    world.run_for(200ms);
     const reader third(two, "c");
     once_subscribed(two, [&] { ++confirmed; });
-    all.run_for(50ms);
+    world.run_for(50ms);
     BOOST_TEST(confirmed == 2);
 }
 
 BOOST_AUTO_TEST_CASE(a_peer_without_presence_is_reported_and_is_neither_awaited_nor_sent_entries) {
     lacking_parts lacking(codec::feature::no_presence | codec::feature::no_pubsub);
     pubsub_lab lab;
-    sim_peer& one = lab.start({});
-    sim_peer& bare = lab.add(sim_lab::options(2, {"10.0.0.1:7000"}));
-    bare.own_protocol = &lacking;
-    lab.all.run_for(2s);
+    test_node& one = lab.start({});
+    test_node& bare = lab.add(test_cluster::options(2, {"10.0.0.1:7000"}));
+    bare.start_with(lacking);
+    lab.world.run_for(2s);
     BOOST_TEST_REQUIRE(one.is_linked(2));
     BOOST_TEST(!one.has_said("relays neither"));
     const reader listening(one, "a");
     bool is_over = false;
     pubsub_lab::once_subscribed(one, [&] { is_over = true; });
-    lab.all.run_for(50ms);
+    lab.world.run_for(50ms);
     BOOST_TEST(is_over);
     BOOST_TEST(one.has_said("node 2 relays neither"));
     BOOST_TEST(bare->channels().subscribers(topic_kind::channel, "a") == 0U);
@@ -188,54 +184,54 @@ BOOST_AUTO_TEST_CASE(a_peer_without_presence_is_reported_and_is_neither_awaited_
 BOOST_AUTO_TEST_CASE(messages_avoid_a_relay_without_publish_and_subscribe) {
     lacking_parts lacking(codec::feature::no_pubsub);
     pubsub_lab lab;
-    sim_peer& one = lab.start({});
-    lab.add(sim_lab::options(2, {"10.0.0.1:7000"})).own_protocol = &lacking;
-    sim_peer& three = lab.start({2});
-    sim_peer& behind = lab.start({1});
-    lab.all.run_for(2s);
+    test_node& one = lab.start({});
+    lab.add(test_cluster::options(2, {"10.0.0.1:7000"})).start_with(lacking);
+    test_node& three = lab.start({2});
+    test_node& behind = lab.start({1});
+    lab.world.run_for(2s);
     reader listening(three, "a");
-    lab.all.run_for(2s);
+    lab.world.run_for(2s);
     BOOST_TEST(one->channels().publish("a", "unreachable") == 0U);
     BOOST_TEST(behind->channels().publish("a", "unreachable") == 0U);
 
     // This path is longer, so heartbeats still arrive first through node 2.
     lab.start({1});
     lab.start({3, 5});
-    lab.all.run_for(3s);
-    for (const sim_peer* const from : {&one, &behind}) {
+    lab.world.run_for(3s);
+    for (const test_node* const from : {&one, &behind}) {
         for (int round = 0; round < 20; ++round) {
             BOOST_TEST((*from)->channels().publish("a", "tea") == 1U);
-            lab.all.run_for(130ms);
+            lab.world.run_for(130ms);
             BOOST_TEST(listening.take() == "a=tea ");
         }
     }
 }
 
 BOOST_FIXTURE_TEST_CASE(the_wait_for_a_confirmation_ends_with_the_last_subscription, line_of_three) {
-    all.pause(three.machine(), 3s);
+    world.pause(three.machine(), 3s);
     reader brief(two, "a");
     bool is_over = false;
     once_subscribed(two, [&] { is_over = true; });
-    all.run_for(50ms);
+    world.run_for(50ms);
     brief.reading.end();
-    all.run_for(50ms);
+    world.run_for(50ms);
     BOOST_TEST(is_over);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_slow_node_loses_messages_and_holds_up_nobody, line_of_three) {
     reader fast(one, "a");
     reader slow(three, "a");
-    all.run_for(50ms);
-    all.pause(three.machine(), 1s);
+    world.run_for(50ms);
+    world.pause(three.machine(), 1s);
     std::mt19937 noise(1);
     std::string payload(100'000, ' ');
     for (int round = 0; round < 100; ++round) {
         std::ranges::generate(payload, [&] { return static_cast<char>(noise()); });
         two->channels().publish("a", payload);
-        all.run_for(5ms);
+        world.run_for(5ms);
     }
     BOOST_TEST(scrape(*two).value("phoenix_pubsub_backlog_bytes") < 1'200'000);
-    all.run_for(2s);
+    world.run_for(2s);
     const auto dropped = static_cast<std::size_t>(scrape(*two).value("phoenix_pubsub_dropped_total"));
     BOOST_TEST(dropped > 0U);
     BOOST_TEST(two.has_said("backlog_bytes_max"));
@@ -251,10 +247,10 @@ BOOST_FIXTURE_TEST_CASE(a_callback_may_publish_unsubscribe_and_throw, line_of_th
         throw std::runtime_error("spilled");
     });
     reader answers(one, "pong");
-    all.run_for(50ms);
+    world.run_for(50ms);
     one->channels().publish("ping", "1");
     one->channels().publish("ping", "2");
-    all.run_for(50ms);
+    world.run_for(50ms);
     BOOST_TEST(answers.take() == "pong=1 ");
     BOOST_TEST(two.has_said("spilled"));
     BOOST_TEST(one->channels().publish("ping", "3") == 0U);
@@ -262,10 +258,10 @@ BOOST_FIXTURE_TEST_CASE(a_callback_may_publish_unsubscribe_and_throw, line_of_th
 
 BOOST_FIXTURE_TEST_CASE(a_stopping_node_sends_its_last_messages, line_of_three) {
     reader last(two, "a");
-    all.run_for(5s);
+    world.run_for(5s);
     one->channels().publish("a", std::string(900'000, 'x'));
-    all.stop(one.machine());
-    all.run_for(2s);
+    world.stop(one.machine());
+    world.run_for(2s);
     BOOST_TEST(last.text.size() == 900'003U);
 }
 
@@ -315,12 +311,12 @@ BOOST_AUTO_TEST_CASE(failing_links_never_repeat_or_reorder_messages) {
     for (std::uint64_t seed = 1; seed <= 4; ++seed) {
         BOOST_TEST_INFO_SCOPE("seed " << seed);
         pubsub_lab lab(seed);
-        const std::vector<sim_peer*> ring{&lab.start({}), &lab.start({1}), &lab.start({2}),
-                                          &lab.start({1, 3})};
-        std::map<std::pair<const sim_peer*, std::string>, int> last;
+        const std::vector<test_node*> ring{&lab.start({}), &lab.start({1}), &lab.start({2}),
+                                           &lab.start({1, 3})};
+        std::map<std::pair<const test_node*, std::string>, int> last;
         std::size_t arrived = 0;
         std::vector<subscription> readers;
-        for (const sim_peer* const each : ring) {
+        for (const test_node* const each : ring) {
             readers.push_back((*each)->channels().subscribe(
                 topic_kind::pattern, "*", [&, each](const channel_message& got) {
                     const int number = std::stoi(std::string(got.payload));
@@ -332,32 +328,32 @@ BOOST_AUTO_TEST_CASE(failing_links_never_repeat_or_reorder_messages) {
         std::mt19937_64 random(seed);
         int published = 0;
         const auto publish_everywhere = [&] {
-            for (const sim_peer* const each : ring) {
+            for (const test_node* const each : ring) {
                 const std::string padding(random() % 50 == 0 ? 100'000 : 0, ' ');
                 (*each)->channels().publish(std::to_string((*each)->self().node),
                                             std::to_string(++published) + padding);
             }
-            lab.all.run_for(std::chrono::milliseconds(random() % 2 * (random() % 100)));
+            lab.world.run_for(std::chrono::milliseconds(random() % 2 * (random() % 100)));
         };
         for (int round = 0; round < 12; ++round) {
             const std::size_t index = random() % 4;
-            const sim_peer& from = *ring[index];
-            const sim_peer& to = *ring[(index + 1) % 4];
+            const test_node& from = *ring[index];
+            const test_node& to = *ring[(index + 1) % 4];
             random() % 2 == 0 ? testing::cut(*from, to->self().node)
-                              : lab.all.clog(from.machine(), to.machine());
+                              : lab.world.clog(from.machine(), to.machine());
             for (std::uint64_t left = random() % 60; left > 0; --left) {
                 publish_everywhere();
             }
             testing::heal(*from, to->self().node);
-            lab.all.unclog(from.machine(), to.machine());
+            lab.world.unclog(from.machine(), to.machine());
         }
         // Without faults, nothing is lost, although the opposite nodes have two routes of equal length.
-        lab.all.run_for(15s);
+        lab.world.run_for(15s);
         arrived = 0;
         for (int round = 0; round < 100; ++round) {
             publish_everywhere();
         }
-        lab.all.run_for(1s);
+        lab.world.run_for(1s);
         BOOST_TEST(arrived == 1600U);
     }
 }

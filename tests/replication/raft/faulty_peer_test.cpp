@@ -35,15 +35,15 @@ struct forging_lab : service_lab {
     forging_lab() : service_lab({.nodes = 4}) {
         await(1, group(1).remove_member(4));
         write(1, "tea");
-        all.run_for(1s);
+        world.run_for(1s);
     }
 
     /// Returns true if the frame has ended the link.
     bool forge(node_id from, node_id to, codec::frame frame) {
-        frame_forger& forger = at(from).running->forger;
+        frame_forger& forger = *process(from).forger;
         const std::uint64_t before = forger.links_lost;
         forger.send(to, std::move(frame));
-        all.run_for(15s);
+        world.run_for(15s);
         return forger.links_lost > before;
     }
 
@@ -71,13 +71,13 @@ struct forging_lab : service_lab {
         for (const node_id id : {1, 2, 3}) {
             restart(id);
         }
-        all.run_for(2s);
+        world.run_for(2s);
         write(2, "milk");
         for (const node_id id : {1, 2, 3}) {
             await(id, or_throw(group(id).catch_up()));
             BOOST_TEST(state(id).all() == written);
             BOOST_TEST(status(id).alarm == "");
-            BOOST_TEST(!at(id).has_said("raft_data_damaged"));
+            BOOST_TEST(!at(id).has_event("raft_data_damaged"));
         }
     }
 
@@ -168,7 +168,7 @@ BOOST_AUTO_TEST_CASE(wire_bad_proposal_ends_group) {
         BOOST_TEST(here.forge(3, 1, each), "kind " << static_cast<int>(each.kind));
     }
     BOOST_TEST(here.forge(4, 1, malformed.front()));
-    BOOST_TEST(here.at(1).has_said("from node 3 for group texts0"));
+    BOOST_TEST(here[1].has_event("from node 3 for group texts0"));
     BOOST_TEST(here.status(1).last.value == last.value);
     here.expect_unharmed();
 }
@@ -208,7 +208,7 @@ BOOST_AUTO_TEST_CASE(one_disk_never_stands_for_two_members) {
     for (const std::uint64_t from : {3, 4}) {
         here.forge(node_id(from), 1, codec::encode(codec::raft_hello{here.status(2).self.disk, 22}));
     }
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     BOOST_TEST((here.status(1).members == before));
     const wanted_members all{{{1}, {2}, {3}, {4}}, [](node_id /*node*/) { return false; }, 5};
     BOOST_TEST(plan_member_changes(here.status(1), all, {}).empty());
@@ -353,14 +353,14 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     here.write(1, "tea");
     here.offer(1, "poison");
     here.offer(1, "milk");
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     for (const node_id id : {1, 2, 3}) {
         here.restart(id);
     }
-    here.all.run_for(6s);
+    here.world.run_for(6s);
     const node_id leader = here.leader();
     const node_id follower = node_id(leader % 3 + 1);
-    node& stuck = here.at(follower).running->self;
+    node& stuck = *here[follower];
     BOOST_TEST(here.await(follower, write_backup(stuck, "/saved", {.allows_partial = true})).omitted.size() ==
                1U);
     texts saved;
@@ -376,12 +376,11 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     BOOST_CHECK_THROW(here.group(follower).recover(), std::system_error);
     here.group(leader).recover();
     // The restart comes before a snapshot covers the skipped entry.
-    BOOST_TEST_REQUIRE(
-        here.all.run_until([&] { return here.status(leader).durable == here.status(leader).last; }, 1s));
+    here.await([&] { return here.status(leader).durable == here.status(leader).last; }, 1s);
     here.restart(leader);
     here.written.emplace_back("milk");
     here.write(leader, "honey");
-    BOOST_TEST(here.at(leader).has_said("raft_entry_skipped"));
+    BOOST_TEST(here[leader].has_event("raft_entry_skipped"));
     for (const node_id id : {follower, node_id(follower % 3 + 1)}) {
         here.await(id, here.group(id).discard());
         here.await(leader, here.group(leader).add_member(id));
@@ -391,12 +390,12 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
 
 BOOST_AUTO_TEST_CASE(a_member_that_fails_alone_cannot_split_its_group_by_a_recovery) {
     service_lab here;
-    here.all.run_for(6s);
+    here.world.run_for(6s);
     here.state(1).is_broken = true;
     here.offer(2, "tea");
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return !here.status(1).failure.empty(); }, 1s));
+    here.await([&] { return !here.status(1).failure.empty(); }, 1s);
     BOOST_CHECK_THROW(here.group(1).recover(), std::system_error);
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     BOOST_CHECK_THROW(here.group(1).recover(), std::system_error);
 }
 
@@ -408,7 +407,7 @@ BOOST_AUTO_TEST_CASE(raft_volume_rolled_back) {
         BOOST_TEST_INFO_SCOPE(variant);
         service_lab here({.snapshot_after = variant.ends_with("compacted") ? 20U : 0U});
         here.write(1, "tea");
-        here.all.run_for(1s);
+        here.world.run_for(1s);
         const disk_image earlier = here.copy_disk(2);
         here.kill(3);
         if (variant == "same term") {
@@ -417,23 +416,22 @@ BOOST_AUTO_TEST_CASE(raft_volume_rolled_back) {
         here.write(1, "lost", variant == "compacted" ? 50 : 1);
         const texts acknowledged = std::exchange(here.written, {"tea"});
         here.kill(2);
-        variant == "stopped" ? here.all.stop(here.machine(1)) : here.all.isolate(here.machine(1));
-        here.all.run_for(2s);
+        variant == "stopped" ? here.world.stop(here.machine(1)) : here.world.isolate(here.machine(1));
+        here.world.run_for(2s);
         here.restart(2, earlier);
         here.restart(3);
-        here.all.run_for(2s);
+        here.world.run_for(2s);
         here.write(2, "milk", variant == "leader compacted" ? 50 : 1);
         if (variant != "cut off") {
             here.restart(1);
         }
-        here.all.rejoin(here.machine(1));
-        here.all.run_for(30s);
+        here.world.rejoin(here.machine(1));
+        here.world.run_for(30s);
         BOOST_TEST(here.has_converged());
-        BOOST_TEST(here.at(1).has_said("raft_log_contradicted"));
+        BOOST_TEST(here[1].has_event("raft_log_contradicted"));
         here.restart(1);
         BOOST_TEST(mentions(here.status(1).alarm, "contradicted-*"));
-        BOOST_TEST(
-            replication::testing::scrape(here.at(1).running->self).value("phoenix_raft_contradicted") == 1);
+        BOOST_TEST(replication::testing::scrape(*here[1]).value("phoenix_raft_contradicted") == 1);
 
         // The operator moves the copy to another machine, and reads the lost writes there.
         disk_image copy;
@@ -443,11 +441,11 @@ BOOST_AUTO_TEST_CASE(raft_volume_rolled_back) {
                 here.await(1, net::remove_file("/" + name));
             }
         }
-        here.all.run_for(6s);
+        here.world.run_for(6s);
         BOOST_TEST(here.status(1).alarm == "");
         service_lab apart({.nodes = 1, .is_bootstrapped = false, .seed = 2});
         apart.restart(1, copy);
-        apart.all.run_for(6s);
+        apart.world.run_for(6s);
         apart.group(1).recover();
         apart.await(1, or_throw(apart.group(1).catch_up()));
         BOOST_TEST(apart.state(1).all() == acknowledged);

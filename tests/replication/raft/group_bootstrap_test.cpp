@@ -2,7 +2,6 @@
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/status.hpp>
 
-#include "../node/sim_lab.hpp"
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -64,8 +63,8 @@ void empty_disks(service_lab& here, const node_ids& nodes) {
 /// Nodes 1 and 2 have made their promises. Node 3 is still writing its own.
 struct promising_lab : service_lab {
     promising_lab() : service_lab(expecting(3)) {
-        all.stall_disk(machine(3), 3s);
-        all.run_for(2s);
+        world.stall_disk(machine(3), 3s);
+        world.run_for(2s);
         BOOST_TEST_REQUIRE(mentions(propose(1, "tea").reason, "node 3 has not agreed yet"));
     }
 };
@@ -80,13 +79,13 @@ BOOST_AUTO_TEST_CASE(raft_founded_twice) {
         here.write(2, "ann has the lock");
         here.kill(1);
         if (is_cut_off) {
-            here.all.isolate(here.machine(1));
+            here.world.isolate(here.machine(1));
         }
         here.restart(1, disk_image());
-        here.all.run_for(is_cut_off ? 11s : 0s);
+        here.world.run_for(is_cut_off ? 11s : 0s);
         const std::string said = here.await(1, try_to_found(here.group(1)));
         BOOST_TEST(mentions(said, is_cut_off ? "no link to 10.0.0.2" : "exists already"), said);
-        here.all.rejoin(here.machine(1));
+        here.world.rejoin(here.machine(1));
         BOOST_TEST(here.has_converged());
     }
 }
@@ -96,10 +95,10 @@ BOOST_AUTO_TEST_CASE(if_all_nodes_found_a_group_at_once_one_succeeds) {
         service_lab here({.is_bootstrapped = false});
         std::array<std::optional<std::string>, 3> said;
         for (const node_id id : {3, 1, 2}) {
-            here.begin(id, try_to_found(here.group(id)), &said.at(id - 1));
-            here.all.run_for(gap);
+            here.spawn(here[id], try_to_found(here.group(id)), &said.at(id - 1));
+            here.world.run_for(gap);
         }
-        here.all.run_for(1s);
+        here.world.run_for(1s);
         const auto count = [&](std::string_view text) {
             return std::ranges::count_if(said,
                                          [&](const auto& each) { return mentions(each.value_or(""), text); });
@@ -113,13 +112,13 @@ BOOST_AUTO_TEST_CASE(founding_needs_the_word_of_a_member_that_is_no_peer_or_has_
     service_lab here({.is_bootstrapped = false});
     here.await(3, here.group(3).bootstrap());
     here.kill(3);
-    here.at(1).node_settings.peers = {"10.0.0.2:7000"};
+    here[1].options.peers = {"10.0.0.2:7000"};
     here.restart(1);
     BOOST_TEST(mentions(here.await(1, try_to_found(here.group(1))), "no link to node 3"));
 
-    here.at(3).groups = 0;
-    here.all.stall_disk(here.machine(3), 7s);
-    here.all.start(here.machine(3));
+    here.groups_at_start[3] = 0;
+    here.world.stall_disk(here.machine(3), 7s);
+    here.world.start(here.machine(3));
     BOOST_TEST(mentions(here.await(1, try_to_found(here.group(1))), "node 3 has not said"));
     BOOST_TEST(mentions(here.await(1, try_to_found(here.group(1))), "exists already, on node 3"));
 }
@@ -129,16 +128,14 @@ BOOST_AUTO_TEST_CASE(founding_needs_the_word_of_a_member_that_is_no_peer_or_has_
 BOOST_AUTO_TEST_CASE(the_founders_found_every_group_and_the_voters_follow_the_members) {
     for (const std::size_t initial_members : {1, 2, 3, 4}) {
         service_lab here(expecting(initial_members, {.nodes = 4, .groups = 2}));
-        here.all.run_for(4s);
+        here.world.run_for(4s);
         here.write(4, "tea");
         BOOST_TEST(nodes_of(here.group(4, 1).status().members.voters) == (node_ids{1, 2, 3}));
         here.kill(1);
-        here.all.run_for(2s);
+        here.world.run_for(2s);
         BOOST_TEST(nodes_of(here.status(4).members.voters) == (node_ids{1, 2, 3}));
-        BOOST_TEST(replication::testing::await_removal(here.all, here.machine(2),
-                                                       here.at(2).running->self.admin().remove_member(1))
-                       .is_ok());
-        here.all.run_for(2s);
+        BOOST_TEST(here.forget(here[2], 1).is_ok());
+        here.world.run_for(2s);
         BOOST_TEST(nodes_of(here.status(4).members.voters) == (node_ids{2, 3, 4}));
     }
 }
@@ -147,15 +144,15 @@ BOOST_AUTO_TEST_CASE(the_founders_wait_for_each_other_and_for_equal_options_but_
     service_lab here(expecting(3, {.nodes = 4}));
     here.kill(3);
     here.kill(4);
-    here.all.run_for(5s);
-    BOOST_TEST(here.at(1).has_said("found none to node 3"));
-    here.at(3).node_settings.bootstrap_expect = 2;
+    here.world.run_for(5s);
+    BOOST_TEST(here[1].has_event("found none to node 3"));
+    here[3].options.bootstrap_expect = 2;
     here.restart(3);
-    here.all.run_for(3s);
+    here.world.run_for(3s);
     BOOST_TEST(mentions(here.propose(1, "tea").reason, "found 2 on node 3"));
-    here.at(3).node_settings.bootstrap_expect = 3;
+    here[3].options.bootstrap_expect = 3;
     here.restart(3);
-    here.all.run_for(2s);
+    here.world.run_for(2s);
     here.write(1, "tea");
 }
 
@@ -163,39 +160,39 @@ BOOST_AUTO_TEST_CASE(emptied_founders_found_no_second_group) {
     for (const auto& [initial_members, emptied] :
          std::vector<std::pair<std::size_t, node_ids>>{{1, {1}}, {3, {1, 2}}, {3, {1, 2, 3}}}) {
         service_lab here(expecting(initial_members, {.nodes = 4}));
-        here.all.run_for(4s);
+        here.world.run_for(4s);
         here.write(4, "tea");
         if (initial_members == 1) {
-            here.all.isolate(here.machine(1));
+            here.world.isolate(here.machine(1));
         }
         empty_disks(here, emptied);
-        here.all.run_for(3s);
+        here.world.run_for(3s);
         here.kill(4);
-        here.all.run_for(12s);
+        here.world.run_for(12s);
         BOOST_TEST(!has_group(here, 1));
     }
 }
 
 BOOST_AUTO_TEST_CASE(emptied_founders_whose_network_comes_up_late_still_wait_for_other_members) {
     service_lab here(expecting(3, {.nodes = 4}));
-    here.all.run_for(4s);
+    here.world.run_for(4s);
     here.write(4, "tea");
     here.kill(4);
     for (const node_id id : {1, 2, 3}) {
-        here.all.isolate(here.machine(id));
+        here.world.isolate(here.machine(id));
     }
     empty_disks(here, {1, 2, 3});
-    here.all.run_for(10s);
+    here.world.run_for(10s);
     for (const node_id id : {1, 2, 3}) {
-        here.all.rejoin(here.machine(id));
+        here.world.rejoin(here.machine(id));
     }
     const auto is_linked = [&](node_id id) {
-        return here.at(id).running->self.status().links.size() == 2;
+        return here[id]->status().links.size() == 2;
     };
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_linked(1) && is_linked(2); }, 30s));
-    here.all.run_for(700ms);
+    here.await([&] { return is_linked(1) && is_linked(2); }, 30s);
+    here.world.run_for(700ms);
     here.restart(4);
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     BOOST_TEST(!has_group(here, 1));
 }
 
@@ -209,14 +206,14 @@ BOOST_AUTO_TEST_CASE(a_promise_is_replaced_if_one_disk_is_lost) {
 BOOST_AUTO_TEST_CASE(a_promise_alone_prevents_a_second_group) {
     promising_lab here;
     // Node 1 answers the last question of node 3, and loses its power before the group reaches its disk.
-    here.all.stall_disk(here.machine(1), 5s);
-    here.all.run_for(3s);
-    here.all.lose_power(here.machine(1));
+    here.world.stall_disk(here.machine(1), 5s);
+    here.world.run_for(3s);
+    here.world.lose_power(here.machine(1));
     here.write(2, "tea");
     empty_disks(here, {2, 3});
     here.restart(1);
-    here.all.run_for(6s);
-    BOOST_TEST(here.at(1).has_said("may have committed commands"));
+    here.world.run_for(6s);
+    BOOST_TEST(here[1].has_event("may have committed commands"));
     BOOST_TEST(!has_group(here, 2));
     BOOST_TEST(mentions(here.await(2, try_to_found(here.group(2))), "exists already"));
 }
@@ -227,16 +224,16 @@ BOOST_AUTO_TEST_CASE(a_crash_at_any_moment_of_the_founding_leaves_one_group) {
         BOOST_TEST_INFO_SCOPE("seed " << seed);
         service_lab here(expecting(3, {.seed = seed, .latency = 5ms}));
         for (const node_id id : {1, 2, 3}) {
-            here.all.change_disk(here.machine(id), {.sync = 20ms * static_cast<int>(id)});
+            here.world.change_disk(here.machine(id), {.sync = 20ms * static_cast<int>(id)});
         }
-        here.all.run_for(1s + 20ms * static_cast<int>(seed));
+        here.world.run_for(1s + 20ms * static_cast<int>(seed));
         started.insert(int{has_group(here, 1)} + int{has_group(here, 2)} + int{has_group(here, 3)});
         const node_ids crashed = seed % 4 < 2 ? node_ids{1, 2, 3} : node_ids{node_id(1 + seed % 3)};
         for (const node_id id : crashed) {
-            here.all.lose_power(here.machine(id));
+            here.world.lose_power(here.machine(id));
         }
         for (const node_id id : crashed) {
-            here.all.change_disk(here.machine(id), {});
+            here.world.change_disk(here.machine(id), {});
             here.restart(id,
                          seed % 2 == 0 && id == 1 + seed % 3 ? std::optional(disk_image()) : std::nullopt);
         }
@@ -251,7 +248,7 @@ BOOST_AUTO_TEST_CASE(an_operator_and_the_founders_never_found_two_groups) {
     std::set<bool> outcomes;
     for (net::nanoseconds delay = 950ms; delay < 1200ms; delay += 20ms) {
         service_lab here(expecting(3, {.latency = 10ms}));
-        here.all.run_for(delay);
+        here.world.run_for(delay);
         outcomes.insert(here.await(2, try_to_found(here.group(2))) == "bootstrapped");
         BOOST_TEST(here.has_converged());
         here.write(1, "tea");
@@ -268,8 +265,8 @@ BOOST_AUTO_TEST_CASE(a_group_survives_if_each_node_is_emptied_as_soon_as_the_pre
         here.write(1, "tea", 30);
         for (const node_id id : {1, 2, 3, 2, 1}) {
             empty_disks(here, {id});
-            here.await(id, here.at(id).running->self.caught_up());
-            here.await(id, here.at(id).running->self.admin().until_rejoined());
+            here.await(id, here[id]->caught_up());
+            here.await(id, here[id]->admin().until_rejoined());
         }
         BOOST_TEST(here.has_converged());
     }
@@ -279,11 +276,10 @@ BOOST_AUTO_TEST_CASE(a_node_does_not_wait_long_for_a_group_that_cannot_add_it) {
     for (const bool is_bootstrapped : {false, true}) {
         service_lab here({.is_bootstrapped = is_bootstrapped});
         empty_disks(here, {1, 2});
-        here.await(1, here.at(1).running->self.caught_up());
-        const auto waited =
-            here.time_of([&] { here.await(1, here.at(1).running->self.admin().until_rejoined()); });
+        here.await(1, here[1]->caught_up());
+        const auto waited = here.time_of([&] { here.await(1, here[1]->admin().until_rejoined()); });
         BOOST_TEST((waited < (is_bootstrapped ? 5s : 1s)));
-        BOOST_TEST(here.at(1).has_said("no leader has made this node a member") == is_bootstrapped);
+        BOOST_TEST(here[1].has_event("no leader has made this node a member") == is_bootstrapped);
     }
 }
 

@@ -14,7 +14,7 @@ namespace {
 struct kv_lab : service_lab {
     kv_lab() : service_lab({.snapshot_after = 20, .has_kv = true}) {}
 
-    [[nodiscard]] kv map(node_id id) { return {group(id), at(id).running->map}; }
+    [[nodiscard]] kv map(node_id id) { return {group(id), process(id).map}; }
 
     log_index put(std::string_view key, std::string_view value, kv::time_to_live ttl = {}) {
         const auto stored = await(1, map(1).put(key, value, ttl));
@@ -62,9 +62,9 @@ BOOST_FIXTURE_TEST_CASE(a_key_expires_unless_a_write_replaces_its_ttl, kv_lab) {
     put("long", "1", std::chrono::milliseconds::max());
     put("late", "1", 0s);
     BOOST_TEST(!get(2, "late"));
-    all.run_for(1500ms);
+    world.run_for(1500ms);
     BOOST_CHECK(get(2, "brief"));
-    all.run_for(600ms);
+    world.run_for(600ms);
     BOOST_TEST(!get(2, "brief"));
     BOOST_CHECK(get(2, "kept"));
     BOOST_CHECK(get(2, "long"));
@@ -84,18 +84,18 @@ BOOST_FIXTURE_TEST_CASE(a_prefix_is_listed_in_pages, kv_lab) {
 
 BOOST_FIXTURE_TEST_CASE(a_snapshot_carries_revisions_and_deadlines, kv_lab) {
     kill(3);
-    all.run_for(1s);
+    world.run_for(1s);
     const log_index revision = put("brief", "1", 30s);
     for (int number = 0; number < 60; ++number) {
         put(std::to_string(number), std::string(2000, 'x'));
     }
     restart(3);
-    all.run_for(5s);
+    world.run_for(5s);
     BOOST_TEST((get(3, "brief").value().revision == revision));
     BOOST_TEST(status(3).counters.snapshots_installed > 0U);
-    all.run_for(30s);
+    world.run_for(30s);
     BOOST_TEST(!get(3, "brief"));
-    BOOST_TEST(at(3).running->map->size() == 60U);
+    BOOST_TEST(process(3).map->size() == 60U);
 }
 
 BOOST_FIXTURE_TEST_CASE(requests_fail_without_a_majority, kv_lab) {

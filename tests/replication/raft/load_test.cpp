@@ -133,10 +133,10 @@ BOOST_AUTO_TEST_CASE(slow_groups_share_one_budget_and_take_turns) {
     std::array<std::optional<receipts>, 3> results;
     for (std::size_t group = 0; group < 3; ++group) {
         slow_down(here, 1, 5ms, group);
-        here.begin(1, push_numbers(here.group(1, group), {}), &results[group]);
+        here.spawn(here[1], push_numbers(here.group(1, group), {}), &results[group]);
     }
     const std::uint64_t turns = here.machine(1).here().statistics().turns;
-    here.all.run_for(600ms);
+    here.world.run_for(600ms);
     BOOST_TEST(here.machine(1).here().statistics().turns - turns >= 100U);
     for (std::size_t group = 0; group < 3; ++group) {
         BOOST_TEST(here.state(1, group).list.size() >= 30U);
@@ -149,9 +149,10 @@ BOOST_AUTO_TEST_CASE(commands_beyond_the_backlog_are_rejected_until_it_shrinks) 
         slow_down(here, proposer, 20ms);
         here.write(proposer, "tea", 3); // lets the node measure its speed
         std::optional<receipts> results;
-        here.begin(proposer, push_numbers(here.group(proposer), {.prefix = "a", .count = 300}), &results);
+        here.spawn(here[proposer], push_numbers(here.group(proposer), {.prefix = "a", .count = 300}),
+                   &results);
         here.await(proposer, retry_at_once(here.group(proposer)));
-        BOOST_TEST_REQUIRE(here.all.run_until([&] { return results.has_value(); }, 5s));
+        here.await([&] { return results.has_value(); }, 5s);
         BOOST_TEST(count_of(*results, outcome::ok) >= 100);
         BOOST_TEST(count_of(*results, outcome::rejected) >= 195);
         BOOST_TEST((results->back().error == errc::overloaded));
@@ -230,14 +231,15 @@ BOOST_AUTO_TEST_CASE(a_pipeline_keeps_its_order_while_the_leader_changes) {
         service_lab here({.latency = 2ms});
         const texts& watched = here.watch(proposer);
         std::optional<receipts> results;
-        here.begin(proposer, push_numbers(here.group(proposer), {.count = 300, .pause = 1ms}), &results);
+        here.spawn(here[proposer], push_numbers(here.group(proposer), {.count = 300, .pause = 1ms}),
+                   &results);
         for (const node_id next : std::array<node_id, 4>{2, 3, 1, node_id(proposer % 3 + 1)}) {
-            here.all.run_for(20ms);
+            here.world.run_for(20ms);
             here.await(1, here.group(1).transfer(next));
         }
         here.kill(here.leader());
-        BOOST_TEST_REQUIRE(here.all.run_until([&] { return results.has_value(); }, 2s));
-        here.all.run_for(10ms);
+        here.await([&] { return results.has_value(); }, 2s);
+        here.world.run_for(10ms);
         BOOST_TEST(count_of(*results, outcome::ok) == 300);
         check_order(watched, *results);
     }
@@ -288,7 +290,7 @@ BOOST_AUTO_TEST_CASE(pipelines_keep_their_order_under_random_faults_and_overload
             slow_down(here, id, 1ms * (random() % 5));
             const numbered_load load{prefixes[id - 1],       300,          5 + random() % 60, 2ms,
                                      1ms * (random() % 200), seed % 2 == 0};
-            here.begin(id, push_numbers(here.group(id), load), &results[id - 1]);
+            here.spawn(here[id], push_numbers(here.group(id), load), &results[id - 1]);
         }
         for (int round = 0; round < 10; ++round) {
             const std::uint64_t first = random() % 3;
@@ -298,17 +300,17 @@ BOOST_AUTO_TEST_CASE(pipelines_keep_their_order_under_random_faults_and_overload
             if (const std::uint64_t fault = random() % 4; fault == 0) {
                 here.restart(3);
             } else if (fault == 1) {
-                here.all.pause(one, length);
+                here.world.pause(one, length);
             } else if (fault == 2) {
-                static_cast<void>(here.all.reset_connection(one, other));
+                static_cast<void>(here.world.reset_connection(one, other));
             } else {
-                here.all.clog(one, other);
-                here.all.after(length, [&] { here.all.unclog(one, other); });
+                here.world.clog(one, other);
+                here.world.after(length, [&] { here.world.unclog(one, other); });
             }
-            here.all.run_for(1ms * (random() % 300));
+            here.world.run_for(1ms * (random() % 300));
         }
-        BOOST_TEST_REQUIRE(here.all.run_until([&] { return results[0] && results[1]; }, 15s));
-        here.all.run_for(3s);
+        here.await([&] { return results[0] && results[1]; }, 15s);
+        here.world.run_for(3s);
         here.write(1, "tea");
         here.written = here.state(1).all();
         BOOST_TEST(here.has_converged());

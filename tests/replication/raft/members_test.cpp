@@ -38,9 +38,9 @@ BOOST_AUTO_TEST_CASE(a_group_can_be_founded_while_the_service_starts_but_only_on
     service_lab here({.nodes = 2, .is_bootstrapped = false});
     BOOST_TEST(mentions(here.propose(1, "tea").reason, "not bootstrapped yet"));
     here.kill(1);
-    here.all.start(here.machine(1));
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here.at(1).running != nullptr; }, 1s));
-    BOOST_TEST(!here.at(1).is_running());
+    here.world.start(here.machine(1));
+    here.await([&] { return here[1].is_running(); }, 1s);
+    BOOST_TEST(!here.has_started(1));
     here.bootstrap();
     here.write(1, "tea");
     for (const node_id id : {1, 2}) {
@@ -55,7 +55,7 @@ BOOST_AUTO_TEST_CASE(groups_that_were_founded_twice_never_mix) {
         BOOST_TEST(here.propose(id, std::to_string(id)).is_ok());
     }
     BOOST_TEST((here.failure_of(1, here.group(1).add_member(2)).code() == errc::unavailable));
-    BOOST_TEST(here.at(2).has_said("was bootstrapped twice"));
+    BOOST_TEST(here[2].has_event("was bootstrapped twice"));
     BOOST_TEST(here.state(2).all() == texts{"2"});
     BOOST_TEST(here.propose(1, "tea").is_ok());
 }
@@ -81,7 +81,7 @@ BOOST_AUTO_TEST_CASE(a_node_gives_up_its_group_for_the_preferred_one_and_keeps_i
     BOOST_TEST(here.has_converged());
     BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("added"))).is_ok());
     BOOST_TEST(here.state(2, 1).all() == (texts{"kept", "added"}));
-    BOOST_TEST(!here.at(2).has_said("cannot be trusted"));
+    BOOST_TEST(!here[2].has_event("cannot be trusted"));
 }
 
 BOOST_AUTO_TEST_CASE(a_crash_during_a_discard_leaves_all_of_the_group_or_nothing) {
@@ -93,11 +93,11 @@ BOOST_AUTO_TEST_CASE(a_crash_during_a_discard_leaves_all_of_the_group_or_nothing
         BOOST_TEST(here.await(1, here.group(1, 1).propose(bytes_of("kept"))).is_ok());
         here.write(1, "tea", 15);
         here.machine(1).here().spawn(here.group(1).discard());
-        here.all.run_for(delay);
+        here.world.run_for(delay);
         has_finished = here.status(1).is_running && here.status(1).members.voters.empty();
-        here.all.lose_power(here.machine(1));
+        here.world.lose_power(here.machine(1));
         here.restart(1);
-        here.all.run_for(1s);
+        here.world.run_for(1s);
         sizes.insert(here.state(1).all().size());
         BOOST_TEST(here.status(1).members.voters.empty() == here.state(1).all().empty());
         BOOST_TEST(here.state(1, 1).all() == texts{"kept"});
@@ -116,7 +116,7 @@ BOOST_AUTO_TEST_CASE(any_member_can_change_the_members_and_the_leader) {
     here.await(2, here.group(2).transfer(3));
     BOOST_TEST(here.status(3).is_leader());
     BOOST_TEST(has_event(here.status(1), "node 3 was removed"));
-    BOOST_TEST(here.at(1).has_said("node 3 is a voter"));
+    BOOST_TEST(here[1].has_event("node 3 is a voter"));
 }
 
 BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_refuses_requests_and_the_others_go_on) {
@@ -134,8 +134,8 @@ BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_refuses_requests_and_the_other
 
 BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_learns_of_its_success_even_if_it_is_paused_meanwhile) {
     service_lab here;
-    here.all.stall_disk(here.machine(2), 600ms);
-    here.all.after(50ms, [&] { here.all.pause(here.machine(3), 1s); });
+    here.world.stall_disk(here.machine(2), 600ms);
+    here.world.after(50ms, [&] { here.world.pause(here.machine(3), 1s); });
     here.await(3, here.group(3).remove_member(3));
     BOOST_TEST(here.status(1).members.voters.size() == 2U);
 }
@@ -145,13 +145,13 @@ BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_learns_of_its_success_from_the
         service_lab here({.nodes = 4});
         here.await(4, here.group(4).add_member(4, kind));
         // The change waits for the disks, until its leader can no longer reach node 4.
-        here.all.stall_disk(here.machine(2), 100ms);
-        here.all.stall_disk(here.machine(3), 100ms);
-        here.all.after(50ms, [&] { here.all.cut(here.machine(1), here.machine(4)); });
-        here.all.after(150ms, [&] { here.kill(1); });
+        here.world.stall_disk(here.machine(2), 100ms);
+        here.world.stall_disk(here.machine(3), 100ms);
+        here.world.after(50ms, [&] { here.world.cut(here.machine(1), here.machine(4)); });
+        here.world.after(150ms, [&] { here.kill(1); });
         here.await(4, here.group(4).remove_member(4));
         BOOST_TEST(here.status(4).members.all().size() == 3U);
-        here.all.run_for(1s);
+        here.world.run_for(1s);
         BOOST_TEST(here.status(here.leader()).followers.size() == 2U);
     }
 }
@@ -159,7 +159,7 @@ BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_learns_of_its_success_from_the
 BOOST_AUTO_TEST_CASE(changes_that_would_stop_the_group_are_refused) {
     service_lab here;
     here.kill(3);
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     const std::system_error refused = here.failure_of(2, here.group(2).remove_member(2));
     BOOST_TEST(mentions(refused.what(), "majority of the remaining voters"), refused.what());
     here.await(2, here.group(2).remove_member(3));
@@ -172,8 +172,8 @@ BOOST_AUTO_TEST_CASE(changes_that_would_stop_the_group_are_refused) {
 
 BOOST_AUTO_TEST_CASE(a_change_of_members_is_refused_if_the_new_majority_needs_a_frozen_member) {
     service_lab here;
-    here.all.run_for(5s);
-    here.all.pause(here.machine(3), 10s);
+    here.world.run_for(5s);
+    here.world.pause(here.machine(3), 10s);
     BOOST_TEST((here.failure_of(1, here.group(1).remove_member(2)).code() == errc::invalid_request));
     here.write(1, "tea");
 }
@@ -182,12 +182,12 @@ BOOST_AUTO_TEST_CASE(a_learner_serves_clients_but_does_not_count_for_a_majority)
     service_lab here;
     here.await(1, here.group(1).add_member(3, member_kind::learner));
     here.restart(3, disk_image());
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     here.write(3, "tea");
     BOOST_TEST(!here.status(3).members.is_voter(here.status(3).self));
     here.kill(2);
     BOOST_TEST(!here.propose(1, "milk").is_ok());
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     BOOST_TEST(
         mentions(here.failure_of(3, or_throw(here.group(3).catch_up(1s))).what(), "no answer from node 2"));
 }
@@ -205,7 +205,7 @@ BOOST_AUTO_TEST_CASE(trap_rejoin_same_id) {
         here.write(1, "honey");
         here.kill(1);
         here.restart(2);
-        here.all.run_for(1s);
+        here.world.run_for(1s);
         here.write(2, "bread");
         here.restart(1);
         BOOST_TEST(here.has_converged());
@@ -219,28 +219,28 @@ BOOST_AUTO_TEST_CASE(all_members_learn_the_reason_for_a_change_of_leader) {
     here.await(1, here.group(1).transfer(3));
     BOOST_TEST(last_cause(here) == to_string(election_cause::requested));
     here.await(1, here.group(1).add_member(1, member_kind::voter, 5));
-    here.all.run_for(3s);
+    here.world.run_for(3s);
     BOOST_TEST(here.leader() == 1U);
     BOOST_TEST(last_cause(here) == to_string(election_cause::priority));
-    here.all.pause(here.machine(1), 2s);
+    here.world.pause(here.machine(1), 2s);
     BOOST_TEST(last_cause(here) == to_string(election_cause::leader_silent));
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     here.kill(1);
     BOOST_TEST(last_cause(here) == to_string(election_cause::connection_lost));
-    BOOST_TEST(here.at(2).has_said("because the connection to the previous leader was lost"));
-    BOOST_TEST(here.at(2).has_said(R"("event":"raft_leader_elected","fields":{"node":2,"group":)"));
+    BOOST_TEST(here[2].has_event("because the connection to the previous leader was lost"));
+    BOOST_TEST(here[2].has_event(R"("event":"raft_leader_elected","fields":{"node":2,"group":)"));
     BOOST_TEST(
-        here.at(2).has_said(R"("leader":1,"reason":"it has a higher priority than the previous leader")"));
+        here[2].has_event(R"("leader":1,"reason":"it has a higher priority than the previous leader")"));
 }
 
 BOOST_AUTO_TEST_CASE(a_leader_that_is_stopped_hands_over_without_a_pause) {
     for (const net::nanoseconds idle : {0s, 5s}) {
         service_lab here({.latency = 2ms});
         here.write(2, "tea");
-        here.all.run_for(idle);
-        here.all.stop(here.machine(1));
+        here.world.run_for(idle);
+        here.world.stop(here.machine(1));
         BOOST_TEST((here.time_of([&] { here.write(2, "milk"); }) < 100ms));
-        here.all.run_for(10ms);
+        here.world.run_for(10ms);
         BOOST_TEST(last_cause(here) == to_string(election_cause::leader_stopping));
     }
 }
@@ -250,20 +250,20 @@ BOOST_AUTO_TEST_CASE(a_leader_that_cannot_apply_commands_hands_over_and_is_no_lo
     here.await(1, here.group(1).add_member(1, member_kind::voter, 5));
     here.state(1).is_broken = true;
     here.write(2, "milk");
-    here.all.run_for(10ms);
+    here.world.run_for(10ms);
     BOOST_TEST(last_cause(here) == to_string(election_cause::leader_unfit));
     for (int round = 0; round < 200; ++round) {
         BOOST_TEST_REQUIRE((here.time_of([&] { here.write(2, "honey"); }) < 50ms));
-        here.all.run_for(100ms);
+        here.world.run_for(100ms);
     }
 }
 
 BOOST_AUTO_TEST_CASE(trap_stalled_disk_leader) {
     service_lab here;
-    here.all.stall_disk(here.machine(1), 20s);
+    here.world.stall_disk(here.machine(1), 20s);
     here.write(2, "milk");
-    BOOST_TEST(
-        here.all.run_until([&] { return here.status(2).is_leader() || here.status(3).is_leader(); }, 1500ms));
+    BOOST_TEST(here.world.run_until([&] { return here.status(2).is_leader() || here.status(3).is_leader(); },
+                                    1500ms));
     BOOST_TEST(last_cause(here) == to_string(election_cause::disk_stalled));
 }
 
@@ -277,19 +277,19 @@ BOOST_AUTO_TEST_CASE(trap_lost_disk_votes) {
     here.kill(1);
     here.restart(2, disk_image());
     here.restart(3);
-    here.all.run_for(10s);
+    here.world.run_for(10s);
     BOOST_TEST(here.leader() == 0U);
     // With its new disk, node 2 is a new member. It automatically replaces the old member, and the group reports this.
     here.restart(1);
     BOOST_TEST(here.has_converged());
-    BOOST_TEST(here.at(1).has_said("node 2 has a new data directory"));
+    BOOST_TEST(here[1].has_event("node 2 has a new data directory"));
     BOOST_TEST(has_event(here.status(3), "node 2 has a new data directory"));
 }
 
 BOOST_AUTO_TEST_CASE(a_survivor_goes_on_alone_only_if_the_majority_is_lost) {
     service_lab here;
     here.write(1, "tea");
-    here.all.run_for(6s);
+    here.world.run_for(6s);
     BOOST_CHECK_EXCEPTION(here.group(1).recover(), std::system_error, [](const auto& e) {
         return mentions(e.what(), "a majority of the members is linked");
     });
@@ -297,7 +297,7 @@ BOOST_AUTO_TEST_CASE(a_survivor_goes_on_alone_only_if_the_majority_is_lost) {
     here.kill(3);
     here.restart(2, disk_image());
     here.restart(3, disk_image());
-    here.all.run_for(2s);
+    here.world.run_for(2s);
     here.group(1).recover();
     here.write(1, "milk");
     for (const node_id id : {2, 3}) {
@@ -314,7 +314,7 @@ BOOST_AUTO_TEST_CASE(a_recovered_group_with_a_long_history_takes_new_members) {
         here.kill(3);
         here.restart(2, disk_image());
         here.restart(3, disk_image());
-        here.all.run_for(6s);
+        here.world.run_for(6s);
         here.group(1).recover();
         for (const node_id id : {2, 3}) {
             here.await(1, here.group(1).add_member(id));
@@ -326,18 +326,18 @@ BOOST_AUTO_TEST_CASE(a_recovered_group_with_a_long_history_takes_new_members) {
 BOOST_AUTO_TEST_CASE(former_members_that_return_do_not_overwrite_a_recovered_group) {
     service_lab here({.snapshot_after = 20});
     here.write(1, "tea");
-    here.all.isolate(here.machine(1));
+    here.world.isolate(here.machine(1));
     for (int number = 0; number < 100; ++number) {
         BOOST_TEST(here.propose(2, "milk").is_ok());
     }
-    here.all.run_for(30s);
+    here.world.run_for(30s);
     here.group(1).recover();
     here.write(1, "honey");
     // The former members return. Each restart of node 1 leaves the recovered group without a leader for a while.
-    here.all.rejoin(here.machine(1));
+    here.world.rejoin(here.machine(1));
     for (int round = 0; round < 5; ++round) {
         here.restart(1);
-        here.all.run_for(3s);
+        here.world.run_for(3s);
     }
     BOOST_TEST(here.state(1).all() == here.written);
 }
@@ -349,7 +349,7 @@ BOOST_AUTO_TEST_CASE(a_group_whose_directories_were_all_copied_can_be_recovered)
     disk_image copy = here.copy_disk(1);
     copy.erase("disk");
     here.restart(1, copy);
-    here.all.run_for(6s);
+    here.world.run_for(6s);
     BOOST_TEST(here.leader() == 0U);
     here.group(1).recover();
     here.write(1, "milk");

@@ -41,14 +41,14 @@ using offers = std::vector<const std::optional<result<receipt>>*>;
         return each->has_value();
     };
     while (!std::ranges::all_of(all, has_ended)) {
-        here.all.run_for(10ms);
+        here.world.run_for(10ms);
     }
     return std::ranges::count_if(all, [](const auto* each) { return (*each)->is_ok(); });
 }
 
 void stop(service_lab& here, node_id id) {
-    here.all.stop(here.machine(id));
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return !here.machine(id).is_up(); }, 5s));
+    here.world.stop(here.machine(id));
+    here.await([&] { return !here.machine(id).is_up(); }, 5s);
 }
 
 } // namespace
@@ -74,12 +74,12 @@ BOOST_AUTO_TEST_CASE(a_node_can_be_stopped_at_any_moment_of_its_start) {
     for (net::nanoseconds delay = 0us; delay < 30ms; delay += delay / 8 + 20us) {
         stop(here, 3);
         here.write(1, "tea");
-        here.all.start(here.machine(3));
-        here.all.run_for(delay);
+        here.world.start(here.machine(3));
+        here.world.run_for(delay);
     }
     BOOST_TEST(here.has_converged());
     BOOST_TEST(here.machine(3).failure() == "");
-    BOOST_TEST(!here.at(3).has_said("damaged"));
+    BOOST_TEST(!here[3].has_event("damaged"));
 }
 
 BOOST_AUTO_TEST_CASE(many_groups_all_have_leaders_after_their_nodes_were_killed_in_turn) {
@@ -90,10 +90,10 @@ BOOST_AUTO_TEST_CASE(many_groups_all_have_leaders_after_their_nodes_were_killed_
             here.bootstrap(which);
         }
         for (const node_id id : {1, 2, 3}) {
-            here.all.run_for(3s);
+            here.world.run_for(3s);
             here.restart(id);
         }
-        here.all.run_for(3s);
+        here.world.run_for(3s);
         for (std::size_t which = 0; which < groups; ++which) {
             BOOST_TEST(here.await(3, here.group(3, which).propose(bytes_of("tea"), 50ms)).is_ok());
         }
@@ -111,7 +111,7 @@ BOOST_AUTO_TEST_CASE(a_group_can_shrink_to_one_node_and_grow_again) {
                 here.await(id, here.group(id).remove_member(id));
                 here.kill(id);
             }
-            here.all.run_for(1s);
+            here.world.run_for(1s);
             here.write(kept, "tea", 50);
             for (const node_id id : gone) {
                 here.restart(id);
@@ -128,8 +128,8 @@ BOOST_AUTO_TEST_CASE(in_a_group_of_two_a_node_can_be_switched_off_as_soon_as_it_
             for (const node_id asked : {1, 2}) {
                 service_lab here({.nodes = 2, .seed = seed});
                 here.await(asked, here.group(asked).remove_member(gone));
-                here.all.lose_power(here.machine(gone));
-                here.all.run_for(1s);
+                here.world.lose_power(here.machine(gone));
+                here.world.run_for(1s);
                 const result<receipt> added = here.propose(node_id(3 - gone), "tea");
                 BOOST_TEST(added.is_ok(), seed << " " << gone << " " << asked << added.reason);
             }
@@ -142,10 +142,10 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_while_it_was_down_disturbs_nobody_a
     here.kill(3);
     here.await(1, here.group(1).remove_member(3));
     here.write(1, "tea", 50);
-    here.all.run_for(1s); // the leader gives up telling node 3 of its removal
+    here.world.run_for(1s); // the leader gives up telling node 3 of its removal
     const term before = here.status(1).term;
     here.restart(3);
-    here.all.run_for(10s);
+    here.world.run_for(10s);
     BOOST_TEST(here.status(1).term.value == before.value);
     const result<receipt> refused = here.propose(3, "milk");
     BOOST_TEST((refused.outcome == outcome::rejected));
@@ -162,9 +162,9 @@ BOOST_AUTO_TEST_CASE(any_node_can_be_restarted_while_a_member_is_added) {
             here.await(1, here.group(1).remove_member(3));
             here.write(1, "tea", 30);
             here.machine(1).here().spawn(here.group(1).add_member(3));
-            here.all.run_for(delay);
+            here.world.run_for(delay);
             here.restart(victim, victim == 3 ? std::optional(disk_image()) : std::nullopt);
-            here.all.run_for(2s);
+            here.world.run_for(2s);
             here.await(2, here.group(2).add_member(3));
             BOOST_TEST(here.has_converged());
         }
@@ -174,9 +174,9 @@ BOOST_AUTO_TEST_CASE(any_node_can_be_restarted_while_a_member_is_added) {
 BOOST_AUTO_TEST_CASE(a_directory_can_be_used_under_another_node_id) {
     service_lab here({.snapshot_after = 20});
     here.write(1, "tea", 30);
-    here.at(3).node_settings.id = 4;
+    here[3].options.id = 4;
     here.restart(3);
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     BOOST_TEST(mentions(here.propose(3, "milk").reason, "not a member"));
     here.await(1, here.group(1).add_member(4));
     here.await(1, here.group(1).remove_member(3));
@@ -189,9 +189,9 @@ BOOST_AUTO_TEST_CASE(a_start_under_a_wrong_node_id_can_be_undone) {
         service_lab here({.nodes = nodes});
         here.write(1, "tea", 3);
         for (const node_id id : {7, 1}) {
-            here.at(1).node_settings.id = id;
+            here[1].options.id = id;
             here.restart(1);
-            here.all.run_for(6s);
+            here.world.run_for(6s);
         }
         here.write(1, "honey");
         BOOST_TEST(here.has_converged());
@@ -206,23 +206,16 @@ BOOST_AUTO_TEST_CASE(a_new_group_is_not_overwritten_by_a_snapshot_of_the_old_one
     here.write(1, "tea");
     here.write(5, "old", 100);
     // Nodes 3 to 5 cannot be reached, so an operator creates a new group on nodes 1 and 2.
-    const auto each_link = [&](auto change) {
-        for (const node_id one : {1, 2}) {
-            for (const node_id other : {3, 4, 5}) {
-                (here.all.*change)(here.machine(one), here.machine(other));
-            }
-        }
-    };
-    each_link(&net::sim::world::cut);
+    here.partition({1, 2});
     here.restart(1, disk_image());
     here.restart(2, disk_image());
     here.await(1, here.group(1).force_bootstrap());
     here.await(1, here.group(1).add_member(2));
     here.write(1, "new");
-    each_link(&net::sim::world::heal);
-    here.all.run_for(30s);
-    here.all.reset_connection(here.machine(5), here.machine(2));
-    here.all.run_for(10s);
+    here.heal();
+    here.world.run_for(30s);
+    here.world.reset_connection(here.machine(5), here.machine(2));
+    here.world.run_for(10s);
     BOOST_TEST((here.state(2).all() == texts{"new"}));
     BOOST_TEST(here.propose(1, "milk").is_ok());
 }
@@ -251,7 +244,7 @@ BOOST_AUTO_TEST_CASE(commands_that_wait_for_a_busy_link_are_not_sent_again) {
 
 BOOST_AUTO_TEST_CASE(a_group_with_distant_members_elects_a_leader) {
     service_lab here({.is_bootstrapped = false, .latency = 75ms});
-    here.all.run_for(3s);
+    here.world.run_for(3s);
     here.bootstrap();
     here.write(2, "tea", 5);
     here.kill(1);
@@ -261,23 +254,23 @@ BOOST_AUTO_TEST_CASE(a_group_with_distant_members_elects_a_leader) {
 BOOST_AUTO_TEST_CASE(a_group_with_slow_disks_elects_a_leader) {
     service_lab here;
     for (const node_id id : {1, 2, 3}) {
-        here.all.change_disk(here.machine(id), {.sync = 250ms});
+        here.world.change_disk(here.machine(id), {.sync = 250ms});
     }
     here.write(2, "tea", 5);
     here.kill(1);
-    here.all.run_for(30s);
+    here.world.run_for(30s);
     const result<receipt> added = here.propose(2, "milk");
     BOOST_TEST(added.is_ok(), added.reason);
 }
 
 BOOST_AUTO_TEST_CASE(a_member_needed_for_the_majority_gets_a_snapshot_over_a_slow_link) {
     service_lab here({.snapshot_after = 20, .bytes_per_second = 1'000'000});
-    here.all.isolate(here.machine(3));
+    here.world.isolate(here.machine(3));
     here.write(1, noise(50'000), 100);
-    here.all.run_for(25s);
+    here.world.run_for(25s);
     here.kill(2);
-    here.all.rejoin(here.machine(3));
-    BOOST_TEST(here.all.run_until([&] { return here.state(3).list.size() == 100; }, 30s));
+    here.world.rejoin(here.machine(3));
+    BOOST_TEST(here.world.run_until([&] { return here.state(3).list.size() == 100; }, 30s));
 }
 
 BOOST_AUTO_TEST_CASE(one_snapshot_is_enough_for_a_member_to_catch_up_under_steady_writes) {
@@ -289,14 +282,14 @@ BOOST_AUTO_TEST_CASE(one_snapshot_is_enough_for_a_member_to_catch_up_under_stead
                       .bytes_per_second = 1'500'000});
     const std::string text = noise(10'000);
     here.kill(3);
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     here.write(1, text, 100);
     here.restart(3);
     // The commands use two thirds of the link's bandwidth.
     offers all;
     while (all.size() < 1000) {
         all.push_back(&here.offer(1, text));
-        here.all.run_for(10ms);
+        here.world.run_for(10ms);
     }
     BOOST_TEST(count_committed(here, all) == all.size());
     BOOST_TEST(here.status(3).counters.snapshots_installed == 1U);
@@ -309,7 +302,7 @@ BOOST_AUTO_TEST_CASE(thousands_of_waiting_proposals_are_applied_once_across_a_ch
     for (int number = 0; number < 5000; ++number) {
         all.push_back(&here.offer(2 + number % 2, std::to_string(number)));
     }
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here.state(2).list.size() > 0; }, 1s));
+    here.await([&] { return here.state(2).list.size() > 0; }, 1s);
     here.kill(1);
     BOOST_TEST(count_committed(here, all) == all.size());
     here.await(2, or_throw(here.group(2).catch_up()));
@@ -320,7 +313,7 @@ BOOST_AUTO_TEST_CASE(a_group_whose_disks_were_all_full_goes_on_when_there_is_spa
     for (const bool is_restarted : {false, true}) {
         service_lab here({.snapshot_after = 50});
         for (const node_id id : {1, 2, 3}) {
-            here.all.change_disk(here.machine(id), {.capacity_bytes = 400'000});
+            here.world.change_disk(here.machine(id), {.capacity_bytes = 400'000});
         }
         const std::string text = noise(2000);
         result<receipt> last = here.propose(2, text);
@@ -331,14 +324,14 @@ BOOST_AUTO_TEST_CASE(a_group_whose_disks_were_all_full_goes_on_when_there_is_spa
         for (const node_id id : {1, 2, 3}) {
             if (is_restarted) {
                 here.kill(id);
-                here.all.start(here.machine(id));
+                here.world.start(here.machine(id));
             }
         }
-        here.all.run_for(10s);
+        here.world.run_for(10s);
         for (const node_id id : {1, 2, 3}) {
-            here.all.change_disk(here.machine(id), {});
+            here.world.change_disk(here.machine(id), {});
         }
-        here.all.run_for(5s);
+        here.world.run_for(5s);
         if (here.await(2, here.group(2).resolve(last.value.id)).is_ok()) {
             here.written.push_back(text);
         }

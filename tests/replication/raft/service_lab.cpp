@@ -2,11 +2,8 @@
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
-#include <phoenix/replication/telemetry.hpp>
 
 #include "../node/set_options.hpp"
-#include "../node/sim_lab.hpp"
 
 #include <algorithm>
 #include <stdexcept>
@@ -31,7 +28,11 @@ namespace {
     co_return image;
 }
 
-[[nodiscard]] net::task<> replace_disk(disk_image image) {
+[[nodiscard]] net::task<> replace_disk(std::optional<disk_image>* image) {
+    if (!*image) {
+        co_return;
+    }
+    const disk_image files = image->value();
     const texts names = co_await net::list_directory("/");
     for (const std::string& name : names) {
         co_await net::remove_file("/" + name);
@@ -39,23 +40,13 @@ namespace {
     net::file_options options;
     options.access = net::file_access::read_write;
     options.creation = net::file_creation::if_missing;
-    for (const auto& [name, content] : image) {
+    for (const auto& [name, content] : files) {
         net::file made = co_await net::file::open("/" + name, options);
         co_await made.write_at(0, content);
         co_await made.sync_data();
     }
     co_await net::sync_directory("/");
-}
-
-[[nodiscard]] net::task<> run_process(net::sim::node* machine, lab_node* of) {
-    if (of->next_disk) {
-        co_await replace_disk(*of->next_disk);
-        of->next_disk.reset();
-    }
-    lab_node::process own(machine->here(), *of);
-    of->running = &own;
-    const scope_exit guard([of] { of->running = nullptr; });
-    co_await own.self.run();
+    image->reset();
 }
 
 [[nodiscard]] net::sim::plan plan_of(const lab_options& options) {
@@ -86,20 +77,6 @@ public:
 private:
     std::size_t size_;
 };
-
-struct task_end {
-    bool is_done = false;
-    std::exception_ptr failure;
-};
-
-[[nodiscard]] net::task<> note_end(net::task<> work, std::shared_ptr<task_end> end) {
-    try {
-        co_await std::move(work);
-    } catch (...) {
-        end->failure = std::current_exception();
-    }
-    end->is_done = true;
-}
 
 [[nodiscard]] net::task<> collect_changes(raft::watch changes, texts* seen) {
     try {
@@ -166,18 +143,18 @@ texts text_list::all() const {
 
 // --- Nodes.
 
-lab_node::process::process(net::loop& here, const lab_node& of) : self(here, {}, of.node_settings) {
-    if (of.has_kv) {
+lab_process::lab_process(node& running, bool has_kv, std::size_t lists) : self(running) {
+    if (has_kv) {
         groups.push_back(self.open_group("map", map));
         groups.back().follow_members(0);
     }
-    while (states.size() < of.groups) {
+    while (states.size() < lists) {
         open_group();
     }
     self.admin().add_service(forger);
 }
 
-void lab_node::process::open_group() {
+void lab_process::open_group() {
     states.push_back(std::make_shared<text_list>());
     groups.push_back(self.open_group("texts" + std::to_string(groups.size()), states.back()));
     if (self.admin().options().bootstrap_expect == 0) {
@@ -185,59 +162,57 @@ void lab_node::process::open_group() {
     }
 }
 
-bool lab_node::has_said(std::string_view text) const {
-    return std::ranges::any_of(said, [&](const std::string& each) { return mentions(each, text); });
-}
-
-service_lab::service_lab(const lab_options& options) : all(options.seed, plan_of(options)) {
-    texts addresses;
-    for (node_id id = 1; id <= options.nodes; ++id) {
-        addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
-    }
-    for (node_id id = 1; id <= options.nodes; ++id) {
-        lab_node& added = nodes_.emplace_back();
-        added.node_settings = replication::testing::sim_lab::options(id, addresses);
-        added.node_settings.links.silence_max = 20s;
-        added.node_settings.bootstrap_expect = options.bootstrap_expect;
-        added.node_settings.bootstrap_delay = 2s;
-        added.groups = options.groups;
-        added.has_kv = options.has_kv;
-        added.node_settings.raft.directory = options.has_disks ? "/" : "";
-        added.node_settings.tuning.raft.log.journal.segment_bytes = 65'536;
+service_lab::service_lab(const lab_options& options) : test_cluster(options.seed, plan_of(options)) {
+    task_patience = 30s;
+    for (replication::testing::test_node& added : add_mesh(options.nodes)) {
+        const node_id id = added.options.id;
+        added.options.links.silence_max = 20s;
+        added.options.bootstrap_expect = options.bootstrap_expect;
+        added.options.bootstrap_delay = 2s;
+        added.options.raft.directory = options.has_disks ? "/" : "";
+        added.options.tuning.raft.log.journal.segment_bytes = 65'536;
         if (options.snapshot_after != 0) {
-            added.node_settings.tuning.raft.snapshot_after_entries = options.snapshot_after;
-            added.node_settings.tuning.raft_group.trailing_entries = 5;
+            added.options.tuning.raft.snapshot_after_entries = options.snapshot_after;
+            added.options.tuning.raft_group.trailing_entries = 5;
         }
         if (options.adjust) {
-            service_options adjusted = service_options_of(added.node_settings);
+            service_options adjusted = service_options_of(added.options);
             options.adjust(adjusted);
-            replication::testing::set_options(added.node_settings, adjusted);
+            replication::testing::set_options(added.options, adjusted);
         }
-        net::loop_options logged;
-        logged.log.sink = [&added](const net::log_record& each) {
-            added.said.push_back(to_json_line(each));
+        added.types = {};
+        processes_[id] = nullptr;
+        groups_at_start[id] = options.groups;
+        added.prepare = [this, id] {
+            return replace_disk(&next_disk[id]);
         };
-        added.machine = &all.add_node(
-            [&added](net::sim::node& machine) { return run_process(&machine, &added); }, logged);
+        added.on_start = [this, id, has_kv = options.has_kv](node& self) {
+            processes_[id] = &at(id).keep<lab_process>(self, has_kv, groups_at_start.at(id));
+        };
     }
-    all.run_for(1s);
+    world.run_for(1s);
     if (options.is_bootstrapped) {
         bootstrap();
     }
 }
 
+bool service_lab::has_started(node_id id) const {
+    return at(id).is_running() &&
+           (process(id).groups.empty() || process(id).groups.front().core() != nullptr);
+}
+
 void service_lab::bootstrap(std::size_t which) {
     await(1, group(1, which).bootstrap());
-    for (node_id id = 2; id <= nodes_.size(); ++id) {
+    for (node_id id = 2; id <= nodes().size(); ++id) {
         await(1, group(1, which).add_member(id));
     }
 }
 
 void service_lab::restart(node_id id, std::optional<disk_image> with) {
     kill(id);
-    at(id).next_disk = std::move(with);
-    all.start(machine(id));
-    if (!all.run_until([&] { return at(id).is_running(); }, 30s)) {
+    next_disk[id] = std::move(with);
+    world.start(machine(id));
+    if (!world.run_until([&] { return has_started(id); }, 30s)) {
         throw std::runtime_error("node " + std::to_string(id) + " did not start: " + machine(id).failure());
     }
 }
@@ -248,21 +223,9 @@ disk_image service_lab::copy_disk(node_id id) {
 
 // --- Requests.
 
-void service_lab::run_to_end(node_id on, net::task<> work) {
-    const auto end = std::make_shared<task_end>();
-    machine(on).here().spawn(note_end(std::move(work), end));
-    if (!all.run_until([&] { return end->is_done; }, 30s)) {
-        kill(on); // the task uses the caller's variables, so it must not outlive them
-        throw std::runtime_error("a task on node " + std::to_string(on) + " did not end");
-    }
-    if (end->failure) {
-        std::rethrow_exception(end->failure);
-    }
-}
-
 std::system_error service_lab::failure_of(std::uint64_t on, net::task<> work) {
     try {
-        run_to_end(node_id(on), std::move(work));
+        await(on, std::move(work));
     } catch (const std::system_error& e) {
         return e;
     }
@@ -270,7 +233,7 @@ std::system_error service_lab::failure_of(std::uint64_t on, net::task<> work) {
 }
 
 std::optional<result<receipt>>& service_lab::offer(node_id on, std::string_view text) {
-    begin(on, group(on).propose(bytes_of(text)), &offers_.emplace_back());
+    spawn(at(on), group(on).propose(bytes_of(text)), &offers_.emplace_back());
     return offers_.back();
 }
 
@@ -293,35 +256,36 @@ const texts& service_lab::watch(node_id on, log_index from) {
 
 node_id service_lab::leader() {
     const auto find = [this]() -> std::uint64_t {
-        const auto found = std::ranges::find_if(nodes_, [](const lab_node& each) {
-            return each.is_running() && !each.running->groups.empty() &&
-                   each.running->groups.front().core()->leading() != nullptr;
-        });
-        return found != nodes_.end() ? found->node_settings.id : node_id();
+        for (node_id id = 1; id <= nodes().size(); ++id) {
+            if (has_started(id) && !process(id).groups.empty() && group(id).core()->leading() != nullptr) {
+                return at(id).options.id;
+            }
+        }
+        return 0;
     };
-    static_cast<void>(all.run_until([&] { return find() != 0; }, 5s));
+    static_cast<void>(world.run_until([&] { return find() != 0; }, 5s));
     return node_id(find());
 }
 
 bool service_lab::has_converged() {
-    const auto is_equal = [this](const lab_node& each) {
-        if (!each.is_running()) {
+    const auto is_equal = [this](const auto& each) {
+        if (!has_started(each.first)) {
             return false;
         }
-        const group_status now = each.running->groups.front().status();
+        const group_status now = status(each.first);
         return now.applied == now.last && now.members.is_voter(now.self) && !now.members.is_joint() &&
-               each.running->states.front()->all() == written;
+               state(each.first).all() == written;
     };
-    for (int round = 0; round < 2000 && !std::ranges::all_of(nodes_, is_equal); ++round) {
-        all.run_for(10ms);
+    for (int round = 0; round < 2000 && !std::ranges::all_of(processes_, is_equal); ++round) {
+        world.run_for(10ms);
     }
-    return std::ranges::all_of(nodes_, is_equal);
+    return std::ranges::all_of(processes_, is_equal);
 }
 
 net::nanoseconds service_lab::time_of(const std::function<void()>& work) {
-    const net::nanoseconds begin = all.elapsed();
+    const net::nanoseconds begin = world.elapsed();
     work();
-    return all.elapsed() - begin;
+    return world.elapsed() - begin;
 }
 
 } // namespace phoenix::replication::raft::testing

@@ -6,18 +6,17 @@
 //   here.await(1, here.group(1).transfer(3));
 #pragma once
 
-#include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 #include <phoenix/replication/raft/kv_store.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "frame_forger.hpp"
 #include "raft/consensus/consensus.hpp"
 
 #include <chrono>
 #include <cstdint>
 #include <deque>
-#include <exception>
 #include <functional>
 #include <map>
 #include <memory>
@@ -25,7 +24,6 @@
 #include <string>
 #include <string_view>
 #include <system_error>
-#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -101,55 +99,39 @@ struct lab_options {
     std::size_t bootstrap_expect = 0;
 };
 
-struct lab_node {
-    /// The objects of a running process.
-    struct process {
-        process(net::loop& here, const lab_node& of);
+/// The objects of a running process.
+struct lab_process {
+    lab_process(node& running, bool has_kv, std::size_t lists);
 
-        /// Opens the next group.
-        void open_group();
+    /// Opens the next group.
+    void open_group();
 
-        std::vector<std::shared_ptr<text_list>> states;
-        std::shared_ptr<kv_machine> map = std::make_shared<kv_machine>();
-        std::vector<raft::group> groups;
-        frame_forger forger;
-        node self;
-    };
-
-    [[nodiscard]] bool is_running() const noexcept {
-        return running != nullptr && (running->groups.empty() || running->groups.front().core() != nullptr);
-    }
-
-    [[nodiscard]] bool has_said(std::string_view text) const;
-
-    net::sim::node* machine = nullptr;
-    process* running = nullptr;
-    node_options node_settings;
-    /// The number of groups that the next process opens before it runs.
-    std::size_t groups = 1;
-    bool has_kv = false;
-    /// If set, it replaces the content of the disk at the next start.
-    std::optional<disk_image> next_disk;
-    /// The texts of all log records at level info or above.
-    texts said;
+    node& self;
+    std::vector<std::shared_ptr<text_list>> states;
+    std::shared_ptr<kv_machine> map = std::make_shared<kv_machine>();
+    std::vector<raft::group> groups;
+    std::shared_ptr<frame_forger> forger = std::make_shared<frame_forger>();
 };
 
-class service_lab {
+class service_lab : public replication::testing::test_cluster {
 public:
     explicit service_lab(const lab_options& options = {});
 
-    [[nodiscard]] lab_node& at(node_id id) { return nodes_.at(id - 1); }
+    ~service_lab() { shut_down(); }
 
-    [[nodiscard]] net::sim::node& machine(node_id id) { return *at(id).machine; }
+    /// Returns true if the node runs and has read its disk.
+    [[nodiscard]] bool has_started(node_id id) const;
 
-    // The next three functions require a running process on the node.
+    // The next four functions require a running process on the node.
+
+    [[nodiscard]] lab_process& process(node_id id) const { return *processes_.at(id); }
 
     [[nodiscard]] raft::group& group(node_id id, std::size_t which = 0) {
-        return at(id).running->groups.at(which);
+        return process(id).groups.at(which);
     }
 
     [[nodiscard]] text_list& state(node_id id, std::size_t which = 0) {
-        return *at(id).running->states.at(which);
+        return *process(id).states.at(which);
     }
 
     [[nodiscard]] group_status status(node_id id) { return group(id).status(); }
@@ -157,31 +139,13 @@ public:
     /// Bootstraps a group on node 1, and adds all other nodes.
     void bootstrap(std::size_t which = 0);
 
-    void kill(node_id id) { all.kill(machine(id)); }
+    void kill(node_id id) { world.kill(machine(id)); }
 
     /// Kills the process of a node, if any, starts a new one, and waits until the new process has read its disk.
     void restart(node_id id, std::optional<disk_image> with = {});
 
     /// Returns the content of a node's disk. The node must have a process.
     [[nodiscard]] disk_image copy_disk(node_id id);
-
-    /// Starts a task on a node. Its result is stored in `*result`; a failure is ignored.
-    template <class Result>
-    void begin(node_id on, net::task<Result> work, std::optional<Result>* result) {
-        machine(on).here().spawn(store(std::move(work), result));
-    }
-
-    /// Runs a task on a node, and returns its result or throws its exception.
-    template <class Result>
-    Result await(std::uint64_t on, net::task<Result> work) {
-        if constexpr (std::is_void_v<Result>) {
-            run_to_end(node_id(on), std::move(work));
-        } else {
-            std::optional<Result> result;
-            run_to_end(node_id(on), store(std::move(work), &result));
-            return std::move(*result);
-        }
-    }
 
     /// Runs a task that must fail, and returns its error.
     [[nodiscard]] std::system_error failure_of(std::uint64_t on, net::task<> work);
@@ -209,22 +173,15 @@ public:
     [[nodiscard]] net::nanoseconds time_of(const std::function<void()>& work);
 
     texts written;
+    /// The number of lists that the next process of each node opens before it runs.
+    std::map<node_id, std::size_t> groups_at_start;
+    /// If set, it replaces the content of a node's disk at the next start.
+    std::map<node_id, std::optional<disk_image>> next_disk;
 
 private:
-    template <class Result>
-    static net::task<> store(net::task<Result> work, std::optional<Result>* result) {
-        *result = co_await std::move(work);
-    }
-
-    void run_to_end(node_id on, net::task<> work);
-
-    // Declared before `all`, because the simulated nodes use these members until `all` is destroyed.
-    std::deque<lab_node> nodes_;
+    std::map<node_id, lab_process*> processes_;
     std::deque<std::optional<result<receipt>>> offers_;
     std::deque<texts> watches_;
-
-public:
-    net::sim::world all;
 };
 
 /// Returns true if `text` contains `part`.

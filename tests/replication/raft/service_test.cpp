@@ -25,12 +25,12 @@ namespace {
 
 constexpr net::nanoseconds election_timeout = raft_options().election_timeout;
 
-/// Waits for a connection to port 9000, then makes a linearizable read and returns its result.
-net::task<texts> answer_read(lab_node* on) {
-    net::listener door(on->machine->here(), net::endpoint::any_v4(9000));
+/// Waits on node 1 for a connection to port 9000, then makes a linearizable read and returns its result.
+net::task<texts> answer_read(service_lab* lab) {
+    net::listener door(lab->machine(1).here(), net::endpoint::any_v4(9000));
     const net::stream client = co_await door.accept();
-    co_await or_throw(on->running->groups.front().catch_up());
-    co_return on->running->states.front()->all();
+    co_await or_throw(lab->group(1).catch_up());
+    co_return lab->state(1).all();
 }
 
 net::task<> propose_briefly(raft::group to) {
@@ -68,10 +68,10 @@ BOOST_AUTO_TEST_CASE(a_proposal_pending_when_the_leader_dies_is_committed_right_
         service_lab here({.seed = seed});
         here.write(2, "tea");
         const std::optional<result<receipt>>& caught = here.offer(2, here.written.emplace_back("milk"));
-        here.all.run_for(seed * 60us);
+        here.world.run_for(seed * 60us);
         here.kill(1);
         here.leader();
-        BOOST_TEST(here.all.run_until([&] { return caught.has_value(); }, 30ms), "seed " << seed);
+        BOOST_TEST(here.world.run_until([&] { return caught.has_value(); }, 30ms), "seed " << seed);
         BOOST_TEST(caught->is_ok());
         here.restart(1);
         BOOST_TEST(here.has_converged());
@@ -82,8 +82,8 @@ BOOST_AUTO_TEST_CASE(a_proposal_goes_to_the_next_leader_if_the_leader_of_an_idle
     for (std::uint64_t seed = 1; seed <= 10; ++seed) {
         service_lab here({.seed = seed});
         here.write(2, "tea");
-        here.all.run_for(5s);
-        here.all.pause(here.machine(1), 10s);
+        here.world.run_for(5s);
+        here.world.pause(here.machine(1), 10s);
         const result<receipt> added = here.propose(2, "milk");
         BOOST_TEST(added.is_ok(), "seed " << seed << ": " << added.reason);
     }
@@ -93,8 +93,8 @@ BOOST_AUTO_TEST_CASE(a_proposal_that_is_lost_with_its_connection_is_repeated) {
     service_lab here;
     here.write(2, "tea");
     const std::optional<result<receipt>>& lost = here.offer(2, "milk");
-    BOOST_TEST(here.all.reset_connection(here.machine(1), here.machine(2)));
-    BOOST_TEST(here.all.run_until([&] { return lost && lost->is_ok(); }, 1s));
+    BOOST_TEST(here.world.reset_connection(here.machine(1), here.machine(2)));
+    BOOST_TEST(here.world.run_until([&] { return lost && lost->is_ok(); }, 1s));
 }
 
 BOOST_AUTO_TEST_CASE(without_a_quorum_requests_end_within_two_election_timeouts_and_name_the_missing_nodes) {
@@ -102,9 +102,9 @@ BOOST_AUTO_TEST_CASE(without_a_quorum_requests_end_within_two_election_timeouts_
         for (const net::nanoseconds idle : {0s, 5s}) {
             service_lab here;
             here.write(survivor, "tea");
-            here.all.run_for(idle);
-            here.all.pause(here.machine(2), 60s);
-            here.all.pause(here.machine(node_id(4 - survivor)), 60s);
+            here.world.run_for(idle);
+            here.world.pause(here.machine(2), 60s);
+            here.world.pause(here.machine(node_id(4 - survivor)), 60s);
             const std::string missing =
                 survivor == 1 ? "no answer from node 2, 3" : "no answer from node 1, 2";
             BOOST_TEST((here.time_of([&] {
@@ -130,7 +130,7 @@ BOOST_AUTO_TEST_CASE(a_proposal_on_a_follower_ends_in_time_if_the_leader_has_no_
         service_lab here({.nodes = 5, .seed = seed});
         here.write(2, "tea");
         for (const node_id id : {3, 4, 5}) {
-            here.all.pause(here.machine(id), 60s);
+            here.world.pause(here.machine(id), 60s);
         }
         BOOST_TEST((here.time_of([&] { BOOST_TEST(!here.propose(2, "milk").is_ok()); }) <=
                     2 * election_timeout + 15ms));
@@ -141,27 +141,27 @@ BOOST_AUTO_TEST_CASE(a_long_pending_request_survives_an_ordinary_election) {
     service_lab here;
     here.write(2, "tea");
     for (const node_id id : {1, 2, 3}) {
-        here.all.stall_disk(here.machine(id), 600ms);
+        here.world.stall_disk(here.machine(id), 600ms);
     }
     const std::optional<result<receipt>>& caught = here.offer(2, "milk");
     const std::optional<result<receipt>>& other = here.offer(3, "honey");
-    here.all.run_for(500ms);
-    here.all.pause(here.machine(1), 10s);
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return caught && other; }, 2s));
+    here.world.run_for(500ms);
+    here.world.pause(here.machine(1), 10s);
+    here.await([&] { return caught && other; }, 2s);
     BOOST_TEST((caught->is_ok() && other->is_ok()));
 }
 
 BOOST_AUTO_TEST_CASE(thousands_of_unknown_outcomes_can_be_settled) {
     service_lab here;
     here.write(1, "tea");
-    here.all.isolate(here.machine(1));
+    here.world.isolate(here.machine(1));
     const std::optional<result<receipt>>& first = here.offer(1, "milk");
     for (int number = 0; number < 2000; ++number) {
         here.offer(1, "milk");
     }
-    here.all.run_for(1s);
-    here.all.rejoin(here.machine(1));
-    here.all.run_for(5s);
+    here.world.run_for(1s);
+    here.world.rejoin(here.machine(1));
+    here.world.run_for(5s);
     here.write(1, "honey");
     BOOST_TEST((here.await(2, here.group(2).resolve(first->value.id)).outcome == outcome::rejected));
 }
@@ -169,14 +169,14 @@ BOOST_AUTO_TEST_CASE(thousands_of_unknown_outcomes_can_be_settled) {
 BOOST_AUTO_TEST_CASE(an_unknown_outcome_is_resolved_within_a_second_and_the_result_is_final) {
     service_lab here;
     here.write(1, "tea");
-    here.all.isolate(here.machine(1));
+    here.world.isolate(here.machine(1));
     const result<receipt> open = here.propose(1, "milk");
     BOOST_TEST((open.outcome == outcome::unknown), open.reason);
     BOOST_TEST((here.time_of([&] {
         BOOST_TEST((here.await(2, here.group(2).resolve(open.value.id)).outcome == outcome::rejected));
     }) < 1s));
-    here.all.rejoin(here.machine(1));
-    here.all.run_for(5s);
+    here.world.rejoin(here.machine(1));
+    here.world.run_for(5s);
     BOOST_TEST(here.has_converged());
     BOOST_TEST((here.await(1, here.group(1).resolve(open.value.id)).outcome == outcome::rejected));
 }
@@ -184,7 +184,7 @@ BOOST_AUTO_TEST_CASE(an_unknown_outcome_is_resolved_within_a_second_and_the_resu
 BOOST_AUTO_TEST_CASE(an_unknown_outcome_can_turn_out_to_be_committed) {
     service_lab here;
     here.write(2, "tea");
-    here.all.clog(here.machine(1), here.machine(2));
+    here.world.clog(here.machine(1), here.machine(2));
     const result<receipt> open = here.await(2, here.group(2).propose(bytes_of("milk"), 100ms));
     BOOST_TEST((open.outcome == outcome::unknown), open.reason);
     const result<receipt> settled = here.await(3, here.group(3).resolve(open.value.id));
@@ -196,14 +196,14 @@ BOOST_AUTO_TEST_CASE(trap_resolve_without_fence) {
     service_lab here;
     here.write(2, "tea");
     // The proposal reaches the leader only after resolve() on node 3 has declared it rejected.
-    here.all.clog(here.machine(2), here.machine(1));
-    here.all.clog(here.machine(2), here.machine(3));
+    here.world.clog(here.machine(2), here.machine(1));
+    here.world.clog(here.machine(2), here.machine(3));
     const result<receipt> open = here.propose(2, "milk");
     BOOST_TEST((open.outcome == outcome::unknown), open.reason);
     BOOST_TEST((here.await(3, here.group(3).resolve(open.value.id)).outcome == outcome::rejected));
-    here.all.unclog(here.machine(2), here.machine(1));
-    here.all.unclog(here.machine(2), here.machine(3));
-    here.all.run_for(3s);
+    here.world.unclog(here.machine(2), here.machine(1));
+    here.world.unclog(here.machine(2), here.machine(3));
+    here.world.run_for(3s);
     BOOST_TEST(here.has_converged());
 }
 
@@ -214,14 +214,14 @@ BOOST_AUTO_TEST_CASE(trap_promises_resolved) {
     for (int round = 0; round < 40; ++round) {
         offers.push_back(&here.offer(2, "milk"));
         offers.push_back(&here.offer(3, "honey"));
-        here.all.run_for(1ms);
+        here.world.run_for(1ms);
         if (round == 20) {
             here.restart(1); // the leader
         }
     }
     // A disk error ends the service of node 2.
-    here.all.change_disk(here.machine(2), {.sync_error_rate = 1'000'000});
-    BOOST_TEST(here.all.run_until(
+    here.world.change_disk(here.machine(2), {.sync_error_rate = 1'000'000});
+    BOOST_TEST(here.world.run_until(
         [&] { return std::ranges::all_of(offers, [](const auto* each) { return each->has_value(); }); }, 1s));
 }
 
@@ -267,10 +267,10 @@ BOOST_AUTO_TEST_CASE(releases_version_in_snapshot) {
     const auto warns_about = [&](log_index at) {
         inject(here, state_report_entry, state_report{at, here.status(1).self, 7, 7}.encode());
         here.write(3, "milk");
-        return here.at(3).has_said("raft_encodings_differ");
+        return here[3].has_event("raft_encodings_differ");
     };
     here.kill(3);
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     here.write(1, "tea", 5);
     const log_index missed = here.status(1).last;
     here.write(1, "tea", 60);
@@ -308,12 +308,12 @@ BOOST_AUTO_TEST_CASE(trap_unknown_entry_skipped) {
     here.write(1, "tea");
     for (const node_id id : {2, 3}) {
         // The leader announces a later release.
-        here.at(1).running->forger.send(id, codec::encode(codec::raft_hello{here.status(1).self.disk, 99}));
+        here.process(1).forger->send(id, codec::encode(codec::raft_hello{here.status(1).self.disk, 99}));
     }
-    here.all.run_for(100ms);
+    here.world.run_for(100ms);
     inject(here, entry_kind(99));
     BOOST_TEST(!here.propose(1, "milk").is_ok());
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(here.state(id).all() == texts{"tea"});
         BOOST_TEST(mentions(here.status(id).failure, "upgrade this node"));
@@ -338,12 +338,12 @@ BOOST_AUTO_TEST_CASE(a_read_that_waited_for_a_frozen_leader_does_not_return_old_
         here.write(1, "tea");
         std::optional<texts> found;
         std::optional<net::stream> connection;
-        here.begin(1, answer_read(&here.at(1)), &found);
-        here.all.run_for(1s);
-        here.all.pause(here.machine(1), 20s);
-        here.begin(2, net::connect(here.machine(1).address().with_port(9000)), &connection);
+        here.spawn(here[1], answer_read(&here), &found);
+        here.world.run_for(1s);
+        here.world.pause(here.machine(1), 20s);
+        here.spawn(here[2], net::connect(here.machine(1).address().with_port(9000)), &connection);
         here.write(2, "milk");
-        BOOST_TEST_REQUIRE(here.all.run_until([&] { return found.has_value(); }, 30s));
+        here.await([&] { return found.has_value(); }, 30s);
         BOOST_TEST(*found == here.written);
     }
 }
@@ -354,12 +354,12 @@ BOOST_AUTO_TEST_CASE(reads_by_lease_cost_no_message) {
             options.group.uses_leases = uses_leases;
         }});
         here.write(1, "tea");
-        here.all.run_for(10ms);
-        const std::uint64_t before = here.all.counted().bytes;
+        here.world.run_for(10ms);
+        const std::uint64_t before = here.world.counted().bytes;
         for (int number = 0; number < 100; ++number) {
             here.await(1, or_throw(here.group(1).catch_up()));
         }
-        BOOST_TEST((here.all.counted().bytes == before) == uses_leases);
+        BOOST_TEST((here.world.counted().bytes == before) == uses_leases);
     }
 }
 
@@ -373,9 +373,9 @@ BOOST_AUTO_TEST_CASE(a_watch_returns_each_change_once_and_in_order_across_leader
         // The leader fails before the proposer has the outcome, so a retry can put the command in the log twice.
         const std::optional<result<receipt>>& caught =
             here.offer(5, here.written.emplace_back(std::to_string(round)));
-        here.all.run_for(round * 50us);
+        here.world.run_for(round * 50us);
         here.restart(1);
-        BOOST_TEST_REQUIRE(here.all.run_until([&] { return caught && caught->is_ok(); }, 2s));
+        here.await([&] { return caught && caught->is_ok(); }, 2s);
         BOOST_TEST_REQUIRE(here.has_converged());
     }
     BOOST_TEST(seen == here.written);
@@ -385,12 +385,12 @@ BOOST_AUTO_TEST_CASE(a_watch_omits_commands_that_were_settled_as_rejected) {
     service_lab here;
     const texts& seen = here.watch(3);
     here.write(2, "tea");
-    here.all.clog(here.machine(2), here.machine(1));
-    here.all.clog(here.machine(2), here.machine(3));
+    here.world.clog(here.machine(2), here.machine(1));
+    here.world.clog(here.machine(2), here.machine(3));
     const result<receipt> open = here.propose(2, "milk");
     BOOST_TEST((here.await(3, here.group(3).resolve(open.value.id)).outcome == outcome::rejected));
-    here.all.unclog(here.machine(2), here.machine(1));
-    here.all.unclog(here.machine(2), here.machine(3));
+    here.world.unclog(here.machine(2), here.machine(1));
+    here.world.unclog(here.machine(2), here.machine(3));
     here.write(2, "honey");
     BOOST_TEST(here.has_converged());
     BOOST_TEST(seen == here.written);
@@ -403,7 +403,7 @@ BOOST_AUTO_TEST_CASE(a_watch_can_continue_on_another_node) {
     here.kill(1);
     const texts& seen = here.watch(2, first.value.index.next());
     here.write(2, "honey");
-    here.all.run_for(10ms);
+    here.world.run_for(10ms);
     BOOST_TEST(seen == (texts{"milk", "honey"}));
 }
 
@@ -412,10 +412,10 @@ BOOST_AUTO_TEST_CASE(trap_watch_skips_changes) {
     here.write(1, "tea");
     const texts& seen = here.watch(3);
     BOOST_TEST(here.has_converged());
-    here.all.isolate(here.machine(3));
-    here.all.run_for(21s);
+    here.world.isolate(here.machine(3));
+    here.world.run_for(21s);
     here.write(1, "milk", 50);
-    here.all.rejoin(here.machine(3));
+    here.world.rejoin(here.machine(3));
     BOOST_TEST(here.has_converged());
     // The node received a snapshot instead of the changes, so the watch fails with an error.
     BOOST_TEST_REQUIRE(seen.size() == 2U);
@@ -428,19 +428,19 @@ BOOST_AUTO_TEST_CASE(a_lease_never_ends_early_and_a_failover_adds_at_most_an_ele
     for (const net::nanoseconds wait : {50ms, 990ms, 2500ms, 10'000ms}) {
         service_lab here;
         here.write(2, "tea");
-        const net::nanoseconds begin = here.all.elapsed();
+        const net::nanoseconds begin = here.world.elapsed();
         here.write(2, "lease");
         const auto has_ended = [&] {
             return !here.state(2).leases.holder("lock");
         };
         net::nanoseconds added(0);
-        if (!here.all.run_until(has_ended, wait)) {
+        if (!here.world.run_until(has_ended, wait)) {
             here.kill(1);
             added = here.time_of([&] { here.leader(); }) + 1s;
         }
-        BOOST_TEST(here.all.run_until(has_ended, 20s));
-        BOOST_TEST((here.all.elapsed() >= begin + 5s));
-        BOOST_TEST((here.all.elapsed() <= begin + 5s + added + 10ms));
+        BOOST_TEST(here.world.run_until(has_ended, 20s));
+        BOOST_TEST((here.world.elapsed() >= begin + 5s));
+        BOOST_TEST((here.world.elapsed() <= begin + 5s + added + 10ms));
     }
 }
 

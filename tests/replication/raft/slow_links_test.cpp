@@ -26,22 +26,22 @@ BOOST_AUTO_TEST_CASE(raft_beside_bulk) {
           std::pair(75ms, link_compression::automatic)}) {
         service_lab here(
             {.nodes = 2, .is_bootstrapped = false, .latency = latency, .bytes_per_second = data.size()});
-        here.at(1).node_settings.links.compression = compression;
+        here[1].options.links.compression = compression;
         here.restart(1);
-        here.all.run_for(2s);
+        here.world.run_for(2s);
         here.bootstrap();
         here.write(2, "tea");
         const term before = here.status(2).term;
         for (int count = 0; count < 5; ++count) {
-            here.at(1).running->forger.send(2, large);
+            here.process(1).forger->send(2, large);
         }
         net::nanoseconds longest{0};
-        for (const net::nanoseconds end = here.all.elapsed() + 4s; here.all.elapsed() < end;) {
+        for (const net::nanoseconds end = here.world.elapsed() + 4s; here.world.elapsed() < end;) {
             longest = std::max(longest, here.time_of([&] { here.write(2, "tea"); }));
         }
         BOOST_TEST(longest / 1ms < 200 + 6 * latency / 1ms);
         BOOST_TEST((here.status(2).term == before));
-        BOOST_TEST(here.at(2).running->self.status().links.at(0).received_bytes > 3'400'000U);
+        BOOST_TEST(here[2]->status().links.at(0).received_bytes > 3'400'000U);
     }
 }
 
@@ -55,36 +55,35 @@ BOOST_AUTO_TEST_CASE(a_large_command_delays_no_heartbeat_and_is_sent_once) {
         lab_options options{.is_bootstrapped = false, .latency = 1ms, .bytes_per_second = 500'000};
         options.seed = seed;
         service_lab here(options);
-        here.at(1).node_settings.links.compression =
-            seed % 4 == 0 ? link_compression::none : link_compression::zlib;
+        here[1].options.links.compression = seed % 4 == 0 ? link_compression::none : link_compression::zlib;
         here.restart(1);
-        here.all.run_for(2s);
+        here.world.run_for(2s);
         here.bootstrap();
         here.write(2, "tea");
-        here.all.run_for(100ms);
+        here.world.run_for(100ms);
         here.kill(3);
         const term before = here.status(2).term;
-        const std::uint64_t bytes = here.all.counted().bytes;
+        const std::uint64_t bytes = here.world.counted().bytes;
         here.offer(2, large);
         here.written.push_back(large);
-        here.all.run_for(10ms);
+        here.world.run_for(10ms);
         here.write(2, "milk");
         // If both sides dialled, a second link could replace the first, and would begin the command again.
-        BOOST_TEST(here.at(1).running->self.admin().stop_dialling(here.at(1).node_settings.peers.at(2)));
+        BOOST_TEST(here[1]->admin().stop_dialling(here[1].options.peers.at(2)));
         here.restart(3);
         BOOST_TEST(here.has_converged());
         BOOST_TEST((here.status(2).term == before));
-        BOOST_TEST(here.all.counted().bytes - bytes < 7 * large.size() / 2);
+        BOOST_TEST(here.world.counted().bytes - bytes < 7 * large.size() / 2);
     }
 }
 
 BOOST_AUTO_TEST_CASE(raft_far_apart) {
     service_lab here({.is_bootstrapped = false, .latency = 150ms});
-    here.all.run_for(2s);
+    here.world.run_for(2s);
     here.bootstrap();
     const term before = here.status(1).term;
     here.write(2, "tea", 5);
-    here.all.run_for(5s); // the group falls quiet
+    here.world.run_for(5s); // the group falls quiet
     here.write(3, "milk", 5);
     BOOST_TEST((here.status(1).term == before));
     here.kill(1);
@@ -106,8 +105,8 @@ BOOST_AUTO_TEST_CASE(a_lease_does_not_grow_with_the_election_timeout) {
         {.adjust = [](service_options& options) { options.group.uses_leases = true; }, .latency = 60ms});
     here.await(1, here.group(1).transfer(2));
     here.write(2, "tea");
-    here.all.isolate(here.machine(2));
-    here.all.run_for(200ms);
+    here.world.isolate(here.machine(2));
+    here.world.run_for(200ms);
     BOOST_TEST(here.status(2).is_leader());
     BOOST_TEST(!here.await(2, here.group(2).catch_up(1ms)).is_ok());
 }

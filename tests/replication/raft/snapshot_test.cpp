@@ -28,11 +28,11 @@ namespace {
 /// Makes node 3 miss so many entries that it needs a snapshot, and waits until the transfer begins.
 void begin_to_send(service_lab& here, const std::string& text, int count = 50) {
     here.kill(3);
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     here.write(1, text, count);
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     here.restart(3);
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_sending(here); }, 5s));
+    here.await([&] { return is_sending(here); }, 5s);
 }
 
 net::task<std::uint64_t> uncompressed_size(std::string path) {
@@ -46,7 +46,7 @@ net::task<std::uint64_t> uncompressed_size(std::string path) {
     }
 }
 
-net::task<std::size_t> count_stale(lab_node::process* on) {
+net::task<std::size_t> count_stale(lab_process* on) {
     co_await on->groups.front().allow_stale_read();
     co_return on->states.front()->list.size();
 }
@@ -60,14 +60,14 @@ BOOST_AUTO_TEST_CASE(a_large_state_is_sent_in_parts_at_a_limited_speed_while_com
                  options.snapshot_bytes_per_second = 2'000'000;
              }});
         begin_to_send(here, std::string(20'000, 'x'));
-        const net::nanoseconds begin = here.all.elapsed();
+        const net::nanoseconds begin = here.world.elapsed();
         while (is_sending(here)) {
             BOOST_TEST_REQUIRE((here.time_of([&] { here.write(1, "tea"); }) < 50ms));
-            here.all.run_for(10ms);
+            here.world.run_for(10ms);
         }
         const std::uint64_t sent = here.status(1).counters.snapshot_bytes_sent;
         BOOST_TEST(sent > 400'000U);
-        BOOST_TEST((here.all.elapsed() - begin >= (sent - 100'000) * 1us / 2));
+        BOOST_TEST((here.world.elapsed() - begin >= (sent - 100'000) * 1us / 2));
         BOOST_TEST(here.has_converged());
         BOOST_TEST(here.status(3).counters.snapshots_installed == 1U);
         BOOST_TEST(here.state(3).largest_part < 100'000U);
@@ -78,9 +78,9 @@ BOOST_AUTO_TEST_CASE(snapshots_do_not_cause_further_snapshots) {
     service_lab here({.nodes = 5, .snapshot_after = 5});
     for (int round = 0; round < 20; ++round) {
         here.write(1, "tea");
-        here.all.run_for(100ms);
+        here.world.run_for(100ms);
         const log_index before = here.status(1).last;
-        here.all.run_for(100ms);
+        here.world.run_for(100ms);
         BOOST_TEST_REQUIRE(here.status(1).last.value == before.value);
     }
 }
@@ -100,23 +100,23 @@ BOOST_AUTO_TEST_CASE(a_former_leader_that_lacks_few_entries_needs_no_snapshot) {
 BOOST_AUTO_TEST_CASE(reads_never_see_a_partly_restored_state) {
     service_lab here({.nodes = 1, .snapshot_after = 20});
     here.write(1, std::string(50'000, 'x'), 25);
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     here.restart(1);
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here.state(1).list.size() > 0; }, 1s));
+    here.await([&] { return here.state(1).list.size() > 0; }, 1s);
     const std::size_t restored = here.state(1).list.size();
     BOOST_TEST(restored < 10U);
-    BOOST_TEST(here.await(1, count_stale(here.at(1).running)) > 10U);
+    BOOST_TEST(here.await(1, count_stale(&here.process(1))) > 10U);
 }
 
 BOOST_AUTO_TEST_CASE(a_snapshot_that_cannot_be_opened_at_first_is_restored_later) {
     service_lab here({.nodes = 1, .snapshot_after = 20});
     here.write(1, "tea", 25);
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     here.restart(1);
-    here.all.change_disk(here.machine(1), {.name_error_rate = 1'000'000});
-    here.all.run_for(1s);
-    BOOST_TEST(here.at(1).has_said("cannot be restored at the moment"));
-    here.all.change_disk(here.machine(1), {});
+    here.world.change_disk(here.machine(1), {.name_error_rate = 1'000'000});
+    here.world.run_for(1s);
+    BOOST_TEST(here[1].has_event("cannot be restored at the moment"));
+    here.world.change_disk(here.machine(1), {});
     BOOST_TEST(here.has_converged());
 }
 
@@ -128,7 +128,7 @@ BOOST_AUTO_TEST_CASE(only_the_missing_part_of_an_interrupted_snapshot_is_sent_ag
     };
     const std::uint64_t whole =
         here.await(1, uncompressed_size("/" + here.copy_disk(1).lower_bound("snapshot")->first));
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return sent() >= whole * 3 / 4; }, 10s));
+    here.await([&] { return sent() >= whole * 3 / 4; }, 10s);
     here.restart(3);
     BOOST_TEST(here.has_converged());
     BOOST_TEST(sent() < whole * 5 / 4);
@@ -141,25 +141,25 @@ BOOST_AUTO_TEST_CASE(trap_snapshot_receive_crash) {
     begin_to_send(here, std::string(100'000, 'x'));
     int crashes = 0;
     do {
-        here.all.run_for(++crashes * 1ms);
-        here.all.lose_power(here.machine(3));
+        here.world.run_for(++crashes * 1ms);
+        here.world.lose_power(here.machine(3));
         here.restart(3);
-        const std::size_t found = here.await(3, count_stale(here.at(3).running));
+        const std::size_t found = here.await(3, count_stale(&here.process(3)));
         BOOST_TEST((found == 0 || found > 20));
-    } while (here.all.run_until([&] { return is_sending(here); }, 5s));
+    } while (here.world.run_until([&] { return is_sending(here); }, 5s));
     BOOST_TEST(crashes > 3);
     BOOST_TEST(here.has_converged());
-    BOOST_TEST(!here.at(3).has_said("damaged"));
+    BOOST_TEST(!here[3].has_event("damaged"));
 }
 
 BOOST_AUTO_TEST_CASE(trap_log_purged_during_snapshot) {
     service_lab here({.snapshot_after = 20});
     // A late redial of node 1 would replace the link, and so restart the transfer with a newer snapshot.
-    BOOST_TEST_REQUIRE(here.at(1).running->self.admin().stop_dialling("10.0.0.3:7000"));
+    BOOST_TEST_REQUIRE(here[1]->admin().stop_dialling("10.0.0.3:7000"));
     begin_to_send(here, "milk");
     // The leader saves newer snapshots while node 3 installs the first. Node 3 must catch up without the newer ones.
-    here.all.stall_disk(here.machine(3), 3s);
-    here.all.run_for(1s);
+    here.world.stall_disk(here.machine(3), 3s);
+    here.world.run_for(1s);
     const std::uint64_t before = here.status(1).snapshot.value;
     here.write(1, "honey", 100);
     BOOST_TEST(here.status(1).snapshot.value > before + 50);
@@ -171,10 +171,10 @@ BOOST_AUTO_TEST_CASE(trap_slow_snapshot_apply) {
     service_lab here({.snapshot_after = 20});
     begin_to_send(here, std::string(50'000, 'x'));
     // Node 3 needs a minute to install the snapshot. The leader must not resend the snapshot during that time.
-    here.all.stall_disk(here.machine(3), 60s);
-    here.all.run_for(5s);
+    here.world.stall_disk(here.machine(3), 60s);
+    here.world.run_for(5s);
     const std::uint64_t before = here.status(1).counters.snapshot_bytes_sent;
-    BOOST_TEST(!here.all.run_until([&] { return !is_sending(here); }, 50s));
+    BOOST_TEST(!here.world.run_until([&] { return !is_sending(here); }, 50s));
     BOOST_TEST(here.status(1).counters.snapshot_bytes_sent == before);
     BOOST_TEST(here.has_converged());
 }
@@ -182,7 +182,7 @@ BOOST_AUTO_TEST_CASE(trap_slow_snapshot_apply) {
 BOOST_AUTO_TEST_CASE(a_member_whose_snapshot_was_cut_short_can_still_become_the_leader) {
     service_lab here({.snapshot_after = 20});
     begin_to_send(here, std::string(200'000, 'x'));
-    here.all.run_for(5ms);
+    here.world.run_for(5ms);
     here.await(1, here.group(1).transfer(2));
     BOOST_TEST(here.has_converged());
     here.await(1, here.group(1).transfer(3));
@@ -200,23 +200,23 @@ BOOST_AUTO_TEST_CASE(a_member_that_fails_while_it_needs_snapshots_catches_up) {
         for (int round = 0; round < 3; ++round) {
             const std::uint64_t fault = random.below(4);
             if (fault == 0) {
-                here.all.isolate(victim);
+                here.world.isolate(victim);
             } else if (fault == 1) {
-                here.all.lose_power(victim);
+                here.world.lose_power(victim);
             } else {
                 here.kill(3);
-                here.at(3).next_disk = fault == 2 ? std::optional(disk_image()) : std::nullopt;
+                here.next_disk[3] = fault == 2 ? std::optional(disk_image()) : std::nullopt;
             }
             here.write(1, std::string(3000, 'x'), 40);
-            here.all.run_for(std::chrono::milliseconds(random.below(10'000)));
-            here.all.rejoin(victim);
-            here.all.start(victim);
+            here.world.run_for(std::chrono::milliseconds(random.below(10'000)));
+            here.world.rejoin(victim);
+            here.world.start(victim);
             for (std::uint64_t left = random.below(4); left > 0; --left) {
-                here.all.run_for(std::chrono::microseconds(random.below(100'000)));
+                here.world.run_for(std::chrono::microseconds(random.below(100'000)));
                 if (random.below(2) == 0) {
-                    here.all.stall_disk(victim, std::chrono::milliseconds(random.below(3000)));
+                    here.world.stall_disk(victim, std::chrono::milliseconds(random.below(3000)));
                 } else {
-                    here.all.reset_connection(here.machine(1), victim);
+                    here.world.reset_connection(here.machine(1), victim);
                 }
             }
         }

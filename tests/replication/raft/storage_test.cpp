@@ -41,7 +41,7 @@ void without_compression(service_options& options) {
     auto here =
         std::make_unique<service_lab>(lab_options{.snapshot_after = 100, .adjust = frequent_checkpoints});
     here->write(1, std::string(300, 'x'), 180);
-    here->all.run_for(3s);
+    here->world.run_for(3s);
     return here;
 }
 
@@ -53,12 +53,12 @@ BOOST_AUTO_TEST_CASE(a_group_survives_the_loss_of_power_on_all_nodes) {
     service_lab here;
     here.write(2, "tea");
     for (const node_id id : {1, 2, 3}) {
-        here.all.lose_power(here.machine(id));
+        here.world.lose_power(here.machine(id));
     }
     for (const node_id id : {1, 2, 3}) {
         here.restart(id);
     }
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     here.write(3, "milk");
     BOOST_TEST(here.has_converged());
 }
@@ -66,22 +66,22 @@ BOOST_AUTO_TEST_CASE(a_group_survives_the_loss_of_power_on_all_nodes) {
 BOOST_AUTO_TEST_CASE(nothing_is_acknowledged_before_a_quorum_has_it_on_disk) {
     service_lab here;
     here.write(1, "tea");
-    here.all.stall_disk(here.machine(2), 800ms);
-    here.all.stall_disk(here.machine(3), 800ms);
+    here.world.stall_disk(here.machine(2), 800ms);
+    here.world.stall_disk(here.machine(3), 800ms);
     BOOST_TEST((here.time_of([&] { here.write(1, "milk"); }) >= 800ms));
 }
 
 BOOST_AUTO_TEST_CASE(trap_applied_beyond_commit_after_restart) {
     service_lab here;
     here.write(1, "tea");
-    here.all.isolate(here.machine(1));
+    here.world.isolate(here.machine(1));
     BOOST_TEST((here.propose(1, "milk").outcome == outcome::unknown));
     // The entry is only on the disk of node 1.
     here.restart(1);
-    here.all.run_for(2s);
+    here.world.run_for(2s);
     BOOST_TEST(here.state(1).all().size() < 2U);
     here.write(2, "honey");
-    here.all.rejoin(here.machine(1));
+    here.world.rejoin(here.machine(1));
     BOOST_TEST(here.has_converged());
 }
 
@@ -92,15 +92,15 @@ BOOST_AUTO_TEST_CASE(trap_torn_tail) {
         std::vector<const std::optional<result<receipt>>*> offers;
         for (int number = 0; number < 100; ++number) {
             offers.push_back(&here.offer(1, std::string(700, 'x')));
-            here.all.run_for(seed * 5us);
+            here.world.run_for(seed * 5us);
         }
         const auto acknowledged =
             std::ranges::count_if(offers, [](const auto* each) { return each->has_value(); });
-        here.all.lose_power(here.machine(1));
+        here.world.lose_power(here.machine(1));
         here.restart(1);
         here.write(1, "milk");
         BOOST_TEST(std::ssize(here.state(1).all()) > acknowledged, "seed " << seed);
-        torn_writes += here.all.counted_on_disks().torn_writes;
+        torn_writes += here.world.counted_on_disks().torn_writes;
     }
     BOOST_TEST(torn_writes > 0U);
 }
@@ -110,7 +110,7 @@ BOOST_AUTO_TEST_CASE(trap_directory_fsync) {
     for (std::uint64_t seed = 1; seed <= 20; ++seed) {
         service_lab here({.nodes = 1, .snapshot_after = 30, .adjust = frequent_checkpoints, .seed = seed});
         here.write(1, std::string(1000, 'x'), static_cast<int>(3 * seed - 2));
-        here.all.lose_power(here.machine(1));
+        here.world.lose_power(here.machine(1));
         here.restart(1);
         BOOST_TEST(here.has_converged(), "seed " << seed);
     }
@@ -121,9 +121,9 @@ BOOST_AUTO_TEST_CASE(trap_fsync_failure) {
     here.bootstrap(1);
     here.write(1, "tea");
     const texts& seen = here.watch(1, log_index(100));
-    here.all.change_disk(here.machine(1), {.sync_error_rate = 1'000'000});
+    here.world.change_disk(here.machine(1), {.sync_error_rate = 1'000'000});
     BOOST_TEST((here.propose(1, "milk").outcome == outcome::unknown));
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     // raft_service::run() has ended all groups, and thrown errc::not_durable.
     BOOST_TEST(here.machine(1).failure().starts_with("taking part in Raft groups: the disk"));
     BOOST_TEST(seen.size() == 1U);
@@ -146,7 +146,7 @@ BOOST_AUTO_TEST_CASE(trap_corrupt_middle) {
         here->restart(3, disk);
         BOOST_TEST(here->state(3).all().empty(), kind);
         BOOST_TEST(here->has_converged(), kind);
-        BOOST_TEST(here->at(3).has_said("get their data from the other members"), kind);
+        BOOST_TEST(here->at(3).has_event("get their data from the other members"), kind);
         BOOST_TEST(!files_in(here->copy_disk(3), "damaged-").empty(), kind);
     }
 }
@@ -157,7 +157,7 @@ BOOST_AUTO_TEST_CASE(missing_files_are_noticed) {
         disk_image disk = here->copy_disk(3);
         std::erase_if(disk, [&](const auto& each) { return each.first.starts_with(kind); });
         here->restart(3, disk);
-        BOOST_TEST(here->at(3).has_said("get their data from the other members"), kind);
+        BOOST_TEST(here->at(3).has_event("get their data from the other members"), kind);
         BOOST_TEST(here->has_converged(), kind);
     }
 }
@@ -165,7 +165,7 @@ BOOST_AUTO_TEST_CASE(missing_files_are_noticed) {
 BOOST_AUTO_TEST_CASE(a_sole_member_notices_the_loss_of_a_short_log_and_refuses_to_start_empty) {
     service_lab here({.nodes = 1});
     here.write(1, "tea");
-    here.all.run_for(100ms);
+    here.world.run_for(100ms);
     disk_image disk = here.copy_disk(1);
     std::erase_if(disk, [](const auto& each) { return each.first.starts_with("segment-"); });
     const member_id before = here.status(1).self;
@@ -180,8 +180,8 @@ BOOST_AUTO_TEST_CASE(a_member_whose_disk_was_reset_joins_again) {
     const disk_image earlier = here.copy_disk(3);
     here.write(1, "milk", 20);
     here.restart(3, earlier);
-    BOOST_TEST(here.all.run_until(
-        [&] { return here.at(3).has_said("lacks entries which it had reported as durable"); }, 10s));
+    BOOST_TEST(here.world.run_until(
+        [&] { return here[3].has_event("lacks entries which it had reported as durable"); }, 10s));
     BOOST_TEST(here.has_converged());
 }
 
@@ -192,7 +192,7 @@ BOOST_AUTO_TEST_CASE(a_member_whose_state_differs_joins_again) {
         here.state(1).list.edit(std::uint64_t{0}) = "tee";
         here.write(2, "milk", 20);
         BOOST_TEST(here.has_converged());
-        BOOST_TEST(here.at(1).has_said("differs from that of the majority"));
+        BOOST_TEST(here[1].has_event("differs from that of the majority"));
         here.write(1, "honey");
     }
 }
@@ -215,10 +215,10 @@ BOOST_AUTO_TEST_CASE(idle_and_unopened_groups_keep_their_entries_while_the_share
         }
     }
     for (const std::size_t opened : {3, 1, 3}) {
-        here.at(1).groups = opened;
+        here.groups_at_start[1] = opened;
         here.restart(1);
         here.write(1, std::string(500, 'x'), 200);
-        here.all.run_for(1s);
+        here.world.run_for(1s);
         BOOST_TEST(files_in(here.copy_disk(1), "segment-").size() < 10U);
     }
     BOOST_TEST(here.has_converged());
@@ -229,11 +229,11 @@ BOOST_AUTO_TEST_CASE(idle_and_unopened_groups_keep_their_entries_while_the_share
 
 BOOST_AUTO_TEST_CASE(a_member_with_a_full_disk_does_not_delay_the_others_and_catches_up_later) {
     service_lab here({.snapshot_after = 50, .adjust = frequent_checkpoints});
-    here.all.change_disk(here.machine(1), {.capacity_bytes = 60'000});
+    here.world.change_disk(here.machine(1), {.capacity_bytes = 60'000});
     here.write(2, std::string(1000, 'x'), 200);
-    here.all.run_for(2s);
+    here.world.run_for(2s);
     BOOST_TEST(!here.status(1).is_leader());
-    here.all.change_disk(here.machine(1), {});
+    here.world.change_disk(here.machine(1), {});
     BOOST_TEST(here.has_converged());
 }
 
@@ -247,9 +247,9 @@ BOOST_AUTO_TEST_CASE(snapshots_are_compressed_unless_that_is_turned_off) {
         }
         service_lab here(options);
         here.kill(3);
-        here.all.run_for(1s);
+        here.world.run_for(1s);
         here.write(1, std::string(10'000, 'x'), 50);
-        here.all.run_for(1s);
+        here.world.run_for(1s);
         here.restart(3);
         BOOST_TEST(here.has_converged());
         BOOST_TEST(here.status(3).counters.snapshots_installed == 1U);

@@ -29,17 +29,17 @@ struct voter_lab : service_lab {
           zones(layout) {
         for (node_id id = 1; id <= zones.size(); ++id) {
             kill(id);
-            node_options& options = at(id).node_settings;
+            node_options& options = at(id).options;
             options.zone = zones[id - 1] != '.' ? zones.substr(id - 1, 1) : "";
             options.peers.resize(3);
             options.links.silence_max = session_options().silence_max;
             options.raft.voters_max = voters_max;
-            options.raft_members = {.address = "10.0.0." + std::to_string(id) + ":7000", .directory = "/"};
+            options.raft_members = {.address = at(id).address(), .directory = "/"};
         }
         for (node_id id = 1; id <= started; ++id) {
             restart(id, disk_image());
         }
-        all.run_for(7s);
+        world.run_for(7s);
     }
 
     /// Returns the voters of the group, and those of the list.
@@ -51,7 +51,7 @@ struct voter_lab : service_lab {
             both[0].push_back(each.id.node);
         }
         for (node_id id = 1; id <= zones.size(); ++id) {
-            if (at(id).is_running() && members(id).status().leader == id) {
+            if (has_started(id) && members(id).status().leader == id) {
                 both[1] = members(id).status().voters;
             }
         }
@@ -76,11 +76,11 @@ struct voter_lab : service_lab {
         }
     }
 
-    [[nodiscard]] member_service& members(node_id id) { return *at(id).running->self.admin().members(); }
+    [[nodiscard]] member_service& members(node_id id) { return *at(id)->admin().members(); }
 
     [[nodiscard]] bool has_said(std::string_view text) {
         for (node_id id = 1; id <= zones.size(); ++id) {
-            if (at(id).has_said(text)) {
+            if (at(id).has_event(text)) {
                 return true;
             }
         }
@@ -129,15 +129,15 @@ BOOST_AUTO_TEST_CASE(no_zone_keeps_a_majority_once_the_other_zones_have_joined) 
     for (const node_id id : {7, 8, 9}) {
         here.restart(id);
     }
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     here.expect_spread("221");
     for (const node_id id : {1, 2, 3}) {
         here.kill(id);
     }
-    here.all.run_for(2s);
+    here.world.run_for(2s);
     here.write(4, "tea");
     BOOST_TEST(here.await(4, here.members(4).remove(1)).is_ok());
-    here.all.run_for(12s);
+    here.world.run_for(12s);
     here.expect_spread("320");
 }
 
@@ -148,9 +148,9 @@ BOOST_AUTO_TEST_CASE(seven_nodes_survive_three_failures_in_turn_and_the_former_v
     while (dead.size() < 3) {
         // Each falls silent, without closing its links.
         dead.push_back(here.leader());
-        here.all.isolate(here.machine(dead.back()));
+        here.world.isolate(here.machine(dead.back()));
         here.kill(dead.back());
-        here.all.run_for(20s);
+        here.world.run_for(20s);
         here.write(7, "tea");
     }
     const auto expect_survivors_and_one_more = [&] {
@@ -163,27 +163,18 @@ BOOST_AUTO_TEST_CASE(seven_nodes_survive_three_failures_in_turn_and_the_former_v
     expect_survivors_and_one_more();
 
     // The three are a majority of the first voters, and at first reach only each other.
-    const auto between_sides = [&](auto change) {
-        for (const node_id id : dead) {
-            for (node_id other = 1; other <= 7; ++other) {
-                if (std::ranges::count(dead, other) == 0) {
-                    (here.all.*change)(here.machine(id), here.machine(other));
-                }
-            }
-        }
-    };
     for (const node_id id : dead) {
-        here.all.rejoin(here.machine(id));
+        here.world.rejoin(here.machine(id));
     }
-    between_sides(&net::sim::world::cut);
+    here.partition({dead.begin(), dead.end()});
     for (const node_id id : dead) {
         here.restart(id);
     }
-    here.all.run_for(3s);
+    here.world.run_for(3s);
     BOOST_TEST(!here.await(dead[0], here.group(dead[0]).catch_up()).is_ok());
     const term unchanged = here.status(7).term;
-    between_sides(&net::sim::world::heal);
-    here.all.run_for(15s);
+    here.heal();
+    here.world.run_for(15s);
     expect_survivors_and_one_more();
     BOOST_TEST(here.status(7).term.value == unchanged.value);
     here.write(dead[0], "milk");
@@ -193,20 +184,20 @@ BOOST_AUTO_TEST_CASE(seven_nodes_survive_three_failures_in_turn_and_the_former_v
 BOOST_AUTO_TEST_CASE(a_restart_moves_no_vote_and_a_failing_node_loses_its_vote_only_once) {
     voter_lab here("abca", 4, 3);
     here.kill(3);
-    here.all.run_for(7s);
+    here.world.run_for(7s);
     here.expect_voters({1, 2, 3});
     here.restart(3);
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     here.expect_voters({1, 2, 3});
     for (int round = 0; round < 2; ++round) {
         here.kill(3);
-        here.all.run_for(13s);
+        here.world.run_for(13s);
         here.expect_voters({1, 2, 4});
         here.restart(3);
-        here.all.run_for(5s);
+        here.world.run_for(5s);
         here.expect_voters({1, 2, 4});
     }
-    here.all.run_for(8s);
+    here.world.run_for(8s);
     here.expect_spread("111");
 }
 
@@ -214,12 +205,12 @@ BOOST_AUTO_TEST_CASE(lost_voters_keep_their_votes_until_other_members_join) {
     voter_lab here(".......", 5);
     here.kill(4);
     here.kill(5);
-    here.all.run_for(15s);
+    here.world.run_for(15s);
     here.expect_voters({1, 2, 3, 4, 5});
     BOOST_TEST(here.has_said("node 4 has not followed the log for 10 s"));
     here.restart(6);
     here.restart(7);
-    here.all.run_for(4s);
+    here.world.run_for(4s);
     here.expect_voters({1, 2, 3, 6, 7});
 }
 
@@ -227,13 +218,13 @@ BOOST_AUTO_TEST_CASE(a_leader_that_was_cut_off_replaces_nobody_else) {
     voter_lab here("....", 4, 3);
     const node_id former = here.leader();
     for (node_id id = 1; id <= 3; ++id) {
-        here.all.isolate(here.machine(id));
+        here.world.isolate(here.machine(id));
     }
-    here.all.run_for(20s);
-    here.all.rejoin(here.machine(former));
-    here.all.rejoin(here.machine(node_id(former % 3 + 1)));
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here.status(4).leader.node != 0; }, 20s));
-    here.all.run_for(2s);
+    here.world.run_for(20s);
+    here.world.rejoin(here.machine(former));
+    here.world.rejoin(here.machine(node_id(former % 3 + 1)));
+    here.await([&] { return here.status(4).leader.node != 0; }, 20s);
+    here.world.run_for(2s);
     here.expect_voters({1, 2, 3});
 }
 
@@ -242,14 +233,14 @@ BOOST_AUTO_TEST_CASE(initial_members_that_have_lost_their_votes_and_their_disks_
     const std::uint64_t cluster_id = here.status(1).members.cluster_id;
     for (const node_id id : {1, 2, 3}) {
         here.kill(id);
-        here.all.run_for(13s);
+        here.world.run_for(13s);
     }
     here.expect_voters({4, 5, 6});
     here.write(4, "tea");
     for (const node_id id : {1, 2, 3}) {
         here.restart(id, disk_image());
     }
-    here.all.run_for(8s);
+    here.world.run_for(8s);
     here.expect_voters({4, 5, 6});
     BOOST_TEST(here.state(1).all() == here.written);
 
@@ -260,7 +251,7 @@ BOOST_AUTO_TEST_CASE(initial_members_that_have_lost_their_votes_and_their_disks_
     for (const node_id id : {1, 2, 3}) {
         here.restart(id);
     }
-    here.all.run_for(8s);
+    here.world.run_for(8s);
     for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(here.status(id).members.cluster_id == cluster_id);
         BOOST_TEST(here.members(id).status().voters.empty());

@@ -6,9 +6,9 @@
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "../delta/lab.hpp"
 #include "../node/set_options.hpp"
-#include "../node/sim_lab.hpp"
 #include "shard/repair/anti_entropy.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -34,35 +34,19 @@ namespace {
 using namespace std::chrono_literals;
 
 /// Nodes that are all linked to each other.
-class repair_lab {
+class repair_lab : public test_cluster {
 public:
-    explicit repair_lab(std::size_t nodes, const repair_options& settings = {},
+    explicit repair_lab(std::size_t count, const repair_options& settings = {},
                         std::size_t batches_kept = delta_options().buffer_batches_max) {
-        std::vector<std::string> addresses;
-        for (std::size_t id = 1; id <= nodes; ++id) {
-            addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
+        for (test_node& each : add_mesh(count)) {
+            set_options(each.options, settings);
+            each.options.tuning.delta.buffer_batches_max = batches_kept;
         }
-        for (std::size_t id = 1; id <= nodes; ++id) {
-            node_options options = sim_lab::options(node_id(id), addresses);
-            set_options(options, settings);
-            options.tuning.delta.buffer_batches_max = batches_kept;
-            peers_.push_back(&here_.add(options));
-        }
-        BOOST_TEST_REQUIRE(here_.all.run_until([&] { return std::ranges::all_of(peers_, is_open); }, 20s));
-    }
-
-    [[nodiscard]] sim_peer& operator[](std::size_t index) { return *peers_[index]; }
-
-    void pass(net::nanoseconds time) { here_.all.run_for(time); }
-
-    /// Starts another node, which dials only the first one.
-    sim_peer& add_node() {
-        return *peers_.emplace_back(
-            &here_.add(sim_lab::options(node_id(peers_.size() + 1), {"10.0.0.1:7000"})));
+        await([&] { return std::ranges::all_of(nodes(), is_open); }, 20s);
     }
 
     /// Simulates a flipped bit in memory: changes "tea" to "tee" in a set without telling the store.
-    static void flip_bit(sim_peer& at, const std::string& key) {
+    static void flip_bit(test_node& at, const std::string& key) {
         const text_set& set = unstable::objects(*at).read<text_set>(key);
         std::vector<std::byte> bytes = crdt::encode(set);
         std::ranges::search(bytes, std::as_bytes(std::span(std::string_view("tea")))).back() = std::byte{'e'};
@@ -70,22 +54,22 @@ public:
     }
 
     /// Replaces a set with a set that contains only `element`, as if the other elements had never arrived.
-    static void damage(sim_peer& at, const std::string& key, const std::string& element) {
+    static void damage(test_node& at, const std::string& key, const std::string& element) {
         text_set state;
         state.add({99, 1}, element);
         unstable::objects(*at).restore(unstable::objects(*at).types().at<text_set>().id(), key,
                                        crdt::encode(state));
     }
 
-    static void add(sim_peer& at, const std::string& key, const std::string& element) {
+    static void put(test_node& at, const std::string& key, const std::string& element) {
         unstable::objects(*at).edit<text_set>(key, [&](auto set) { set.add(element); });
     }
 
-    [[nodiscard]] static bool contains(sim_peer& at, const std::string& key, const std::string& element) {
+    [[nodiscard]] static bool contains(test_node& at, const std::string& key, const std::string& element) {
         return unstable::objects(*at).read<text_set>(key).contains(element);
     }
 
-    [[nodiscard]] static bool agrees(const sim_peer& with_all) {
+    [[nodiscard]] static bool agrees(const test_node& with_all) {
         const convergence_status seen = with_all->status().convergence;
         return !seen.peers.empty() && std::ranges::all_of(seen.peers, [](const peer_convergence& each) {
             return each.state == agreement::equal;
@@ -94,18 +78,13 @@ public:
 
     /// Returns true once all nodes have found out that they are equal.
     [[nodiscard]] bool converges(net::nanoseconds within) {
-        return here_.all.run_until(
-            [&] { return std::ranges::all_of(peers_, [](const sim_peer* each) { return agrees(*each); }); },
-            within);
+        return world.run_until([&] { return std::ranges::all_of(nodes(), agrees); }, within);
     }
 
 private:
-    [[nodiscard]] static bool is_open(const sim_peer* each) {
-        return each->is_running() && !(*each)->is_loading() && each->links() > 0;
+    [[nodiscard]] static bool is_open(const test_node& each) {
+        return each.is_running() && !each->is_loading() && each.links() > 0;
     }
-
-    sim_lab here_;
-    std::vector<sim_peer*> peers_;
 };
 
 void fill_basket(object_store& objects) {
@@ -156,11 +135,11 @@ struct fetch_lab {
 
 BOOST_AUTO_TEST_CASE(equal_nodes_find_out_that_they_are_equal) {
     repair_lab here(3);
-    repair_lab::add(here[0], "basket", "tea");
-    BOOST_TEST(!repair_lab::agrees(here[0]));
+    repair_lab::put(here[1], "basket", "tea");
+    BOOST_TEST(!repair_lab::agrees(here[1]));
     BOOST_TEST(here.converges(31s));
-    BOOST_TEST(here[1]->status().convergence.objects == 1U);
-    BOOST_TEST(here[1]->status().convergence.repaired == 0U);
+    BOOST_TEST(here[2]->status().convergence.objects == 1U);
+    BOOST_TEST(here[2]->status().convergence.repaired == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_without_peers_does_not_wait_busily_for_one) {
@@ -178,71 +157,71 @@ BOOST_AUTO_TEST_CASE(a_node_without_peers_does_not_wait_busily_for_one) {
 BOOST_AUTO_TEST_CASE(an_object_that_was_lost_completely_is_repaired) {
     for (const std::size_t damaged : {0U, 1U}) {
         repair_lab here(2);
-        repair_lab::add(here[0], "basket", "tea");
-        here.pass(3s);
-        object_store& objects = unstable::objects(*here[damaged]);
+        repair_lab::put(here[1], "basket", "tea");
+        here.world.run_for(3s);
+        object_store& objects = unstable::objects(*here[damaged + 1]);
         objects.restore(objects.types().at<text_set>().id(), "basket", crdt::encode(text_set()));
-        here.pass(1500ms);
-        here[1]->admin().repair_now();
-        here.pass(1s);
-        BOOST_TEST(repair_lab::contains(here[damaged], "basket", "tea"));
+        here.world.run_for(1500ms);
+        here[2]->admin().repair_now();
+        here.world.run_for(1s);
+        BOOST_TEST(repair_lab::contains(here[damaged + 1], "basket", "tea"));
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_requested_comparison_includes_large_objects_that_have_changed_recently) {
     repair_lab here(2);
     for (int i = 0; i < 10'000; ++i) {
-        repair_lab::add(here[0], "large", "element " + std::to_string(i));
+        repair_lab::put(here[1], "large", "element " + std::to_string(i));
     }
-    here.pass(40s);
-    repair_lab::damage(here[1], "large", "salt");
-    here.pass(1500ms);
-    here[1]->admin().repair_now();
-    here.pass(4s);
-    BOOST_TEST(repair_lab::contains(here[1], "large", "element 7"));
+    here.world.run_for(40s);
+    repair_lab::damage(here[2], "large", "salt");
+    here.world.run_for(1500ms);
+    here[2]->admin().repair_now();
+    here.world.run_for(4s);
+    BOOST_TEST(repair_lab::contains(here[2], "large", "element 7"));
 }
 
 BOOST_AUTO_TEST_CASE(a_large_object_that_changes_in_every_round_is_compared_eventually) {
     repair_lab here(2, {{.interval = 4s}, {}});
     for (int i = 0; i < 10'000; ++i) {
-        repair_lab::add(here[0], "large", "element " + std::to_string(i));
+        repair_lab::put(here[1], "large", "element " + std::to_string(i));
     }
-    here.pass(10s);
+    here.world.run_for(10s);
     // Each write comes 0.5 s after a comparison round, so that the write is acknowledged long before the next round.
-    here.pass(4500ms - std::chrono::microseconds(here[0]->cluster_time() % 4'000'000));
-    repair_lab::damage(here[1], "large", "salt");
+    here.world.run_for(4500ms - std::chrono::microseconds(here[1]->cluster_time() % 4'000'000));
+    repair_lab::damage(here[2], "large", "salt");
     for (int round = 0; round < 125; ++round) {
-        repair_lab::add(here[0], "large", "new " + std::to_string(round));
-        here.pass(4s);
+        repair_lab::put(here[1], "large", "new " + std::to_string(round));
+        here.world.run_for(4s);
     }
-    BOOST_TEST(repair_lab::contains(here[0], "large", "salt"));
+    BOOST_TEST(repair_lab::contains(here[1], "large", "salt"));
 }
 
 BOOST_AUTO_TEST_CASE(a_large_set_that_is_never_quiet_is_repaired_and_holds_up_nothing) {
     repair_lab here(2, {{.interval = 200ms}, {}});
-    fill_basket(unstable::objects(*here[0]));
-    repair_lab::add(here[0], "shelf", "tea");
-    repair_lab::add(here[0], "gone", "tea");
+    fill_basket(unstable::objects(*here[1]));
+    repair_lab::put(here[1], "shelf", "tea");
+    repair_lab::put(here[1], "gone", "tea");
     const auto write_for = [&](net::nanoseconds time) {
         for (; time > 0s; time -= 20ms) {
-            repair_lab::add(here[0], "basket", "tea");
-            here.pass(20ms);
+            repair_lab::put(here[1], "basket", "tea");
+            here.world.run_for(20ms);
         }
     };
     write_for(3s);
-    repair_lab::damage(here[1], "basket", "salt");
-    repair_lab::damage(here[1], "shelf", "salt");
-    here[0]->open<text_set>("gone").remove();
+    repair_lab::damage(here[2], "basket", "salt");
+    repair_lab::damage(here[2], "shelf", "salt");
+    here[1]->open<text_set>("gone").remove();
     // A thorough round comes every 24 s.
     write_for(28s);
-    BOOST_TEST(unstable::objects(*here[1]).read<text_set>("basket").size() == 5002U);
-    BOOST_TEST(repair_lab::contains(here[1], "shelf", "tea"));
-    BOOST_TEST(here[1]->status().gc.collected_objects == 1U);
-    const std::uint64_t repaired = here[1]->status().convergence.repaired;
-    here[0]->admin().repair_now();
+    BOOST_TEST(unstable::objects(*here[2]).read<text_set>("basket").size() == 5002U);
+    BOOST_TEST(repair_lab::contains(here[2], "shelf", "tea"));
+    BOOST_TEST(here[2]->status().gc.collected_objects == 1U);
+    const std::uint64_t repaired = here[2]->status().convergence.repaired;
+    here[1]->admin().repair_now();
     write_for(4s);
-    BOOST_TEST(repair_lab::contains(here[0], "basket", "salt"));
-    BOOST_TEST(here[1]->status().convergence.repaired == repaired);
+    BOOST_TEST(repair_lab::contains(here[1], "basket", "salt"));
+    BOOST_TEST(here[2]->status().convergence.repaired == repaired);
 }
 
 BOOST_AUTO_TEST_CASE(a_missing_large_set_comes_in_slices_but_not_before_its_batches) {
@@ -279,54 +258,54 @@ BOOST_AUTO_TEST_CASE(a_slice_that_is_longer_than_its_answer_is_refused) {
 
 BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_involve_the_others) {
     repair_lab here(3, {{.interval = 0s}, {}});
-    repair_lab::add(here[0], "basket", "tea");
-    here.pass(3s);
-    BOOST_TEST(!here[0]->admin().repair_now(9));
-    BOOST_TEST(here[0]->admin().repair_now(3));
-    here.pass(3s);
-    for (const peer_convergence& row : here[0]->status().convergence.peers) {
+    repair_lab::put(here[1], "basket", "tea");
+    here.world.run_for(3s);
+    BOOST_TEST(!here[1]->admin().repair_now(9));
+    BOOST_TEST(here[1]->admin().repair_now(3));
+    here.world.run_for(3s);
+    for (const peer_convergence& row : here[1]->status().convergence.peers) {
         BOOST_TEST((row.state == (row.peer.node == 3 ? agreement::equal : agreement::unknown)));
     }
-    BOOST_TEST(here[1]->status().convergence.compared_us == 0U);
+    BOOST_TEST(here[2]->status().convergence.compared_us == 0U);
 
-    repair_lab::damage(here[2], "basket", "salt");
-    here.pass(3s);
-    BOOST_TEST(here[2]->admin().repair_now(1));
-    here.pass(500ms);
-    BOOST_TEST(repair_lab::contains(here[2], "basket", "tea"));
+    repair_lab::damage(here[3], "basket", "salt");
+    here.world.run_for(3s);
+    BOOST_TEST(here[3]->admin().repair_now(1));
+    here.world.run_for(500ms);
+    BOOST_TEST(repair_lab::contains(here[3], "basket", "tea"));
     BOOST_TEST(here.converges(5s));
 }
 
 BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_cancel_that_with_another) {
     repair_lab here(3, {{.interval = 0s}, {}});
-    here.pass(3s);
-    BOOST_TEST(here[0]->admin().repair_now(2));
-    here.pass(10us);
-    BOOST_TEST(here[0]->admin().repair_now(3));
-    here.pass(3s);
-    BOOST_TEST(repair_lab::agrees(here[0]));
+    here.world.run_for(3s);
+    BOOST_TEST(here[1]->admin().repair_now(2));
+    here.world.run_for(10us);
+    BOOST_TEST(here[1]->admin().repair_now(3));
+    here.world.run_for(3s);
+    BOOST_TEST(repair_lab::agrees(here[1]));
 }
 
 BOOST_AUTO_TEST_CASE(a_peer_has_no_vote_in_a_comparison_unless_it_took_part) {
     repair_lab here(3, {{.interval = 20s}, {.scrub_interval = 0s}});
     for (int i = 0; i < 10'000; ++i) {
-        repair_lab::add(here[0], "large", "element " + std::to_string(i));
+        repair_lab::put(here[1], "large", "element " + std::to_string(i));
     }
-    here.pass(61s - std::chrono::microseconds(here[0]->cluster_time() % 20'000'000));
-    repair_lab::add(here[0], "large", "tea");
-    here.pass(1s);
+    here.world.run_for(61s - std::chrono::microseconds(here[1]->cluster_time() % 20'000'000));
+    repair_lab::put(here[1], "large", "tea");
+    here.world.run_for(1s);
     // A bit flips before "tea" is hashed. The set has changed recently, so the next comparison round skips it.
-    repair_lab::flip_bit(here[0], "large");
-    here.pass(20s);
+    repair_lab::flip_bit(here[1], "large");
+    here.world.run_for(20s);
     for (int round = 0; round < 2; ++round) {
-        BOOST_TEST(here[0]->admin().repair_now(2));
-        here.pass(2s);
+        BOOST_TEST(here[1]->admin().repair_now(2));
+        here.world.run_for(2s);
     }
     for (int second = 0; second < 120; ++second) {
-        here.pass(1s);
-        BOOST_TEST_REQUIRE(repair_lab::contains(here[1], "large", "tea"));
+        here.world.run_for(1s);
+        BOOST_TEST_REQUIRE(repair_lab::contains(here[2], "large", "tea"));
     }
-    BOOST_TEST(repair_lab::contains(here[0], "large", "tea"));
+    BOOST_TEST(repair_lab::contains(here[1], "large", "tea"));
 }
 
 BOOST_AUTO_TEST_CASE(rounds_are_skipped_after_a_slow_one) {
@@ -335,16 +314,16 @@ BOOST_AUTO_TEST_CASE(rounds_are_skipped_after_a_slow_one) {
     repair_lab here(2, options);
     constexpr int objects = 200;
     for (int i = 0; i < objects; ++i) {
-        repair_lab::add(here[0], std::to_string(i), std::string(60'000, 'x'));
+        repair_lab::put(here[1], std::to_string(i), std::string(60'000, 'x'));
     }
     std::set<std::uint64_t> rounds;
     for (int second = 0; second < 12; ++second) {
         // Each change is small, but all changed objects are hashed again: 12 MB.
         for (int i = 0; i < objects; ++i) {
-            repair_lab::add(here[0], std::to_string(i), std::to_string(second));
+            repair_lab::put(here[1], std::to_string(i), std::to_string(second));
         }
-        here.pass(1s);
-        rounds.insert(here[0]->status().convergence.compared_us);
+        here.world.run_for(1s);
+        rounds.insert(here[1]->status().convergence.compared_us);
     }
     BOOST_TEST(rounds.size() >= 3U);
     BOOST_TEST(rounds.size() <= 6U);
@@ -353,23 +332,23 @@ BOOST_AUTO_TEST_CASE(rounds_are_skipped_after_a_slow_one) {
 BOOST_AUTO_TEST_CASE(under_heavy_load_objects_are_repaired_one_subset_at_a_time) {
     repair_lab here(2);
     for (int i = 0; i < 100; ++i) {
-        repair_lab::add(here[0], std::to_string(i), "tea");
+        repair_lab::put(here[1], std::to_string(i), "tea");
     }
-    here.pass(3s);
+    here.world.run_for(3s);
     for (int i = 0; i < 100; ++i) {
-        repair_lab::damage(here[1], std::to_string(i), "salt");
+        repair_lab::damage(here[2], std::to_string(i), "salt");
     }
-    here.pass(3s);
+    here.world.run_for(3s);
     std::size_t rounds = 0;
     std::uint64_t repaired = 0;
     // The objects are divided into at most 16 parts. Each part may need two comparisons, one for each direction.
     while (repaired < 100 && rounds < 40) {
         for (int i = 0; i < 100'000; ++i) {
-            unstable::objects(*here[0]).edit<crdt::grow_counter>("hits", [](auto hits) { hits.increment(); });
+            unstable::objects(*here[1]).edit<crdt::grow_counter>("hits", [](auto hits) { hits.increment(); });
         }
-        here[0]->admin().repair_now();
-        here.pass(500ms);
-        repaired = here[1]->status().convergence.repaired;
+        here[1]->admin().repair_now();
+        here.world.run_for(500ms);
+        repaired = here[2]->status().convergence.repaired;
         ++rounds;
     }
     BOOST_TEST(repaired == 100U);
@@ -379,21 +358,21 @@ BOOST_AUTO_TEST_CASE(under_heavy_load_objects_are_repaired_one_subset_at_a_time)
 BOOST_AUTO_TEST_CASE(lost_changes_are_repaired_in_both_directions) {
     repair_lab here(2);
     for (int i = 0; i < 100; ++i) {
-        repair_lab::add(here[0], std::to_string(i), "tea");
+        repair_lab::put(here[1], std::to_string(i), "tea");
     }
-    here.pass(3s);
-    repair_lab::damage(here[0], "7", "salt");
-    repair_lab::damage(here[1], "8", "rum");
-    here.pass(3s);
-    BOOST_TEST(!repair_lab::contains(here[0], "7", "tea"));
-    here[0]->admin().repair_now();
-    here.pass(3s);
+    here.world.run_for(3s);
+    repair_lab::damage(here[1], "7", "salt");
+    repair_lab::damage(here[2], "8", "rum");
+    here.world.run_for(3s);
+    BOOST_TEST(!repair_lab::contains(here[1], "7", "tea"));
+    here[1]->admin().repair_now();
+    here.world.run_for(3s);
     for (const std::size_t each : {0U, 1U}) {
-        BOOST_TEST(repair_lab::contains(here[each], "7", "tea"));
-        BOOST_TEST(repair_lab::contains(here[each], "7", "salt"));
-        BOOST_TEST(repair_lab::contains(here[each], "8", "tea"));
-        BOOST_TEST(repair_lab::contains(here[each], "8", "rum"));
-        BOOST_TEST(here[each]->status().convergence.repaired == 2U);
+        BOOST_TEST(repair_lab::contains(here[each + 1], "7", "tea"));
+        BOOST_TEST(repair_lab::contains(here[each + 1], "7", "salt"));
+        BOOST_TEST(repair_lab::contains(here[each + 1], "8", "tea"));
+        BOOST_TEST(repair_lab::contains(here[each + 1], "8", "rum"));
+        BOOST_TEST(here[each + 1]->status().convergence.repaired == 2U);
     }
     BOOST_TEST(here.converges(3s));
 }
@@ -402,95 +381,95 @@ BOOST_AUTO_TEST_CASE(thousands_of_differences_are_repaired) {
     repair_lab here(2);
     constexpr int objects = 5000;
     for (int i = 0; i < objects; ++i) {
-        repair_lab::add(here[0], std::to_string(i), "tea");
+        repair_lab::put(here[1], std::to_string(i), "tea");
     }
-    here.pass(3s);
+    here.world.run_for(3s);
     for (int i = 0; i < objects; i += 3) {
-        repair_lab::damage(here[i % 2], std::to_string(i), "salt");
+        repair_lab::damage(here[i % 2 + 1], std::to_string(i), "salt");
     }
-    here.pass(3s);
-    here[1]->admin().repair_now();
+    here.world.run_for(3s);
+    here[2]->admin().repair_now();
     BOOST_TEST(here.converges(10s));
     for (int i = 0; i < objects; i += 3) {
         const std::string key = std::to_string(i);
         BOOST_TEST_REQUIRE(
-            (repair_lab::contains(here[0], key, "tea") && repair_lab::contains(here[1], key, "tea")), key);
+            (repair_lab::contains(here[1], key, "tea") && repair_lab::contains(here[2], key, "tea")), key);
     }
 }
 
 BOOST_AUTO_TEST_CASE(an_object_larger_than_a_frame_is_repaired) {
     repair_lab here(2);
     for (int i = 0; i < 40; ++i) {
-        repair_lab::add(here[0], "basket", std::string(10'000, 'x') + std::to_string(i));
+        repair_lab::put(here[1], "basket", std::string(10'000, 'x') + std::to_string(i));
     }
-    here.pass(3s);
-    repair_lab::damage(here[0], "basket", "salt");
-    here.pass(3s);
-    here[0]->admin().repair_now();
+    here.world.run_for(3s);
+    repair_lab::damage(here[1], "basket", "salt");
+    here.world.run_for(3s);
+    here[1]->admin().repair_now();
     BOOST_TEST(here.converges(5s));
-    BOOST_TEST(unstable::objects(*here[0]).read<text_set>("basket").size() == 41U);
+    BOOST_TEST(unstable::objects(*here[1]).read<text_set>("basket").size() == 41U);
 }
 
 BOOST_AUTO_TEST_CASE(the_repair_of_one_element_does_not_transfer_the_whole_set) {
     repair_lab here(2);
     constexpr std::size_t elements = 20'000;
-    unstable::objects(*here[0]).edit<text_set>("basket", [](auto set) {
+    unstable::objects(*here[1]).edit<text_set>("basket", [](auto set) {
         for (std::size_t i = 0; i < elements; ++i) {
             set.add(std::to_string(i));
         }
     });
-    here.pass(5s);
+    here.world.run_for(5s);
     crdt::byte_writer before;
-    const replication::stored_object& object = unstable::objects(*here[1]).at(0);
+    const replication::stored_object& object = unstable::objects(*here[2]).at(0);
     object.write_state(before);
-    repair_lab::add(here[0], "basket", "tea");
-    here.pass(3s);
-    unstable::objects(*here[1]).restore(object.type().id(), object.key(), before.bytes());
-    here.pass(3s);
-    const std::uint64_t received = here[1]->status().links.at(0).received_bytes;
-    here[1]->admin().repair_now();
-    here.pass(3s);
-    BOOST_TEST(repair_lab::contains(here[1], "basket", "tea"));
-    BOOST_TEST(here[1]->status().links.at(0).received_bytes - received < before.size() / 10);
+    repair_lab::put(here[1], "basket", "tea");
+    here.world.run_for(3s);
+    unstable::objects(*here[2]).restore(object.type().id(), object.key(), before.bytes());
+    here.world.run_for(3s);
+    const std::uint64_t received = here[2]->status().links.at(0).received_bytes;
+    here[2]->admin().repair_now();
+    here.world.run_for(3s);
+    BOOST_TEST(repair_lab::contains(here[2], "basket", "tea"));
+    BOOST_TEST(here[2]->status().links.at(0).received_bytes - received < before.size() / 10);
 }
 
 BOOST_AUTO_TEST_CASE(a_corrupt_copy_is_replaced_and_does_not_spread) {
     repair_lab here(3, {{}, {.scrub_interval = 2s}});
-    repair_lab::add(here[0], "basket", "tea");
+    repair_lab::put(here[1], "basket", "tea");
     BOOST_TEST(here.converges(31s));
     // Changes the state without telling the store, as a flipped bit in memory would.
-    auto& state = const_cast<text_set&>(unstable::objects(*here[0]).read<text_set>("basket"));
+    auto& state = const_cast<text_set&>(unstable::objects(*here[1]).read<text_set>("basket"));
     state.add({99, 1}, "poison");
-    here.pass(5s);
-    BOOST_TEST(here[0].has_said("the memory of an object has changed by itself: 'basket'"));
+    here.world.run_for(5s);
+    BOOST_TEST(here[1].has_said("the memory of an object has changed by itself: 'basket'"));
     for (const std::size_t each : {0U, 1U, 2U}) {
-        BOOST_TEST(!repair_lab::contains(here[each], "basket", "poison"));
-        BOOST_TEST(repair_lab::contains(here[each], "basket", "tea"));
+        BOOST_TEST(!repair_lab::contains(here[each + 1], "basket", "poison"));
+        BOOST_TEST(repair_lab::contains(here[each + 1], "basket", "tea"));
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_corrupt_large_set_is_replaced_and_does_not_spread) {
     for (const bool is_found_by_transfer : {false, true}) {
         repair_lab here(2, {{}, {.scrub_interval = 0s}}, 1);
-        unstable::objects(*here[0]).edit<text_set>("basket", [](auto set) {
+        unstable::objects(*here[1]).edit<text_set>("basket", [](auto set) {
             for (std::size_t i = 0; i < crdt::unsliced_entries_max; ++i) {
                 set.add(std::to_string(i));
             }
         });
-        here.pass(1s);
-        repair_lab::add(here[0], "basket", "tea");
+        here.world.run_for(1s);
+        repair_lab::put(here[1], "basket", "tea");
         BOOST_TEST(here.converges(31s));
-        repair_lab::flip_bit(here[0], "basket");
+        repair_lab::flip_bit(here[1], "basket");
         if (is_found_by_transfer) {
-            here.add_node();
+            here.add_dialling({1});
         } else {
-            here[0]->admin().repair_now();
+            here[1]->admin().repair_now();
         }
-        here.pass(65s);
-        BOOST_TEST(here[0].has_said("the memory of an object has changed by itself: 'basket'"));
+        here.world.run_for(65s);
+        BOOST_TEST(here[1].has_said("the memory of an object has changed by itself: 'basket'"));
         for (std::size_t each = 0; each < (is_found_by_transfer ? 3U : 2U); ++each) {
-            BOOST_TEST(repair_lab::contains(here[each], "basket", "tea"));
-            BOOST_TEST(!repair_lab::contains(here[each], "basket", "tee"));
+            BOOST_TEST(repair_lab::contains(here[each + 1], "basket", "tea"));
+            BOOST_TEST(!repair_lab::contains(here[each + 1], "basket", "tee"));
         }
     }
 }
@@ -498,14 +477,14 @@ BOOST_AUTO_TEST_CASE(a_corrupt_large_set_is_replaced_and_does_not_spread) {
 BOOST_AUTO_TEST_CASE(a_new_node_does_not_get_a_corrupt_copy) {
     repair_lab here(2, {}, 1);
     for (const char* const key : {"basket", "shelf"}) {
-        repair_lab::add(here[0], key, "tea");
-        here.pass(31s);
+        repair_lab::put(here[1], key, "tea");
+        here.world.run_for(31s);
     }
-    repair_lab::flip_bit(here[0], "basket");
-    sim_peer& added = here.add_node();
-    here.pass(70s);
-    BOOST_TEST(here[0].has_said("has changed by itself: 'basket'"));
-    for (sim_peer* const each : {&here[0], &here[1], &added}) {
+    repair_lab::flip_bit(here[1], "basket");
+    test_node& added = here.add_dialling({1});
+    here.world.run_for(70s);
+    BOOST_TEST(here[1].has_said("has changed by itself: 'basket'"));
+    for (test_node* const each : {&here[1], &here[2], &added}) {
         BOOST_TEST(repair_lab::contains(*each, "basket", "tea"));
     }
 }
@@ -514,19 +493,19 @@ BOOST_AUTO_TEST_CASE(one_requested_comparison_repairs_a_flipped_bit) {
     for (const bool was_hashed : {false, true}) {
         for (const bool is_pairwise : {false, true}) {
             repair_lab here(3, {{.interval = 0s}, {.scrub_interval = 0s}});
-            repair_lab::add(here[0], "basket", "tea");
+            repair_lab::put(here[1], "basket", "tea");
             if (was_hashed) {
-                here[0]->admin().repair_now();
+                here[1]->admin().repair_now();
             }
-            here.pass(3s);
-            repair_lab::flip_bit(here[1], "basket");
+            here.world.run_for(3s);
+            repair_lab::flip_bit(here[2], "basket");
             if (is_pairwise) {
-                BOOST_TEST(here[0]->admin().repair_now(2));
+                BOOST_TEST(here[1]->admin().repair_now(2));
             } else {
-                here[0]->admin().repair_now();
+                here[1]->admin().repair_now();
             }
-            here.pass(6s);
-            BOOST_TEST(repair_lab::contains(here[1], "basket", "tea"), was_hashed << is_pairwise);
+            here.world.run_for(6s);
+            BOOST_TEST(repair_lab::contains(here[2], "basket", "tea"), was_hashed << is_pairwise);
         }
     }
 }
@@ -534,19 +513,19 @@ BOOST_AUTO_TEST_CASE(one_requested_comparison_repairs_a_flipped_bit) {
 BOOST_AUTO_TEST_CASE(a_damaged_key_does_not_spread_and_the_original_is_restored) {
     for (const bool was_hashed : {false, true}) {
         repair_lab here(3, {{.interval = 0s}, {}});
-        repair_lab::add(here[0], "basket", "tea");
-        repair_lab::add(here[0], "shelf", "tea");
+        repair_lab::put(here[1], "basket", "tea");
+        repair_lab::put(here[1], "shelf", "tea");
         if (was_hashed) {
-            here[0]->admin().repair_now();
+            here[1]->admin().repair_now();
         }
-        here.pass(3s);
-        const_cast<char&>(unstable::objects(*here[1]).at(0).key().front()) = 'c';
-        here[0]->admin().repair_now();
-        here.pass(6s);
+        here.world.run_for(3s);
+        const_cast<char&>(unstable::objects(*here[2]).at(0).key().front()) = 'c';
+        here[1]->admin().repair_now();
+        here.world.run_for(6s);
         BOOST_TEST(here.converges(1s));
-        BOOST_TEST(repair_lab::contains(here[1], "basket", "tea"));
-        BOOST_TEST(!repair_lab::contains(here[0], "casket", "tea"));
-        BOOST_TEST(std::ranges::any_of(here[1].said, [](const std::string& line) {
+        BOOST_TEST(repair_lab::contains(here[2], "basket", "tea"));
+        BOOST_TEST(!repair_lab::contains(here[1], "casket", "tea"));
+        BOOST_TEST(std::ranges::any_of(here[2].said, [](const std::string& line) {
             return line.find("has changed by itself: 'casket'") != std::string::npos;
         }));
     }
@@ -568,15 +547,15 @@ BOOST_AUTO_TEST_CASE(a_peer_can_request_a_memory_check_after_hashing_has_begun) 
 BOOST_AUTO_TEST_CASE(changes_in_flight_do_not_count_as_differences) {
     repair_lab here(3);
     for (int i = 0; i < 500; ++i) {
-        repair_lab::add(here[i % 3], std::to_string(i % 50), std::to_string(i));
+        repair_lab::put(here[i % 3 + 1], std::to_string(i % 50), std::to_string(i));
         if (i % 100 == 0) {
-            here[1]->admin().repair_now();
+            here[2]->admin().repair_now();
         }
-        here.pass(10ms);
+        here.world.run_for(10ms);
     }
     for (const std::size_t each : {0U, 1U, 2U}) {
-        BOOST_TEST(here[each]->status().convergence.repaired == 0U);
-        for (const peer_convergence& row : here[each]->status().convergence.peers) {
+        BOOST_TEST(here[each + 1]->status().convergence.repaired == 0U);
+        for (const peer_convergence& row : here[each + 1]->status().convergence.peers) {
             BOOST_TEST((row.state != agreement::different));
         }
     }

@@ -5,7 +5,7 @@
 
 #include "../../codec/random_frames.hpp"
 #include "../../net/random_seed.hpp"
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -78,17 +78,17 @@ private:
 BOOST_AUTO_TEST_CASE(a_node_survives_random_repair_messages_and_keeps_its_objects) {
     using names = crdt::or_set<std::string>;
     babbler faulty(net::testing::random_seed());
-    sim_lab here;
-    node_options options = sim_lab::options(1, {"10.0.0.1:7000", "10.0.0.2:7000"});
+    test_cluster here;
+    node_options options = test_cluster::options(1, {"10.0.0.1:7000", "10.0.0.2:7000"});
     options.repair.interval = 2s;
-    const sim_peer& victim = here.add(options);
+    const test_node& victim = here.add(options);
     options.id = 2;
-    sim_peer& sender = here.add(options);
-    sender.own_protocol = &faulty;
-    here.all.run_for(1ms);
+    test_node& sender = here.add(options);
+    sender.start_with(faulty);
+    here.world.run_for(1ms);
     victim->open<names>("basket").update([](auto set) { set.add("tea"); });
-    BOOST_TEST(here.all.run_until([&] { return faulty.left == 0; }, 10h));
-    here.all.run_for(1min);
+    BOOST_TEST(here.world.run_until([&] { return faulty.left == 0; }, 10h));
+    here.world.run_for(1min);
     BOOST_TEST_REQUIRE((victim.is_running() && sender.is_running()));
     BOOST_TEST(victim.links() == 1U);
     BOOST_TEST(victim->open<names>("basket")->contains("tea"));

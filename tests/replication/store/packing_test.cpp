@@ -4,7 +4,7 @@
 #include <phoenix/replication/unstable.hpp>
 
 #include "../../net/heap_in_use.hpp"
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -24,15 +24,11 @@ using timed_set = stored_type<replication::set<std::string>>;
 using timed_counter = stored_type<replication::counter>;
 using encoding = std::vector<std::byte>;
 
-void add_packed_types(type_registry& all) {
-    all.add<replication::counter>();
-    all.add<replication::set<std::string>>();
-}
-
 const type_registry& packed_types() {
     static const type_registry made = [] {
         type_registry all;
-        add_packed_types(all);
+        all.add<replication::counter>();
+        all.add<replication::set<std::string>>();
         return all;
     }();
     return made;
@@ -305,28 +301,25 @@ BOOST_AUTO_TEST_CASE(memory_per_key) {
 }
 
 BOOST_AUTO_TEST_CASE(nodes_keep_objects_packed_through_transfers_repairs_and_restarts) {
-    sim_lab here;
-    const auto start = [&](node_id id) -> sim_peer& {
-        node_options settings = sim_lab::options(id, {"10.0.0.1:7000"});
+    test_cluster here;
+    const auto start = [&](node_id id) -> test_node& {
+        node_options settings = test_cluster::options(id, {"10.0.0.1:7000"});
         settings.directory = "/";
         settings.tuning.store.unpacked_objects_min = 4;
-        sim_peer& added = here.add(settings);
-        added.has_usual_types = false;
-        added.add_types = add_packed_types;
-        here.all.run_for(3s);
+        test_node& added = here.add(settings);
+        added.types = packed_types();
+        here.world.run_for(3s);
         return added;
     };
-    const sim_peer& one = start(1);
+    const test_node& one = start(1);
     for (int key = 0; key < 100; ++key) {
         one->open<replication::counter>(std::to_string(key)).update([](auto hits) { hits.increment(); });
     }
-    const sim_peer& two = start(2);
-    here.all.kill(two.machine());
-    here.all.run_for(10ms);
-    here.all.start(two.machine());
-    here.all.run_for(3s);
+    const test_node& two = start(2);
+    here.restart(two);
+    here.world.run_for(3s);
     one->admin().repair_now();
-    here.all.run_for(3s);
+    here.world.run_for(3s);
     BOOST_TEST(unstable::objects(*two).size() == 100U);
     BOOST_TEST(count_unpacked(unstable::objects(*one)) == 4U);
     BOOST_TEST(count_unpacked(unstable::objects(*two)) == 4U);
@@ -334,7 +327,7 @@ BOOST_AUTO_TEST_CASE(nodes_keep_objects_packed_through_transfers_repairs_and_res
     // The object is packed again before it expires, and the callback changes it.
     auto first = one->open<replication::counter>("0");
     first.expire_after(90s);
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     for (int key = 1; key < 20; ++key) {
         BOOST_TEST(one->open<replication::counter>(std::to_string(key))->value() == 1);
     }
@@ -345,30 +338,29 @@ BOOST_AUTO_TEST_CASE(nodes_keep_objects_packed_through_transfers_repairs_and_res
             seen = event.state<replication::counter>()->value();
         }
     });
-    here.all.run_for(85s);
+    here.world.run_for(85s);
     BOOST_TEST(unstable::objects(*one).at(0).is_packed());
-    here.all.run_for(10s);
+    here.world.run_for(10s);
     BOOST_TEST(seen == 7);
 }
 
 BOOST_AUTO_TEST_CASE(packed_objects_count_with_their_packed_size_towards_the_memory_limit) {
-    sim_lab here;
-    node_options settings = sim_lab::options(1);
+    test_cluster here;
+    node_options settings = test_cluster::options(1);
     settings.memory_max = 16UL << 20;
     settings.tuning.store.unpacked_objects_min = 0;
     settings.tuning.gc.interval = 10s;
-    sim_peer& one = here.add(settings);
-    one.add_types = add_packed_types;
-    one.has_usual_types = false;
-    here.all.run_for(2s);
+    test_node& one = here.add(settings);
+    one.types = packed_types();
+    here.world.run_for(2s);
     for (int key = 0; !unstable::objects(*one).is_memory_full(); ++key) {
         one->open<replication::counter>(std::to_string(key)).update([](auto hits) { hits.increment(); });
         if (key == 0) {
             // The node measures its objects now, and not again during this test.
-            here.all.run_for(100ms);
+            here.world.run_for(100ms);
         }
     }
-    here.all.run_for(100ms);
+    here.world.run_for(100ms);
     BOOST_TEST(!unstable::objects(*one).is_memory_full());
 }
 

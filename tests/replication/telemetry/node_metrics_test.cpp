@@ -4,7 +4,7 @@
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/unstable.hpp>
 
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 #include "scrape.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -26,9 +26,11 @@ using namespace std::chrono_literals;
 using telemetry::label_set;
 
 /// Node 2 dials node 1. Options may be changed before link().
-struct two_nodes {
+struct two_nodes : test_cluster {
+    two_nodes() { one.options.links.compression = link_compression::none; }
+
     void link() {
-        lab.all.run_for(2s);
+        world.run_for(2s);
         BOOST_TEST_REQUIRE((one.is_running() && two.is_running()));
         BOOST_TEST_REQUIRE(scrape(*one).reason() == "idle");
     }
@@ -45,19 +47,13 @@ struct two_nodes {
     /// Runs the world in steps until node 1 gives this reason for node 2.
     [[nodiscard]] bool reaches(std::string_view reason, net::nanoseconds step = 100ms) {
         for (int steps = 0; steps < 300 && scrape(*one).reason() != reason; ++steps) {
-            lab.all.run_for(step);
+            world.run_for(step);
         }
         return scrape(*one).reason() == reason;
     }
 
-    [[nodiscard]] static node_options uncompressed(node_options options) {
-        options.links.compression = link_compression::none;
-        return options;
-    }
-
-    sim_lab lab;
-    sim_peer& one = lab.add(uncompressed(sim_lab::options(1)));
-    sim_peer& two = lab.add(sim_lab::options(2, {"10.0.0.1:7000"}));
+    test_node& one = add();
+    test_node& two = add();
     std::size_t written = 0;
 };
 
@@ -96,10 +92,10 @@ BOOST_FIXTURE_TEST_CASE(a_healthy_link_shows_the_reasons_awaiting_ack_and_pacing
     one.options.tuning.delta.batch_interval_min = 4ms;
     link();
     write(1);
-    lab.all.run_for(100us);
+    world.run_for(100us);
     BOOST_TEST(scrape(*one).reason() == "awaiting_ack");
     write(1);
-    lab.all.run_for(1ms);
+    world.run_for(1ms);
     BOOST_TEST(scrape(*one).reason() == "pacing");
     BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_batches") == 1);
     BOOST_TEST(reaches("idle"));
@@ -112,13 +108,13 @@ BOOST_FIXTURE_TEST_CASE(a_healthy_link_shows_the_reasons_awaiting_ack_and_pacing
 BOOST_FIXTURE_TEST_CASE(a_node_that_is_cut_off_is_silent_and_then_times_out, two_nodes) {
     link();
     write(5);
-    lab.all.run_for(1s);
-    lab.all.cut(one.machine(), two.machine());
+    world.run_for(1s);
+    world.cut(one.machine(), two.machine());
     for (int batch = 0; batch < 3; ++batch) {
         write(1);
-        lab.all.run_for(1s);
+        world.run_for(1s);
     }
-    lab.all.run_for(500ms);
+    world.run_for(500ms);
     const scrape silent(*one);
     BOOST_TEST(silent.reason() == "peer_silent");
     BOOST_TEST(scrape(*two).reason("1") == "peer_silent");
@@ -127,7 +123,7 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_is_cut_off_is_silent_and_then_times_out, two
     BOOST_TEST(silent.value("phoenix_peer_backlog_bytes") == silent.value("phoenix_link_window_used_bytes"));
     BOOST_TEST(silent.value("phoenix_peer_backlog_age_seconds") == 3.5, boost::test_tools::tolerance(0.01));
 
-    lab.all.run_for(10s);
+    world.run_for(10s);
     const scrape gone(*one);
     BOOST_TEST(gone.reason() == "timed_out");
     BOOST_TEST(gone.value("phoenix_peer_linked") == 0);
@@ -136,7 +132,7 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_is_cut_off_is_silent_and_then_times_out, two
     BOOST_TEST(gone.select("phoenix_link_sent_bytes_total").empty());
     BOOST_TEST(scrape(*two).value("phoenix_target_missing", {{"address", "10.0.0.1:7000"}}) == 1);
 
-    lab.all.heal(one.machine(), two.machine());
+    world.heal(one.machine(), two.machine());
     BOOST_TEST(reaches("idle"));
 }
 
@@ -144,15 +140,15 @@ BOOST_FIXTURE_TEST_CASE(the_age_of_a_backlog_keeps_growing_after_its_batches_wer
     one.options.tuning.delta.buffer_batches_max = 16;
     link();
     write(1);
-    lab.all.run_for(1s);
-    lab.all.cut(one.machine(), two.machine());
+    world.run_for(1s);
+    world.cut(one.machine(), two.machine());
     for (int batch = 0; batch < 60; ++batch) {
         write(1);
-        lab.all.run_for(500ms);
+        world.run_for(500ms);
     }
     BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_age_seconds") >= 29);
     BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_age_seconds") <= 30);
-    lab.all.heal(one.machine(), two.machine());
+    world.heal(one.machine(), two.machine());
     BOOST_TEST(reaches("idle"));
     BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_age_seconds") == 0);
 }
@@ -160,8 +156,8 @@ BOOST_FIXTURE_TEST_CASE(the_age_of_a_backlog_keeps_growing_after_its_batches_wer
 BOOST_FIXTURE_TEST_CASE(a_healed_link_no_longer_counts_as_cut, two_nodes) {
     link();
     testing::cut(*one, 2);
-    lab.all.run_for(1s);
-    lab.all.kill(two.machine());
+    world.run_for(1s);
+    world.kill(two.machine());
     BOOST_TEST(scrape(*one).reason() == "cut");
     testing::heal(*one, 2);
     BOOST_TEST(scrape(*one).reason() != "cut");
@@ -174,27 +170,27 @@ BOOST_FIXTURE_TEST_CASE(each_way_of_losing_a_link_has_its_own_reason, two_nodes)
     BOOST_TEST(scrape(*two).reason("1") == "cut");
     testing::heal(*two, 1);
     BOOST_TEST(reaches("idle"));
-    lab.all.stop(two.machine());
+    world.stop(two.machine());
     BOOST_TEST(reaches("peer_left"));
-    lab.all.run_for(2s);
-    lab.all.start(two.machine());
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return two.links() == 1; }, 1s));
+    world.run_for(2s);
+    world.start(two.machine());
+    await([&] { return two.links() == 1; }, 1s);
     BOOST_TEST(scrape(*two).reason("1") == "awaiting_report");
     BOOST_TEST(reaches("idle"));
-    lab.all.kill(two.machine());
+    world.kill(two.machine());
     BOOST_TEST(reaches("connection_lost"));
     two.options.secret = "another secret of some length";
-    lab.all.start(two.machine());
+    world.start(two.machine());
     BOOST_TEST(reaches("refused"));
     BOOST_TEST(scrape(*one).value("phoenix_refused_nodes") == 1);
 }
 
 BOOST_FIXTURE_TEST_CASE(an_overloaded_peer_fills_the_window, two_nodes) {
     link();
-    lab.all.pause(two.machine(), 1s);
+    world.pause(two.machine(), 1s);
     for (int batch = 0; batch < 20; ++batch) {
         write(10);
-        lab.all.run_for(10ms);
+        world.run_for(10ms);
     }
     const scrape full(*one);
     BOOST_TEST(full.reason() == "window_full");
@@ -207,13 +203,13 @@ BOOST_FIXTURE_TEST_CASE(an_overloaded_peer_fills_the_window, two_nodes) {
 
 BOOST_FIXTURE_TEST_CASE(an_overloaded_network_fills_the_socket, two_nodes) {
     link();
-    lab.all.clog(one.machine(), two.machine());
+    world.clog(one.machine(), two.machine());
     write(20, 100'000);
-    lab.all.run_for(100ms);
+    world.run_for(100ms);
     const scrape full(*one);
     BOOST_TEST(full.reason() == "socket_full");
     BOOST_TEST(full.value("phoenix_link_queued_bytes") > 0);
-    lab.all.unclog(one.machine(), two.machine());
+    world.unclog(one.machine(), two.machine());
     BOOST_TEST(reaches("idle"));
 }
 
@@ -223,9 +219,9 @@ BOOST_FIXTURE_TEST_CASE(an_overloaded_disk_is_reported_by_its_node, two_nodes) {
     one.options.tuning.durability.journal.backlog_bytes_max = 1024 * 1024;
     link();
     BOOST_TEST(scrape(*one).value("phoenix_disk_behind") == 0);
-    lab.all.stall_disk(one.machine(), 5s);
+    world.stall_disk(one.machine(), 5s);
     write(8, 100'000);
-    lab.all.run_for(100ms);
+    world.run_for(100ms);
     const scrape behind(*one);
     BOOST_TEST(behind.value("phoenix_disk_behind") == 1);
     BOOST_TEST(behind.value("phoenix_buffer_used_bytes", {{"buffer", "journal"}}) > 500'000);
@@ -236,12 +232,12 @@ BOOST_FIXTURE_TEST_CASE(both_sides_of_a_transfer_show_its_progress, two_nodes) {
     one.options.tuning.delta.buffer_batches_max = 1;
     one.options.tuning.delta.transfer_window_bytes = 8192;
     link();
-    lab.all.kill(two.machine());
+    world.kill(two.machine());
     write(200, 10'000);
-    lab.all.run_for(1s);
-    lab.all.start(two.machine());
-    BOOST_TEST(lab.all.run_until([&] { return scrape(*one).reason() == "needs_transfer"; }, 1s));
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return unstable::objects(*two).size() >= 50; }, 1s));
+    world.run_for(1s);
+    world.start(two.machine());
+    BOOST_TEST(world.run_until([&] { return scrape(*one).reason() == "needs_transfer"; }, 1s));
+    await([&] { return unstable::objects(*two).size() >= 50; }, 1s);
 
     const scrape receiver(*two);
     const label_set incoming{{"direction", "in"}, {"peer", "1"}};
@@ -265,9 +261,9 @@ BOOST_FIXTURE_TEST_CASE(both_sides_of_a_transfer_show_its_progress, two_nodes) {
 }
 
 BOOST_FIXTURE_TEST_CASE(a_batch_of_a_third_node_is_expected_from_another_source, two_nodes) {
-    sim_peer& three = lab.add(sim_lab::options(3, {"10.0.0.1:7000", "10.0.0.2:7000"}));
+    test_node& three = add(test_cluster::options(3, {"10.0.0.1:7000", "10.0.0.2:7000"}));
     link();
-    lab.all.clog(three.machine(), two.machine());
+    world.clog(three.machine(), two.machine());
     three->open<crdt::grow_counter>("hits").update([](auto counter) { counter.increment(); });
     BOOST_TEST(reaches("other_source", 1ms));
     BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_batches", {{"peer", "2"}}) == 1);
@@ -286,13 +282,12 @@ BOOST_FIXTURE_TEST_CASE(counters_of_a_link_continue_after_a_reconnection_and_a_r
     one.options.links.compression = link_compression::zlib;
     link();
     write(100);
-    lab.all.run_for(1s);
+    world.run_for(1s);
     const scrape first(*one);
-    BOOST_TEST_REQUIRE(lab.all.reset_connection(one.machine(), two.machine()));
+    BOOST_TEST_REQUIRE(world.reset_connection(one.machine(), two.machine()));
     link();
     const scrape second(*one);
-    lab.all.kill(two.machine());
-    lab.all.start(two.machine());
+    restart_at_once(two);
     link();
     const scrape third(*one);
     BOOST_TEST(third.value("phoenix_link_sessions_total") == 3);
@@ -306,8 +301,8 @@ BOOST_FIXTURE_TEST_CASE(counters_of_a_link_continue_after_a_reconnection_and_a_r
 
 BOOST_FIXTURE_TEST_CASE(two_processes_with_one_id_share_their_series, two_nodes) {
     link();
-    lab.add(two.options);
-    lab.all.run_for(2s);
+    add(two.options);
+    world.run_for(2s);
     BOOST_TEST_REQUIRE(one.links() == 2U);
     static_cast<void>(scrape(*one)); // a duplicate would be counted in the next scrape
     BOOST_TEST(scrape(*one).value("phoenix_link_sessions_total") == 2);
@@ -317,23 +312,23 @@ BOOST_FIXTURE_TEST_CASE(two_processes_with_one_id_share_their_series, two_nodes)
 BOOST_FIXTURE_TEST_CASE(absent_nodes_have_a_limited_number_of_series, two_nodes) {
     link();
     constexpr std::size_t absent = node_status::brief_unlinked_max + 3;
-    sim_peer& guest = lab.add(sim_lab::options(100, {"10.0.0.1:7000"}));
+    test_node& guest = add(test_cluster::options(100, {"10.0.0.1:7000"}));
     for (std::size_t each = 0; each < absent; ++each) {
-        lab.all.start(guest.machine());
-        lab.all.run_for(100ms);
-        lab.all.kill(guest.machine());
+        world.start(guest.machine());
+        world.run_for(100ms);
+        world.kill(guest.machine());
         ++guest.options.id;
     }
     // Node 2 has the oldest incarnation, but its link is the last to end.
-    lab.all.kill(two.machine());
-    lab.all.run_for(1s);
+    world.kill(two.machine());
+    world.run_for(1s);
     const scrape many(*one);
     BOOST_TEST(many.value("phoenix_peers", {{"state", "unlinked"}}) == static_cast<double>(absent + 1));
     BOOST_TEST(many.select("phoenix_peer_linked").size() == node_status::brief_unlinked_max);
     BOOST_TEST(many.reason("2") == "connection_lost");
     BOOST_TEST(one->status().peers.size() == absent + 1);
 
-    BOOST_TEST_REQUIRE(one.forget(2, departure::for_now, removal_mode::forced).is_ok());
+    BOOST_TEST_REQUIRE(forget(one, 2, departure::for_now, removal_mode::forced).is_ok());
     BOOST_TEST(scrape(*one).select("phoenix_peer_linked", {{"peer", "2"}}).empty());
     BOOST_TEST(scrape(*one).value("phoenix_peers", {{"state", "former"}}) == 1);
 }
@@ -341,8 +336,8 @@ BOOST_FIXTURE_TEST_CASE(absent_nodes_have_a_limited_number_of_series, two_nodes)
 BOOST_AUTO_TEST_CASE(an_added_protocol_is_counted_under_its_name) {
     std::array<greeting_protocol, 2> greetings;
     two_nodes both;
-    both.one.own_protocol = &greetings[0];
-    both.two.own_protocol = &greetings[1];
+    both.one.start_with(greetings[0]);
+    both.two.start_with(greetings[1]);
     both.link();
     const scrape seen(*both.one);
     for (const char* const direction : {"in", "out"}) {

@@ -12,12 +12,11 @@ using replication::testing::scrape;
 BOOST_AUTO_TEST_CASE(a_leader_shows_its_proposals_and_the_backlog_of_each_follower) {
     service_lab lab;
     BOOST_TEST_REQUIRE(lab.leader() == 1U);
-    lab.all.run_for(1s);
-    const double before =
-        scrape(lab.at(1).running->self).value("phoenix_raft_proposals_total", {{"outcome", "committed"}});
+    lab.world.run_for(1s);
+    const double before = scrape(*lab[1]).value("phoenix_raft_proposals_total", {{"outcome", "committed"}});
     lab.kill(3);
     lab.write(1, "tea", 5);
-    const scrape seen(lab.at(1).running->self);
+    const scrape seen(*lab[1]);
     BOOST_TEST(seen.value("phoenix_raft_groups", {{"state", "leader"}}) == 1);
     BOOST_TEST(seen.value("phoenix_raft_leader_id") == 1);
     BOOST_TEST(seen.value("phoenix_raft_voters") == 3);
@@ -39,13 +38,13 @@ BOOST_AUTO_TEST_CASE(only_a_limited_number_of_groups_get_metrics_with_extra_room
     for (std::size_t each = 1; each < groups; ++each) {
         lab.bootstrap(each);
     }
-    const scrape healthy(lab.at(1).running->self);
+    const scrape healthy(*lab[1]);
     BOOST_TEST(healthy.value("phoenix_raft_groups", {{"state", "leader"}}) == 6);
     BOOST_TEST(healthy.select("phoenix_raft_term").size() == 2U);
 
     lab.kill(1);
-    lab.all.run_for(10s);
-    const scrape leaderless(lab.at(2).running->self);
+    lab.world.run_for(10s);
+    const scrape leaderless(*lab[2]);
     BOOST_TEST(leaderless.value("phoenix_raft_groups", {{"state", "leaderless"}}) == 6);
     BOOST_TEST(leaderless.select("phoenix_raft_term").size() == 4U);
 }

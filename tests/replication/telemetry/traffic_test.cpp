@@ -9,7 +9,7 @@
 #include <phoenix/replication/testing.hpp>
 #include <phoenix/replication/unstable.hpp>
 
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -62,32 +62,30 @@ net::task<> load_recording(std::string path, std::vector<std::byte>* bytes) {
 }
 
 /// Node 1 records, and node 2 dials it.
-struct recording_lab {
+struct recording_lab : test_cluster {
     recording_lab() {
         one.options.recording.path = "/frames";
         one.options.links.compression = two.options.links.compression = link_compression::none;
     }
 
-    void pass(net::nanoseconds time) { lab.all.run_for(time); }
-
-    void add(const std::string& key, const std::string& word) {
+    void put(const std::string& key, const std::string& word) {
         two->open<word_set>(key).update([&](auto set) { set.add(word); });
-        pass(20ms);
+        world.run_for(20ms);
     }
 
-    void restart() {
-        lab.all.stop(one.machine());
-        pass(2s);
+    void restart_recorder() {
+        world.stop(one.machine());
+        world.run_for(2s);
         BOOST_TEST_REQUIRE(!one.is_running());
-        lab.all.start(one.machine());
-        pass(3s);
+        world.start(one.machine());
+        world.run_for(3s);
     }
 
     [[nodiscard]] std::vector<std::byte> bytes(const std::string& path = "/frames") {
         std::vector<std::byte> content;
-        pass(200ms);
+        world.run_for(200ms);
         one.machine().here().spawn(load_recording(path, &content));
-        pass(50ms);
+        world.run_for(50ms);
         BOOST_TEST_REQUIRE(one.machine().failure() == "");
         return content;
     }
@@ -105,18 +103,17 @@ struct recording_lab {
         return output;
     }
 
-    sim_lab lab;
-    sim_peer& one = lab.add(sim_lab::options(1));
-    sim_peer& two = lab.add(sim_lab::options(2, {"10.0.0.1:7000"}));
+    test_node& one = add();
+    test_node& two = add();
 };
 
 } // namespace
 
 BOOST_FIXTURE_TEST_CASE(a_recording_shows_the_handshake_and_the_changes, recording_lab) {
-    pass(1s);
-    add("basket", "tea");
+    world.run_for(1s);
+    put("basket", "tea");
     one->open<crdt::pn_counter>("hits").update([](auto count) { count.increment(); });
-    pass(1s);
+    world.run_for(1s);
     testing::cut(*one, 2);
     const std::string output = text();
     for (const char* part :
@@ -134,9 +131,9 @@ BOOST_FIXTURE_TEST_CASE(a_recording_shows_the_handshake_and_the_changes, recordi
 
 BOOST_FIXTURE_TEST_CASE(frames_are_recorded_without_their_compression, recording_lab) {
     one.options.links.compression = two.options.links.compression = link_compression::zlib;
-    pass(1s);
+    world.run_for(1s);
     for (const char* word : {"tea", "milk", "salt", "rice"}) {
-        add("basket", word);
+        put("basket", word);
     }
     const std::string output = text();
     BOOST_TEST(shows(output, R"(stands "rice")"));
@@ -145,7 +142,7 @@ BOOST_FIXTURE_TEST_CASE(frames_are_recorded_without_their_compression, recording
 
 BOOST_FIXTURE_TEST_CASE(a_refused_peer_is_recorded, recording_lab) {
     two.options.cluster = "elsewhere";
-    pass(100ms);
+    world.run_for(100ms);
     const std::string output = text({.peers = {2}});
     BOOST_TEST(shows(output, "peer=2 10.0.0.2:"));
     BOOST_TEST(shows(output, R"(cluster="elsewhere")"));
@@ -157,11 +154,11 @@ BOOST_AUTO_TEST_CASE(a_recording_with_a_repair_is_the_same_for_any_secret) {
         recording_lab here;
         here.one.options.secret = here.two.options.secret = std::string(32, secret);
         here.one.options.recording.includes_hashes = includes_hashes;
-        here.pass(1s);
-        here.add("basket", "tea");
-        here.pass(1s);
+        here.world.run_for(1s);
+        here.put("basket", "tea");
+        here.world.run_for(1s);
         unstable::objects(*here.two).restore(type_id("set", 1), "basket", crdt::encode(word_set()));
-        here.pass(65s);
+        here.world.run_for(65s);
         BOOST_TEST(shows(here.text({.kinds = {frame_kind::object_copies}}), R"(stands "tea")"));
         BOOST_TEST(shows(here.text({.kinds = {frame_kind::proof}}), "withheld"));
         return here.bytes();
@@ -174,12 +171,12 @@ BOOST_FIXTURE_TEST_CASE(files_are_bounded_and_the_previous_run_is_kept, recordin
     one.options.recording.file_bytes_max = 64UL * 1024;
     const auto fill = [this](const std::string& key) {
         for (char letter = 'a'; letter <= 'z'; ++letter) {
-            add(key, std::string(6000, letter));
+            put(key, std::string(6000, letter));
         }
     };
-    pass(1s);
+    world.run_for(1s);
     fill("first run");
-    restart();
+    restart_recorder();
     fill("second run");
     for (const std::string ending : {"", ".1", ".previous", ".previous.1"}) {
         BOOST_TEST(bytes("/frames" + ending).size() <= one.options.recording.file_bytes_max);
@@ -191,28 +188,28 @@ BOOST_FIXTURE_TEST_CASE(files_are_bounded_and_the_previous_run_is_kept, recordin
 
 BOOST_FIXTURE_TEST_CASE(a_stalled_disk_costs_frames_but_does_not_delay_the_node, recording_lab) {
     one.options.tuning.recording_buffer_bytes_max = 8192;
-    pass(1s);
-    lab.all.stall_disk(one.machine(), 2s);
+    world.run_for(1s);
+    world.stall_disk(one.machine(), 2s);
     for (char letter = 'a'; letter <= 'z'; ++letter) {
-        add("basket", std::string(500, letter));
+        put("basket", std::string(500, letter));
     }
     BOOST_TEST(one->open<word_set>("basket")->size() == 26U);
-    pass(2s);
-    add("basket", "afterwards");
+    world.run_for(2s);
+    put("basket", "afterwards");
     const std::string output = text({.keys = {"basket"}});
     BOOST_TEST(shows(output, "afterwards"));
     BOOST_TEST(output.find("dropped=") < output.find("afterwards"));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_recording_resumes_after_a_full_disk, recording_lab) {
-    pass(1s);
-    lab.all.change_disk(one.machine(), {.capacity_bytes = bytes().size() + 1024});
-    add("large", std::string(5000, 'x'));
-    pass(1s);
+    world.run_for(1s);
+    world.change_disk(one.machine(), {.capacity_bytes = bytes().size() + 1024});
+    put("large", std::string(5000, 'x'));
+    world.run_for(1s);
     BOOST_TEST(one.has_event("recording_failed"));
     BOOST_TEST(shows(text(), "welcome"));
-    lab.all.change_disk(one.machine(), {});
-    add("basket", "afterwards");
+    world.change_disk(one.machine(), {});
+    put("basket", "afterwards");
     BOOST_TEST(shows(text(), "xxxxx"));
     BOOST_TEST(shows(text(), "afterwards"));
     BOOST_TEST(one.has_event("recording_resumed"));
@@ -220,18 +217,17 @@ BOOST_FIXTURE_TEST_CASE(a_recording_resumes_after_a_full_disk, recording_lab) {
 
 BOOST_FIXTURE_TEST_CASE(a_node_stops_although_it_cannot_record, recording_lab) {
     one.options.recording.path = "/missing/frames";
-    pass(1s);
+    world.run_for(1s);
     BOOST_TEST(one.has_event("recording_failed"));
-    restart();
+    restart_recorder();
     BOOST_TEST(one.is_linked(2));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_killed_node_leaves_its_recording, recording_lab) {
-    pass(1s);
-    add("basket", "tea");
-    lab.all.kill(one.machine());
-    lab.all.start(one.machine());
-    pass(3s);
+    world.run_for(1s);
+    put("basket", "tea");
+    restart_at_once(one);
+    world.run_for(3s);
     BOOST_TEST(shows(text({.kinds = {frame_kind::batch}}, "/frames.previous"), "tea"));
 }
 
@@ -287,7 +283,7 @@ BOOST_AUTO_TEST_CASE(the_objects_and_writes_of_clients_are_decoded) {
     const word_set::operation operation = word_set::operations::add{"salt"};
     const codec::client_write write{
         .number = 1, .type = type, .key = "basket", .operation = crdt::encode(operation)};
-    BOOST_TEST(shows(printer.print(codec::encode(write)), R"x("basket" set add("salt"))x"));
+    BOOST_TEST(shows(printer.print(codec::encode(write)), R"x("basket" set put("salt"))x"));
 }
 
 BOOST_AUTO_TEST_CASE(frames_inside_an_envelope_are_redacted_filtered_and_printed) {

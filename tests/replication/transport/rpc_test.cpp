@@ -6,7 +6,7 @@
 #include <phoenix/replication/inspection.hpp>
 #include <phoenix/replication/rpc.hpp>
 
-#include "../node/sim_lab.hpp"
+#include "../../support/test_cluster.hpp"
 #include "transport/rpc_service.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -24,29 +24,13 @@ using text_result = result<std::string>;
 constexpr text_method echo{"echo"};
 
 /// Two linked nodes. Node 1 calls.
-struct rpc_lab {
-    rpc_lab() { lab.all.run_for(1s); }
+struct rpc_lab : test_cluster {
+    rpc_lab() { world.run_for(1s); }
 
-    template <class T>
-    static net::task<> store(net::task<T> work, std::shared_ptr<std::optional<T>> into) {
-        *into = co_await std::move(work);
-    }
-
-    template <class T>
-    std::shared_ptr<std::optional<T>> begin(net::task<T> work) {
-        auto pending = std::make_shared<std::optional<T>>();
-        one.machine().here().spawn(store(std::move(work), pending));
-        return pending;
-    }
-
-    template <class T>
-    T finish(const std::shared_ptr<std::optional<T>>& pending) {
-        BOOST_TEST_REQUIRE(lab.all.run_until([&] { return pending->has_value(); }, 60s));
-        return **pending;
-    }
+    ~rpc_lab() { shut_down(); }
 
     text_result call(node_id peer, const std::string& text = "tea", const text_method& method = echo) {
-        return finish(begin(one->rpc().call(peer, method, text, 1s)));
+        return await(one, one->rpc().call(peer, method, text, 1s));
     }
 
     net::task<std::string> echo_after(net::nanoseconds delay, std::string text) {
@@ -56,15 +40,14 @@ struct rpc_lab {
         co_return text;
     }
 
-    subscription serve(sim_peer& on, net::nanoseconds delay, const text_method& method = echo) {
+    subscription serve(test_node& on, net::nanoseconds delay, const text_method& method = echo) {
         return on->rpc().serve(
             method, [this, delay](std::string text) { return echo_after(delay, std::move(text)); });
     }
 
     int running = 0;
-    sim_lab lab;
-    sim_peer& one = lab.add(sim_lab::options(1));
-    sim_peer& two = lab.add(sim_lab::options(2, {"10.0.0.1:7000"}));
+    test_node& one = add();
+    test_node& two = add();
 };
 
 boost::test_tools::assertion_result failed(const result<>& found, outcome kind, std::error_code error) {
@@ -88,7 +71,7 @@ net::task<bool> abandon(net::task<text_result> work) {
     co_return true;
 }
 
-net::task<result<codec::frame>> call_as_admin(sim_peer* peer) {
+net::task<result<codec::frame>> call_as_admin(test_node* peer) {
     const admin_options options{.cluster = peer->options.cluster, .secret = peer->options.secret};
     admin_client client(peer->machine().here(), options);
     const codec::frame body = codec::encode(codec::rpc_value{crdt::encode(std::string("tea"))});
@@ -97,13 +80,13 @@ net::task<result<codec::frame>> call_as_admin(sim_peer* peer) {
 }
 
 net::task<> run_late(net::loop* loop, text_result* early, text_result* late) {
-    node_options options = sim_lab::options(9);
+    node_options options = test_cluster::options(9);
     options.listen.clear();
     node alone(*loop, {}, options);
     const subscription serving = alone.rpc().serve(echo, [](std::string text) { return text; });
     const std::string text = "tea";
     const auto answer = std::make_shared<std::optional<text_result>>();
-    co_await net::when_any(rpc_lab::store(alone.rpc().call(9, echo, text, 1s), answer), alone.run());
+    co_await net::when_any(keep_result(alone.rpc().call(9, echo, text, 1s), answer), alone.run());
     *early = answer->value();
     *late = co_await alone.rpc().call(9, echo, text, 1h);
 }
@@ -111,7 +94,7 @@ net::task<> run_late(net::loop* loop, text_result* early, text_result* late) {
 } // namespace
 
 BOOST_FIXTURE_TEST_CASE(functions_and_coroutines_answer_peers_and_their_own_node, rpc_lab) {
-    for (sim_peer* const peer : {&one, &two}) {
+    for (test_node* const peer : {&one, &two}) {
         subscription serving = (*peer)->rpc().serve(echo, [](node_id caller, const std::string& text) {
             return text + " for " + std::to_string(caller);
         });
@@ -126,15 +109,15 @@ BOOST_FIXTURE_TEST_CASE(functions_and_coroutines_answer_peers_and_their_own_node
 }
 
 BOOST_FIXTURE_TEST_CASE(no_handler_starts_after_its_subscription_has_ended, rpc_lab) {
-    for (sim_peer* const peer : {&one, &two}) {
+    for (test_node* const peer : {&one, &two}) {
         subscription serving;
         serving = (*peer)->rpc().serve(echo, [&](std::string text) {
             serving.end();
             return text;
         });
-        const auto first = begin(one->rpc().call(peer->options.id, echo, "tea", 1s));
+        const auto first = spawn(one, one->rpc().call(peer->options.id, echo, "tea", 1s));
         BOOST_TEST(failed(call(peer->options.id), outcome::rejected, errc::unknown_method));
-        BOOST_TEST(finish(first).value == "tea");
+        BOOST_TEST(await(first).value == "tea");
     }
 }
 
@@ -142,18 +125,18 @@ BOOST_FIXTURE_TEST_CASE(a_call_waits_for_run_and_is_rejected_afterwards, rpc_lab
     text_result early;
     text_result late;
     one.machine().here().spawn(run_late(&one.machine().here(), &early, &late));
-    lab.all.run_for(10s);
+    world.run_for(10s);
     BOOST_TEST(early.value == "tea");
     BOOST_TEST(failed(late, outcome::rejected, errc::stopping));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_call_waits_for_its_link_and_is_rejected_without_one, rpc_lab) {
     BOOST_TEST(failed(call(3), outcome::rejected, errc::unavailable));
-    const auto pending = begin(one->rpc().call(3, echo, "tea", 10s));
-    sim_peer& three = lab.add(sim_lab::options(3, {"10.0.0.1:7000"}));
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return three.is_running(); }, 1s));
+    const auto pending = spawn(one, one->rpc().call(3, echo, "tea", 10s));
+    test_node& three = add(test_cluster::options(3, {"10.0.0.1:7000"}));
+    await([&] { return three.is_running(); }, 1s);
     const subscription serving = serve(three, 0s);
-    BOOST_TEST(finish(pending).value == "tea");
+    BOOST_TEST(await(pending).value == "tea");
 }
 
 BOOST_FIXTURE_TEST_CASE(the_result_of_a_handler_reaches_the_caller_and_an_exception_is_unknown, rpc_lab) {
@@ -168,49 +151,49 @@ BOOST_FIXTURE_TEST_CASE(the_result_of_a_handler_reaches_the_caller_and_an_except
 }
 
 BOOST_FIXTURE_TEST_CASE(a_handler_is_cancelled_when_its_caller_gives_up, rpc_lab) {
-    for (sim_peer* const peer : {&one, &two}) {
+    for (test_node* const peer : {&one, &two}) {
         const subscription serving = serve(*peer, 1h);
         BOOST_TEST(failed(call(peer->options.id), outcome::unknown, net::errc::timed_out));
-        begin(abandon(one->rpc().call(peer->options.id, echo, "tea", 1h)));
-        lab.all.run_for(50ms);
+        spawn(one, abandon(one->rpc().call(peer->options.id, echo, "tea", 1h)));
+        world.run_for(50ms);
         BOOST_TEST(running == 1);
-        lab.all.run_for(100ms);
+        world.run_for(100ms);
         BOOST_TEST(running == 0);
     }
 }
 
 BOOST_FIXTURE_TEST_CASE(a_lost_link_ends_a_call_on_both_sides, rpc_lab) {
     const subscription serving = serve(two, 1h);
-    const auto pending = begin(one->rpc().call(2, echo, "tea", 1h));
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return running == 1; }, 1s));
-    lab.all.isolate(two.machine());
-    BOOST_TEST(failed(finish(pending), outcome::unknown, errc::closed));
-    BOOST_TEST(lab.all.run_until([&] { return running == 0; }, 30s));
+    const auto pending = spawn(one, one->rpc().call(2, echo, "tea", 1h));
+    await([&] { return running == 1; }, 1s);
+    world.isolate(two.machine());
+    BOOST_TEST(failed(await(pending), outcome::unknown, errc::closed));
+    BOOST_TEST(world.run_until([&] { return running == 0; }, 30s));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_stopping_node_cancels_its_handlers, rpc_lab) {
     const subscription serving = serve(two, 1h);
-    const auto pending = begin(one->rpc().call(2, echo, "tea", 1h));
-    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return running == 1; }, 1s));
-    lab.all.stop(two.machine());
-    BOOST_TEST((finish(pending).outcome == outcome::unknown && running == 0));
+    const auto pending = spawn(one, one->rpc().call(2, echo, "tea", 1h));
+    await([&] { return running == 1; }, 1s);
+    world.stop(two.machine());
+    BOOST_TEST((await(pending).outcome == outcome::unknown && running == 0));
 }
 
 BOOST_FIXTURE_TEST_CASE(both_sides_limit_the_calls_of_each_method, rpc_lab) {
     constexpr text_method single{"echo", {.calls_max = 1}};
     const subscription serving = serve(two, 500ms, single);
     const subscription other = serve(two, 0s, {"other", single.limits});
-    const auto first = begin(one->rpc().call(2, echo, "tea", 1s));
+    const auto first = spawn(one, one->rpc().call(2, echo, "tea", 1s));
     BOOST_TEST(failed(call(2), outcome::rejected, errc::overloaded));
     BOOST_TEST(call(2, "tea", {"other", single.limits}).value == "tea");
-    BOOST_TEST(finish(first).value == "tea");
+    BOOST_TEST(await(first).value == "tea");
 
     // A call that was given up counts until the peer has answered it.
-    lab.all.clog(one.machine(), two.machine());
+    world.clog(one.machine(), two.machine());
     BOOST_TEST(failed(call(2, "tea", single), outcome::unknown, net::errc::timed_out));
     BOOST_TEST(failed(call(2, "tea", single), outcome::rejected, errc::overloaded));
-    lab.all.unclog(one.machine(), two.machine());
-    lab.all.run_for(1s);
+    world.unclog(one.machine(), two.machine());
+    world.run_for(1s);
     BOOST_TEST(call(2, "tea", single).value == "tea");
 }
 
@@ -223,16 +206,16 @@ BOOST_FIXTURE_TEST_CASE(values_of_the_wrong_size_or_type_fail_only_their_call, r
     BOOST_TEST(failed(call(2, std::string(2'000'000, 'x'), large), outcome::rejected, errc::limit_exceeded));
     constexpr rpc_method<std::uint64_t, std::string> other_request{"echo"};
     constexpr rpc_method<std::string, std::uint64_t> other_reply{"echo"};
-    BOOST_TEST(failed(finish(begin(one->rpc().call(2, other_request, 7, 1s))), outcome::rejected,
+    BOOST_TEST(failed(await(one, one->rpc().call(2, other_request, 7, 1s)), outcome::rejected,
                       errc::invalid_request));
-    BOOST_TEST(failed(finish(begin(one->rpc().call(2, other_reply, "tea", 1s))), outcome::unknown,
+    BOOST_TEST(failed(await(one, one->rpc().call(2, other_reply, "tea", 1s)), outcome::unknown,
                       errc::protocol_violation));
     BOOST_TEST(one.warnings + two.warnings == 0U);
 }
 
 BOOST_FIXTURE_TEST_CASE(admin_clients_and_members_cannot_call_the_methods_of_each_other, rpc_lab) {
     const subscription for_members = serve(one, 0s);
-    BOOST_TEST(failed(finish(begin(call_as_admin(&one))), outcome::rejected, errc::refused));
+    BOOST_TEST(failed(await(one, call_as_admin(&one)), outcome::rejected, errc::refused));
     const subscription for_admin = two->rpc().service()->serve<codec::rpc_value>(
         {.name = "echo", .is_for_admin = true}, [](const rpc_call&, const codec::rpc_value&) {});
     BOOST_TEST(failed(call(2), outcome::rejected, errc::refused));
@@ -271,10 +254,10 @@ BOOST_AUTO_TEST_CASE(the_frame_printer_selects_and_shows_the_body_of_a_call) {
 BOOST_FIXTURE_TEST_CASE(a_cancelled_handler_counts_until_it_has_ended, rpc_lab) {
     constexpr text_method single{"echo", {.calls_max = 1}};
     const subscription serving = two->rpc().serve(single, &echo_despite_cancellation);
-    finish(begin(abandon(one->rpc().call(2, echo, "tea", 1h))));
+    await(one, abandon(one->rpc().call(2, echo, "tea", 1h)));
     BOOST_TEST(failed(call(2), outcome::rejected, errc::overloaded));
-    lab.all.run_for(3s);
-    BOOST_TEST(finish(begin(one->rpc().call(2, single, "milk", 5s))).value == "milk");
+    world.run_for(3s);
+    BOOST_TEST(await(one, one->rpc().call(2, single, "milk", 5s)).value == "milk");
 }
 
 BOOST_FIXTURE_TEST_CASE(the_id_of_a_cancelled_call_is_in_use_until_its_handler_has_ended, rpc_lab) {
@@ -284,10 +267,10 @@ BOOST_FIXTURE_TEST_CASE(the_id_of_a_cancelled_call_is_in_use_until_its_handler_h
     const codec::frame body = codec::encode(codec::rpc_value{crdt::encode(std::string("tea"))});
     const codec::frame request = codec::encode(codec::rpc_request{7, "echo", 1h, body});
     calls.send(link, request);
-    lab.all.run_for(100ms);
+    world.run_for(100ms);
     calls.send(link, codec::encode(codec::rpc_cancel{7}, {}, body.on()));
     calls.send(link, request);
-    lab.all.run_for(3s);
+    world.run_for(3s);
     BOOST_TEST(two.has_said("found 7 again"));
 }
 

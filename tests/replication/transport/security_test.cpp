@@ -10,8 +10,8 @@
 #include <phoenix/replication/inspection.hpp>
 
 #include "../../net/test_authority.hpp"
+#include "../../support/test_cluster.hpp"
 #include "../node/sim_client.hpp"
-#include "../node/sim_lab.hpp"
 #include "memory_transport.hpp"
 #include "simulated.hpp"
 #include "transport/authenticated_transport.hpp"
@@ -182,14 +182,11 @@ constexpr net::wall_time lab_start{1'600'000'000s};
     return {.names = "URI:" + certified_name("lab", id), .until = 900h};
 }
 
-class tls_lab : public sim_lab {
+class tls_lab : public test_cluster {
 public:
     /// Node `id` dials all nodes with lower ids. It has no secret if it requires TLS.
     [[nodiscard]] node_options certified(node_id id, tls_mode mode = tls_mode::required) const {
-        node_options settings = options(id);
-        for (std::uint64_t other = 1; other < id; ++other) {
-            settings.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
-        }
+        node_options settings = options(id, addresses(id - 1));
         settings.security.tls = mode;
         if (mode != tls_mode::off) {
             settings.security.credentials = root.credentials_for(order_for(id));
@@ -200,29 +197,29 @@ public:
         return settings;
     }
 
-    void replace(sim_peer& at, const net::tls_credentials& credentials) {
+    void replace(test_node& at, const net::tls_credentials& credentials) {
         at.machine().here().post([&at, credentials] { at->admin().replace_credentials(credentials); });
-        all.run_for(1ms);
+        world.run_for(1ms);
     }
 
     /// Runs `work` on a machine of its own, and returns its error, if any.
     std::string run_beside(net::sim::program work) {
-        const net::sim::node& machine = all.add_node(std::move(work));
-        BOOST_TEST(all.run_until([&] { return !machine.is_up() || !machine.failure().empty(); }, 1min));
-        all.run_for(10ms);
+        const net::sim::node& machine = world.add_node(std::move(work));
+        BOOST_TEST(world.run_until([&] { return !machine.is_up() || !machine.failure().empty(); }, 1min));
+        world.run_for(10ms);
         return machine.failure();
     }
 
     const test_authority root{"root", lab_start};
 };
 
-[[nodiscard]] std::string_view protection_at(const sim_peer& peer) {
+[[nodiscard]] std::string_view protection_at(const test_node& peer) {
     const node_status status = peer->status();
     return status.links.empty() ? "no link" : to_string(status.links[0].protection);
 }
 
 /// Checks that an acceptor has logged a refusal, and shows it in its status.
-void check_refusal(const sim_peer& acceptor, std::string_view cause) {
+void check_refusal(const test_node& acceptor, std::string_view cause) {
     const std::vector<refusal_status> refusals = acceptor->status().refusals;
     BOOST_TEST(acceptor.has_said(cause), "expected a log line with: " << cause);
     BOOST_TEST((refusals.size() == 1 && contains(refusals[0].reason, cause)),
@@ -230,7 +227,7 @@ void check_refusal(const sim_peer& acceptor, std::string_view cause) {
 }
 
 /// Checks that a dialer has logged a refusal, and shows it in its status.
-void check_failure(const sim_peer& dialer, std::string_view cause) {
+void check_failure(const test_node& dialer, std::string_view cause) {
     const std::string failure = dialer->status().targets.at(0).failure;
     BOOST_TEST(dialer.has_said(cause), "expected a log line with: " << cause);
     BOOST_TEST(contains(failure, cause), "expected: " << cause << ", found: " << failure);
@@ -317,7 +314,7 @@ net::task<> misdirect_once(net::loop& here, net::endpoint wrong) {
 
 /// Opens sessions until the node refuses one, and then replaces the oldest. Counts the first ones in `admitted`.
 net::task<> crowd_first_node(net::loop& here, std::size_t* admitted, std::string* refusal) {
-    const admin_options options{.cluster = "lab", .secret = sim_lab::options(1).secret};
+    const admin_options options{.cluster = "lab", .secret = test_cluster::options(1).secret};
     std::list<admin_client> guests;
     try {
         for (; *admitted < 100; ++*admitted) {
@@ -436,11 +433,11 @@ BOOST_AUTO_TEST_CASE(frames_are_authenticated_if_both_nodes_support_it) {
     using enum frame_authentication;
     const auto protection_between = [](frame_authentication acceptors, frame_authentication dialers) {
         tls_lab here;
-        sim_peer& one = here.add(here.certified(1, tls_mode::off));
-        sim_peer& two = here.add(here.certified(2, tls_mode::off));
+        test_node& one = here.add(here.certified(1, tls_mode::off));
+        test_node& two = here.add(here.certified(2, tls_mode::off));
         one.options.security.frames = acceptors;
         two.options.security.frames = dialers;
-        here.all.run_for(1s);
+        here.world.run_for(1s);
         if (one.links() == 0) {
             check_refusal(one, "requires authenticated frames");
             check_failure(two, "requires authenticated frames");
@@ -457,13 +454,13 @@ BOOST_AUTO_TEST_CASE(frames_are_authenticated_if_both_nodes_support_it) {
 
 BOOST_AUTO_TEST_CASE(a_relay_with_the_certificates_of_both_nodes_cannot_pass_on_a_proof_of_the_secret) {
     tls_lab here;
-    const sim_peer& one = here.add(here.certified(1, tls_mode::preferred));
-    sim_peer& two = here.add(here.certified(2, tls_mode::preferred));
+    const test_node& one = here.add(here.certified(1, tls_mode::preferred));
+    test_node& two = here.add(here.certified(2, tls_mode::preferred));
     two.options.peers = {"10.0.0.3:7000"};
     const net::tls_credentials forged =
         here.root.credentials_for({"URI:phoenix://lab/node/1,URI:phoenix://lab/node/2"});
-    here.all.add_node([forged](net::sim::node& self) { return intercept(self.here(), forged); });
-    here.all.run_for(1s);
+    here.world.add_node([forged](net::sim::node& self) { return intercept(self.here(), forged); });
+    here.world.run_for(1s);
     check_refusal(one, "wrong proof");
     BOOST_TEST(one->status().sessions.sessions == 0U);
 }
@@ -505,15 +502,15 @@ BOOST_AUTO_TEST_CASE(an_admin_client_cannot_tell_a_node_in_the_handshake_that_it
 BOOST_AUTO_TEST_CASE(an_admin_client_cannot_tell_a_node_that_it_is_fenced_or_no_member) {
     for (const close_reason reason : {close_reason::fenced, close_reason::not_member}) {
         tls_lab here;
-        sim_peer& one = here.add(here.certified(1));
+        test_node& one = here.add(here.certified(1));
         // The node keeps loading for a while, since this peer is missing.
         one.options.peers = {"10.0.0.9:7000"};
         one.options.life.starts_leniently = true;
-        here.all.run_for(10ms);
+        here.world.run_for(10ms);
         const codec::frame bye = session_closed(reason, "", one->status().self.incarnation + 1).bye();
         const net::tls_credentials guests = here.root.credentials_for(order_for(node_id(codec::admin_node)));
         here.run_beside([&](net::sim::node& self) { return visit_first_node(self.here(), guests, bye); });
-        here.all.run_for(1min);
+        here.world.run_for(1min);
         BOOST_TEST(one->status().sessions.sessions == 1U);
         BOOST_TEST((!one.has_event("new_incarnation") && !one.has_event("loading_blocked")),
                    to_string(reason));
@@ -525,20 +522,20 @@ BOOST_AUTO_TEST_CASE(a_link_returns_soon_after_a_relay_has_stopped_misdirecting_
     for (const char* const wrong : {"10.0.0.2:7000", "10.0.0.3:7000"}) {
         tls_lab here;
         here.add(here.certified(1));
-        sim_peer& two = here.add(here.certified(2));
+        test_node& two = here.add(here.certified(2));
         two.options.peers = {"10.0.0.4:7000", "10.0.0.3:7000"};
         here.add(here.certified(3)).options.peers = {};
         net::endpoint target = first_node();
         net::sim::node& relay =
-            here.all.add_node([&target](net::sim::node& self) { return relay_all(self.here(), target); });
+            here.world.add_node([&target](net::sim::node& self) { return relay_all(self.here(), target); });
         const auto lead_to = [&](const net::endpoint& next, net::nanoseconds time) {
-            here.all.stop(relay);
-            here.all.run_for(10ms);
+            here.world.stop(relay);
+            here.world.run_for(10ms);
             target = next;
-            here.all.start(relay);
-            here.all.run_for(time);
+            here.world.start(relay);
+            here.world.run_for(time);
         };
-        here.all.run_for(5s);
+        here.world.run_for(5s);
         BOOST_TEST(two.is_linked(1));
         lead_to(net::endpoint::parse(wrong), 1s);
         BOOST_TEST(!two.is_linked(1));
@@ -549,7 +546,7 @@ BOOST_AUTO_TEST_CASE(a_link_returns_soon_after_a_relay_has_stopped_misdirecting_
         // that lead to node 3.
         lead_to(net::endpoint::parse(wrong), 3min);
         const std::uint64_t dialled = two->status().sessions.dialled;
-        here.all.run_for(3min);
+        here.world.run_for(3min);
         BOOST_TEST(two->status().sessions.dialled - dialled <= (contains(wrong, ".3:") ? 6U : 3U));
     }
 }
@@ -561,28 +558,28 @@ BOOST_AUTO_TEST_CASE(a_misdirected_first_connection_delays_a_link_by_only_two_se
     const auto is_linked_soon = [](const char* wrong, direct when) {
         tls_lab here;
         here.add(here.certified(1));
-        sim_peer& dialer = here.add(here.certified(4));
-        sim_peer& three = here.add(here.certified(3));
+        test_node& dialer = here.add(here.certified(4));
+        test_node& three = here.add(here.certified(3));
         dialer.options.peers = three.options.peers = {};
-        here.all.add_node([wrong](net::sim::node& self) {
+        here.world.add_node([wrong](net::sim::node& self) {
             return misdirect_once(self.here(), net::endpoint::parse(wrong));
         });
-        const auto dial = [&](sim_peer& from, const char* address) {
+        const auto dial = [&](test_node& from, const char* address) {
             from.machine().here().post([&from, address] { from->admin().dial(address); });
-            here.all.run_for(200ms);
+            here.world.run_for(200ms);
         };
-        here.all.run_for(10ms);
+        here.world.run_for(10ms);
         if (when == direct::earlier) {
             dial(dialer, "10.0.0.3:7000");
         }
         dial(dialer, "10.0.0.4:7000");
         BOOST_TEST(!dialer.is_linked(1));
         if (when != direct::earlier) {
-            here.all.run_for(10s);
+            here.world.run_for(10s);
             const bool is_by_peer = when == direct::later_by_peer;
             dial(is_by_peer ? three : dialer, is_by_peer ? "10.0.0.2:7000" : "10.0.0.3:7000");
         }
-        return here.all.run_until([&] { return dialer.is_linked(1); }, 2200ms);
+        return here.world.run_until([&] { return dialer.is_linked(1); }, 2200ms);
     };
     BOOST_TEST(is_linked_soon("10.0.0.2:7000", direct::earlier));
     BOOST_TEST(is_linked_soon("10.0.0.3:7000", direct::earlier));
@@ -593,13 +590,13 @@ BOOST_AUTO_TEST_CASE(a_misdirected_first_connection_delays_a_link_by_only_two_se
 BOOST_AUTO_TEST_CASE(a_node_whose_peers_lead_back_to_it_is_a_majority_only_if_they_are_its_own_addresses) {
     const auto is_majority = [](std::vector<std::string> peers, std::vector<node_id> members = {}) {
         tls_lab here;
-        sim_peer& one = here.add(here.options(1, std::move(peers)));
+        test_node& one = here.add(here.options(1, std::move(peers)));
         one.options.members = std::move(members);
         one.options.life.starts_leniently = true;
-        here.all.add_node([](net::sim::node& self) { return relay_all(self.here(), first_node()); });
-        here.all.name_host(one.machine(), "a.internal");
-        here.all.name_host(one.machine(), "b.internal");
-        here.all.run_for(15s);
+        here.world.add_node([](net::sim::node& self) { return relay_all(self.here(), first_node()); });
+        here.world.name_host(one.machine(), "a.internal");
+        here.world.name_host(one.machine(), "b.internal");
+        here.world.run_for(15s);
         BOOST_TEST(!one->is_loading());
         BOOST_TEST(std::ranges::all_of(one->status().targets, &target_status::is_self));
         return one->admin().acknowledged(one->mark(), consistency_level::majority).is_ok();
@@ -615,9 +612,9 @@ BOOST_AUTO_TEST_CASE(a_node_whose_peers_lead_back_to_it_is_a_majority_only_if_th
 
 BOOST_AUTO_TEST_CASE(a_client_links_with_a_certificate_that_is_useless_for_a_node) {
     tls_lab here;
-    const sim_peer& one = here.add(here.certified(1));
+    const test_node& one = here.add(here.certified(1));
     const net::tls_credentials credentials = here.root.credentials_for({"URI:phoenix://lab/client"});
-    sim_client guest(here.all, {},
+    sim_client guest(here.world, {},
                      {.cluster = "lab",
                       .members = {"10.0.0.1:7000"},
                       .security = {.tls = tls_mode::required, .credentials = credentials}});
@@ -629,9 +626,9 @@ BOOST_AUTO_TEST_CASE(a_client_links_with_a_certificate_that_is_useless_for_a_nod
 
 BOOST_AUTO_TEST_CASE(a_node_serves_a_limited_number_of_admin_clients) {
     tls_lab here;
-    const sim_peer& one = here.add(here.options(1));
-    const sim_peer& two = here.add(here.options(2, {"10.0.0.1:7000"}));
-    here.all.run_for(1s);
+    const test_node& one = here.add(here.options(1));
+    const test_node& two = here.add(here.options(2, {"10.0.0.1:7000"}));
+    here.world.run_for(1s);
     std::size_t admitted = 0;
     std::string refusal;
     BOOST_TEST(here.run_beside([&](net::sim::node& self) {
@@ -652,11 +649,11 @@ BOOST_AUTO_TEST_CASE(a_node_can_dial_with_another_certificate_than_it_accepts_wi
         return here.root.issue({.names = order_for(node_id(id)).names, .until = 900h, .purposes = purpose});
     };
     here.add(here.certified(1));
-    sim_peer& two = here.add(here.certified(2));
+    test_node& two = here.add(here.certified(2));
     here.add(here.certified(3));
     net::tls_credentials& own = two.options.security.credentials;
     own.identities = {issue(2, "serverAuth"), issue(2, "clientAuth")};
-    here.all.run_for(65s);
+    here.world.run_for(65s);
     BOOST_TEST_REQUIRE(two.links() == 2U);
     BOOST_TEST(two.warnings == 0U);
 
@@ -671,8 +668,8 @@ BOOST_AUTO_TEST_CASE(a_node_can_dial_with_another_certificate_than_it_accepts_wi
 
 BOOST_AUTO_TEST_CASE(a_certificate_proves_only_its_own_cluster_and_node_id) {
     tls_lab here;
-    const sim_peer& one = here.add(here.certified(1));
-    here.all.run_for(1s);
+    const test_node& one = here.add(here.certified(1));
+    here.world.run_for(1s);
     const auto answer_to = [&](const std::string& names, const std::string& cluster, std::uint64_t id) {
         return here.run_beside(
             [&](net::sim::node&) { return claim(here.root.credentials_for({names}), cluster, id); });
@@ -701,10 +698,10 @@ BOOST_AUTO_TEST_CASE(nodes_link_if_their_modes_are_neighbours_and_never_fall_bac
         {"no link", "tls", "tls", "tls"}};
     for (std::size_t each = 0; each < 16; ++each) {
         tls_lab here;
-        sim_peer& one = here.add(here.certified(1, static_cast<tls_mode>(each % 4)));
-        sim_peer& two = here.add(here.certified(2, static_cast<tls_mode>(each / 4)));
+        test_node& one = here.add(here.certified(1, static_cast<tls_mode>(each % 4)));
+        test_node& two = here.add(here.certified(2, static_cast<tls_mode>(each / 4)));
         one.options.secret = two.options.secret = "a secret of some length";
-        here.all.run_for(500ms);
+        here.world.run_for(500ms);
         BOOST_TEST(protection_at(two) == expected[each / 4][each % 4], "modes " << each / 4 << each % 4);
         if (one.links() == 0 && one.options.security.tls == tls_mode::off) {
             check_refusal(one, "the peer uses TLS, but TLS is off at this node");
@@ -719,12 +716,12 @@ BOOST_AUTO_TEST_CASE(nodes_link_if_their_modes_are_neighbours_and_never_fall_bac
 BOOST_AUTO_TEST_CASE(a_secret_is_needed_in_addition_to_a_certificate_unless_it_is_optional) {
     const auto refusal_between = [](const char* acceptors, bool is_optional, const char* dialers) {
         tls_lab here;
-        sim_peer& one = here.add(here.certified(1));
-        sim_peer& two = here.add(here.certified(2));
+        test_node& one = here.add(here.certified(1));
+        test_node& two = here.add(here.certified(2));
         one.options.secret = acceptors;
         two.options.secret = dialers;
         one.options.security.is_secret_optional = two.options.security.is_secret_optional = is_optional;
-        here.all.run_for(100ms);
+        here.world.run_for(100ms);
         return two.is_linked(1) ? "none" : two->status().targets.at(0).failure;
     };
     const char* const secret = "a secret of some length";
@@ -742,12 +739,12 @@ BOOST_AUTO_TEST_CASE(a_bad_certificate_is_refused_in_both_directions_with_its_ca
     const auto check = [&](std::string_view cause, const auto& identity_for) {
         for (const std::uint64_t bad : {1U, 2U}) {
             tls_lab here;
-            sim_peer* const nodes[] = {&here.add(here.certified(1)), &here.add(here.certified(2))};
+            test_node* const nodes[] = {&here.add(here.certified(1)), &here.add(here.certified(2))};
             net::tls_credentials& good = nodes[2 - bad]->options.security.credentials;
             good = root.credentials_for(order_for(node_id(3 - bad)));
             nodes[bad - 1]->options.security.credentials = {{identity_for(order_for(node_id(bad)), good)},
                                                             root.certificate()};
-            here.all.run_for(100ms);
+            here.world.run_for(100ms);
             BOOST_TEST(nodes[0]->links() + nodes[1]->links() == 0U);
             check_refusal(*nodes[0], bad == 2 ? cause : "the peer has refused the connection");
             check_failure(*nodes[1], bad == 1 ? cause : "the peer has refused the connection");
@@ -776,19 +773,19 @@ BOOST_AUTO_TEST_CASE(a_bad_certificate_is_refused_in_both_directions_with_its_ca
 
 BOOST_AUTO_TEST_CASE(unfinished_tls_handshakes_are_reported_and_keep_no_peer_out) {
     tls_lab here;
-    sim_peer& one = here.add(here.certified(1));
+    test_node& one = here.add(here.certified(1));
     one.options.tuning.session.unauthenticated_max = 4;
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     BOOST_TEST(here.run_beside([](net::sim::node&) { return begin_tls(1, 1s); }) == "");
     check_refusal(one, "expected the rest of the handshake");
     BOOST_TEST(here.run_beside([](net::sim::node&) { return begin_tls(1, 6s); }) == "");
     check_refusal(one, "the TLS handshake has stalled");
 
-    here.all.add_node([](net::sim::node&) { return begin_tls(10, 1h); });
-    here.all.run_for(1s);
+    here.world.add_node([](net::sim::node&) { return begin_tls(10, 1h); });
+    here.world.run_for(1s);
     BOOST_TEST(one->status().sessions.evicted == 6U);
-    const sim_peer& two = here.add(here.certified(2));
-    here.all.run_for(1s);
+    const test_node& two = here.add(here.certified(2));
+    here.world.run_for(1s);
     BOOST_TEST(two.is_linked(1));
     BOOST_TEST(one->status().refusals.empty());
 
@@ -802,18 +799,18 @@ BOOST_AUTO_TEST_CASE(a_link_ends_once_its_peer_is_revoked_or_no_longer_trusted) 
         tls_lab here;
         const test_authority other("other", lab_start);
         const test_authority branch("branch", lab_start, &other);
-        sim_peer* const nodes[] = {&here.add(here.certified(1)), &here.add(here.certified(2)),
-                                   &here.add(here.certified(3))};
-        for (sim_peer* const each : nodes) {
+        test_node* const nodes[] = {&here.add(here.certified(1)), &here.add(here.certified(2)),
+                                    &here.add(here.certified(3))};
+        for (test_node* const each : nodes) {
             each->options.security.credentials.authorities += other.certificate();
         }
         // Node 2 is dialled by node 3, and dials node 1.
         const net::tls_identity doomed = branch.issue(order_for(2));
         nodes[1]->options.security.credentials.identities = {doomed};
-        here.all.run_for(70s);
+        here.world.run_for(70s);
         BOOST_TEST((*nodes[1])->status().sessions.sessions == 2U,
                    "intermediate certificates are verified again");
-        for (sim_peer* const each : {nodes[0], nodes[2]}) {
+        for (test_node* const each : {nodes[0], nodes[2]}) {
             net::tls_credentials next = each->options.security.credentials;
             if (is_revoked) {
                 next.revocations = branch.revoke({doomed.certificates});
@@ -822,7 +819,7 @@ BOOST_AUTO_TEST_CASE(a_link_ends_once_its_peer_is_revoked_or_no_longer_trusted) 
             }
             here.replace(*each, next);
         }
-        here.all.run_for(1100ms);
+        here.world.run_for(1100ms);
         BOOST_TEST(nodes[1]->links() == 0U);
         BOOST_TEST(nodes[0]->has_said(is_revoked ? "was revoked" : "not trusted"));
         BOOST_TEST((nodes[0]->is_linked(3) && (*nodes[0])->status().sessions.sessions == 2U));
@@ -831,41 +828,41 @@ BOOST_AUTO_TEST_CASE(a_link_ends_once_its_peer_is_revoked_or_no_longer_trusted) 
 
 BOOST_AUTO_TEST_CASE(a_link_ends_when_a_certificate_expires_and_returns_with_a_new_one) {
     tls_lab here;
-    const sim_peer& one = here.add(here.certified(1));
-    sim_peer& two = here.add(here.certified(2));
-    here.all.run_for(1ms);
+    const test_node& one = here.add(here.certified(1));
+    test_node& two = here.add(here.certified(2));
+    here.world.run_for(1ms);
     const auto age = std::chrono::floor<std::chrono::seconds>(one.machine().here().wall_now() - lab_start);
     here.replace(two, here.root.credentials_for({.names = order_for(2).names, .until = age + 20s}));
-    here.all.run_for(18s);
+    here.world.run_for(18s);
     BOOST_TEST(one.is_linked(2));
     BOOST_TEST((two.has_event("certificate_expiring") && !one.has_event("certificate_expiring")));
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     BOOST_TEST(!one.is_linked(2));
     check_refusal(one, "has expired");
     here.replace(two, here.root.credentials_for(order_for(2)));
-    here.all.run_for(3s);
+    here.world.run_for(3s);
     BOOST_TEST(one.is_linked(2));
 }
 
 BOOST_AUTO_TEST_CASE(the_authority_is_replaced_while_each_node_keeps_a_link) {
     tls_lab here;
     const test_authority next("next", lab_start);
-    sim_peer* const nodes[] = {&here.add(here.certified(1)), &here.add(here.certified(2)),
-                               &here.add(here.certified(3))};
-    here.all.run_for(5s);
+    test_node* const nodes[] = {&here.add(here.certified(1)), &here.add(here.certified(2)),
+                                &here.add(here.certified(3))};
+    here.world.run_for(5s);
     const auto is_any_alone = [&] {
-        return std::ranges::any_of(nodes, [](const sim_peer* each) { return each->links() == 0; });
+        return std::ranges::any_of(nodes, [](const test_node* each) { return each->links() == 0; });
     };
     for (int step = 1; step <= 3; ++step) {
-        for (sim_peer* const each : nodes) {
+        for (test_node* const each : nodes) {
             net::tls_credentials& own = each->options.security.credentials;
             own.authorities = next.certificate() + (step < 3 ? here.root.certificate() : "");
             own.identities = {step == 2 ? next.issue(order_for(each->options.id)) : own.identities[0]};
             here.replace(*each, own);
-            BOOST_TEST(!here.all.run_until(is_any_alone, 3s));
+            BOOST_TEST(!here.world.run_until(is_any_alone, 3s));
         }
     }
-    for (const sim_peer* const each : nodes) {
+    for (const test_node* const each : nodes) {
         BOOST_TEST(each->links() == 2U);
         BOOST_TEST(each->warnings == 0U, "no link was refused, or was closed for its certificate");
     }
@@ -874,18 +871,18 @@ BOOST_AUTO_TEST_CASE(the_authority_is_replaced_while_each_node_keeps_a_link) {
 BOOST_AUTO_TEST_CASE(a_new_certificate_that_the_peers_refuse_costs_one_link) {
     tls_lab here;
     const test_authority next("next", lab_start);
-    sim_peer& one = here.add(here.certified(1));
+    test_node& one = here.add(here.certified(1));
     here.add(here.certified(2));
     here.add(here.certified(3));
-    here.all.run_for(1s);
+    here.world.run_for(1s);
     // Node 1 itself does not trust this certificate.
     net::tls_credentials early{{next.issue(order_for(1))}, here.root.certificate()};
     here.replace(one, early);
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     BOOST_TEST(one.links() == 2U);
     early.authorities += next.certificate();
     here.replace(one, early);
-    here.all.run_for(5s);
+    here.world.run_for(5s);
     BOOST_TEST(one.links() == 1U);
 }
 
