@@ -1,7 +1,5 @@
 #include "cluster_run.hpp"
 
-#include <phoenix/net/file.hpp>
-
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -66,17 +64,6 @@ std::string heal(cluster& nodes, net::nanoseconds& healing) {
 }
 
 } // namespace
-
-net::task<> ensure_directory(std::string path) {
-    try {
-        co_await net::create_directory(std::move(path));
-    } catch (const std::system_error& e) {
-        if (e.code() != std::errc::file_exists) {
-            throw;
-        }
-    }
-    co_await net::sync_directory("/");
-}
 
 net::sim::plan draw_orderly_plan(std::uint64_t seed) {
     net::sim::plan drawn = net::sim::plan::drawn_from(seed, 1min);

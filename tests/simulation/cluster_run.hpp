@@ -5,6 +5,7 @@
 #include <phoenix/net/time.hpp>
 
 #include "cluster.hpp"
+#include "scenario_nodes.hpp"
 
 #include <functional>
 
@@ -20,9 +21,6 @@ struct cluster_course {
     /// Called after the cluster has recovered. Returns an error, or an empty string.
     std::function<std::string(const cluster&)> judge = {};
 };
-
-/// Creates a directory in "/" durably, unless it exists.
-[[nodiscard]] net::task<> ensure_directory(std::string path);
 
 /// Draws a plan without crashes and with short faults, so that nodes can start and stop in time.
 [[nodiscard]] net::sim::plan draw_orderly_plan(std::uint64_t seed);

@@ -57,6 +57,13 @@ net::task<> ensure_directory(std::string path) {
 
 // --- A node.
 
+net::sim::program test_node::program() {
+    return [this](net::sim::node& machine) {
+        machine_ = &machine;
+        return run(machine);
+    };
+}
+
 bool test_node::has_said(std::string_view text) const {
     return any_contains(said, text);
 }
@@ -77,6 +84,16 @@ bool test_node::is_linked(node_id peer) const {
     return is_running() && std::ranges::any_of(running_->status().links, [peer](const link_status& each) {
                return each.peer.node == peer;
            });
+}
+
+void test_node::post(std::function<void()> action) const {
+    if (is_running()) {
+        machine_->here().post([this, action = std::move(action)] {
+            if (is_running()) {
+                action();
+            }
+        });
+    }
 }
 
 net::task<> test_node::run(net::sim::node& machine) {
@@ -128,6 +145,10 @@ node_options test_cluster::options(node_id id, std::vector<std::string> peers) {
     made.listen = net::endpoint::any_v4(7000);
     made.peers = std::move(peers);
     return made;
+}
+
+std::string test_cluster::address_of(std::size_t number) {
+    return "10.0.0." + std::to_string(number) + ":7000";
 }
 
 std::vector<std::string> test_cluster::addresses(std::size_t count) {

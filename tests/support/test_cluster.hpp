@@ -60,6 +60,10 @@ public:
     /// Gets the exception that ends a process, including its cancellation.
     std::function<void(const std::exception&)> on_failure = {};
 
+    /// Returns the program of a machine that runs this node, for world::add_node(). A test can so keep nodes of a
+    /// derived class, without a test_cluster. Such a node starts without types, and must outlive the world.
+    [[nodiscard]] net::sim::program program();
+
     // --- The log of all processes, from the level `info` on.
 
     std::vector<std::string> said = {};
@@ -84,11 +88,17 @@ public:
 
     [[nodiscard]] net::sim::node& machine() const noexcept { return *machine_; }
 
+    /// Adds a note about the machine to the world's journal.
+    void note(std::string_view text) const { machine_->note(text); }
+
     /// The address that other nodes dial, such as "10.0.0.2:7000".
     [[nodiscard]] std::string address() const;
 
     [[nodiscard]] std::size_t links() const;
     [[nodiscard]] bool is_linked(node_id peer) const;
+
+    /// Calls `action` in the loop of the process. Does nothing unless the node runs, both now and then.
+    void post(std::function<void()> action) const;
 
     /// Constructs an object that is destroyed just before the node, such as a handle or a subscription.
     template <class T, class... Arguments>
@@ -123,6 +133,9 @@ public:
 
     /// Returns the options of a node that listens on port 7000, and keeps its data in memory.
     [[nodiscard]] static node_options options(node_id id, std::vector<std::string> peers = {});
+
+    /// Returns the address of the machine with this number: 10.0.0.2:7000 for 2.
+    [[nodiscard]] static std::string address_of(std::size_t number);
 
     /// Returns the addresses of the first `count` machines: 10.0.0.1:7000, 10.0.0.2:7000 and so on.
     [[nodiscard]] static std::vector<std::string> addresses(std::size_t count);
