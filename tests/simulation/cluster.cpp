@@ -18,7 +18,6 @@ namespace {
 using namespace std::chrono_literals;
 using resp::redis_value;
 
-constexpr std::uint16_t port = 7000;
 constexpr std::uint64_t judge_id = 1'000'000;
 
 replication::type_registry make_types() {
@@ -137,16 +136,10 @@ std::string cluster_shape::describe() const {
 
 replication::node_options cluster_shape::options_of(node_id id,
                                                     const std::vector<std::size_t>& dialled) const {
-    replication::node_options options;
-    options.id = id;
+    replication::node_options options = scenario_options("simulated", id);
     vary_packing(options);
-    options.cluster = "simulated";
-    options.secret = "a secret of some length";
-    options.security.frames = replication::frame_authentication::off;
-    options.listen = {net::endpoint::any_v4(port)};
     for (const std::size_t other : dialled) {
-        // The simulator gives machine 7 the address 10.0.0.7.
-        options.peers.push_back("10.0.0." + std::to_string(other + 1) + ":" + std::to_string(port));
+        options.peers.push_back(test_cluster::address_of(other + 1));
     }
     replication::testing::set_options(options, session);
     replication::testing::set_options(options, delta);
@@ -168,58 +161,36 @@ cluster::cluster(std::uint64_t seed, const net::sim::plan& options, cluster_shap
     : shape_(std::move(shape)), types_(make_types()), must_stay_(types_, {node_id(judge_id + 1), 1}),
       world_(seed, options, shape_.journal) {
     for (std::size_t index = 0; index < shape_.nodes; ++index) {
-        member& added = *members_.emplace_back(std::make_unique<member>());
-        added.index = index;
-        added.id = node_id(index + 1);
-        added.dials = shape_.dials[index];
-    }
-    for (const auto& each : members_) {
-        begin(*each);
+        add(node_id(index + 1), shape_.dials[index]);
     }
 }
 
-void cluster::begin(member& own) {
-    own.runs_on = &world_.add_node([this, &own](net::sim::node& self) {
-        self.here().spawn(write(self, own));
-        return serve(self, own);
+std::size_t cluster::add(node_id id, const std::vector<std::size_t>& dials) {
+    member& own = members_.emplace_back();
+    own.index = members_.size() - 1;
+    own.options = options_of(id, dials);
+    own.types = types_;
+    own.serve = [this, &own](replication::node&) {
+        own.stop_wanted = &own.keep<net::event>();
+        own.is_told_to_stop = false;
+        return net::with_scope(&cluster::serve_until_stopped, this, std::ref(own));
+    };
+    world_.add_node([this, &own, program = own.program()](net::sim::node& machine) {
+        machine.here().spawn(write(own));
+        return program(machine);
     });
+    return own.index;
 }
 
-cluster::~cluster() = default;
-
-net::task<> cluster::serve(net::sim::node& self, member& own) {
-    replication::node peer(self.here(), types_, options_of(own.id, own.dials));
-    net::event stop_wanted;
-
-    const struct leaving {
-        explicit leaving(member& own) noexcept : own(own) {}
-
-        leaving(const leaving&) = delete;
-        leaving& operator=(const leaving&) = delete;
-
-        ~leaving() {
-            own.peer = nullptr;
-            own.stop_wanted = nullptr;
-        }
-
-        member& own;
-    } at_end(own);
-
-    own.peer = &peer;
-    own.stop_wanted = &stop_wanted;
-    own.is_told_to_stop = false;
-    co_await net::with_scope(&cluster::serve_until_stopped, this, &own);
-}
-
-net::task<> cluster::serve_until_stopped(net::scope& children, cluster* all, member* own) {
-    children.spawn(own->peer->run());
+net::task<> cluster::serve_until_stopped(net::scope& children, cluster* all, member& own) {
+    children.spawn(own->run());
     if (all->shape_.is_orderly) {
-        children.spawn(all->watch_opening(*own));
+        children.spawn(all->watch_opening(own));
     }
     if (all->shape_.durability) {
-        children.spawn(all->write_durably(*own));
+        children.spawn(all->write_durably(own));
     }
-    co_await own->stop_wanted->wait();
+    co_await own.stop_wanted->wait();
 }
 
 net::task<> cluster::watch_opening(member& own) {
@@ -228,11 +199,12 @@ net::task<> cluster::watch_opening(member& own) {
         co_return;
     }
     const written before = all_written_;
-    co_await own.peer->caught_up();
-    const std::vector<replication::link_status> links = own.peer->status().links;
-    const auto is_apart = [&](const auto& other) {
-        return other->peer != nullptr && other->id != own.id &&
-               std::ranges::none_of(links, [&](const auto& each) { return each.peer.node == other->id; });
+    co_await own->caught_up();
+    const std::vector<replication::link_status> links = own->status().links;
+    const auto is_apart = [&](const member& other) {
+        return other.is_running() && other.options.id != own.options.id &&
+               std::ranges::none_of(links,
+                                    [&](const auto& each) { return each.peer.node == other.options.id; });
     };
     if (std::ranges::any_of(members_, is_apart)) {
         // The node began to serve clients (with a warning) before it was linked to every running node. It may
@@ -240,7 +212,7 @@ net::task<> cluster::watch_opening(member& own) {
         co_return;
     }
     for (const auto& [key, value] : before) {
-        if (!value.leq(replication::unstable::objects(*own.peer).read<redis_value>(key))) {
+        if (!value.leq(replication::unstable::objects(*own).read<redis_value>(key))) {
             blame("node " + std::to_string(own.index + 1) + " opened without part of " + key +
                   ", which was written before it started");
         }
@@ -249,24 +221,23 @@ net::task<> cluster::watch_opening(member& own) {
 
 net::task<> cluster::write_durably(member& own) {
     for (std::uint64_t count = 0;; ++count) {
-        co_await net::sleep_for(std::chrono::milliseconds(own.runs_on->here().random() % 100));
+        co_await net::sleep_for(std::chrono::milliseconds(own.machine().here().random() % 100));
         if (!is_writing_ || !takes_writes(own)) {
             continue;
         }
-        const std::string element = std::to_string(own.id) + "/" +
-                                    std::to_string(own.peer->self().incarnation) + "/" +
-                                    std::to_string(count);
-        replication::unstable::objects(*own.peer).edit<redis_value>(
+        const std::string element = std::to_string(own.options.id) + "/" +
+                                    std::to_string(own->self().incarnation) + "/" + std::to_string(count);
+        replication::unstable::objects(*own).edit<redis_value>(
             durable_key, [&](auto& value) { value.add_member(element); });
-        remember(*own.peer, std::string(durable_key));
+        remember(*own, std::string(durable_key));
         try {
-            co_await replication::or_throw(own.peer->until_durable());
+            co_await replication::or_throw(own->until_durable());
             ++commits_;
             if (own.index > 0 || !shape_.has_damaged_disk) {
                 durable_writes_.push_back(element);
             }
             if (world_.keeps_journal()) {
-                own.runs_on->note("durable: " + element);
+                own.note("durable: " + element);
             }
         } catch (const std::system_error& e) {
             if (e.code() != replication::errc::not_durable) {
@@ -277,20 +248,21 @@ net::task<> cluster::write_durably(member& own) {
 }
 
 bool cluster::takes_writes(const member& own) const {
-    return own.peer != nullptr &&
-           replication::unstable::objects(*own.peer).can_change(types_.at<redis_value>(), {}) &&
-           !(shape_.is_orderly && (own.peer->is_loading() || own.stop_wanted->is_set()));
+    return own.is_running() &&
+           replication::unstable::objects(*own).can_change(types_.at<redis_value>(), {}) &&
+           !(shape_.is_orderly && (own->is_loading() || own.stop_wanted->is_set()));
 }
 
-net::task<> cluster::write(net::sim::node& self, member& own) {
+net::task<> cluster::write(member& own) {
+    net::sim::node& self = own.machine();
     for (;;) {
         const auto most = static_cast<std::uint64_t>(2 * shape_.write_every.count());
         const net::nanoseconds pause(self.here().random() % (most + 1));
         co_await net::sleep_for(pause);
-        if (own.peer == nullptr) {
+        if (!own.is_running()) {
             continue;
         }
-        if (own.peer->admin().is_fenced() && !shape_.is_orderly) {
+        if (own->admin().is_fenced() && !shape_.is_orderly) {
             // This process refuses writes, since an earlier one had a higher incarnation. Restart it like a supervisor.
             ++restarts_;
             world_.kill(self);
@@ -298,7 +270,7 @@ net::task<> cluster::write(net::sim::node& self, member& own) {
             co_return;
         }
         if (is_writing_ && takes_writes(own)) {
-            write_once(self, *own.peer);
+            write_once(self, *own);
         }
     }
 }
@@ -370,106 +342,82 @@ std::uint64_t cluster::writes_to(const std::string& key, const crdt::replica_id&
 }
 
 void cluster::run_inside(std::size_t index, std::function<void(replication::node&)> what) {
-    member& own = *members_.at(index);
-    if (own.peer != nullptr) {
-        own.runs_on->here().post([&own, what = std::move(what)] {
-            if (own.peer != nullptr) {
-                what(*own.peer);
-            }
-        });
-    }
+    const member& own = members_.at(index);
+    own.post([&own, what = std::move(what)] { what(*own); });
 }
 
 void cluster::remember(const replication::node& peer, const std::string& key) {
     all_written_[key].join(replication::unstable::objects(peer).read<redis_value>(key));
 }
 
-std::size_t cluster::add(node_id id, std::vector<std::size_t> dials) {
-    member& added = *members_.emplace_back(std::make_unique<member>());
-    added.index = members_.size() - 1;
-    added.id = id;
-    added.dials = std::move(dials);
-    begin(added);
-    return added.index;
-}
-
 void cluster::stop(std::size_t index) {
-    member& own = *members_.at(index);
-    if (own.peer != nullptr) {
+    member& own = members_.at(index);
+    if (own.is_running()) {
         own.is_told_to_stop = true;
-        own.runs_on->here().post([&own] {
-            if (own.stop_wanted != nullptr) {
-                own.stop_wanted->set();
-            }
-        });
+        own.post([&own] { own.stop_wanted->set(); });
     }
 }
 
 void cluster::start_all() {
-    for (const auto& each : members_) {
+    for (const member& each : members_) {
         const auto is_down = [&] {
-            return !each->runs_on->is_up();
+            return !each.machine().is_up();
         };
-        if (!each->has_left && (each->peer == nullptr || each->is_told_to_stop) &&
+        if (!each.has_left && (!each.is_running() || each.is_told_to_stop) &&
             world_.run_until(is_down, 1min)) {
-            world_.start(*each->runs_on);
+            world_.start(each.machine());
         }
     }
 }
 
 void cluster::isolate(std::size_t index) {
     world_.isolate(at(index));
-    members_[index]->is_isolated = true;
+    members_[index].is_isolated = true;
 }
 
 void cluster::rejoin(std::size_t index) {
     world_.rejoin(at(index));
-    members_[index]->is_isolated = false;
+    members_[index].is_isolated = false;
 }
 
 void cluster::dismiss(std::size_t index) noexcept {
-    members_[index]->has_left = true;
+    members_[index].has_left = true;
 }
 
 void cluster::write_burst(std::size_t index, std::uint64_t writes) {
-    member& own = *members_.at(index);
-    if (own.peer != nullptr) {
-        own.runs_on->here().post([this, &own, writes] {
-            for (std::uint64_t count = 0; count < writes && takes_writes(own); ++count) {
-                write_once(*own.runs_on, *own.peer);
-            }
-        });
-    }
+    member& own = members_.at(index);
+    own.post([this, &own, writes] {
+        for (std::uint64_t count = 0; count < writes && takes_writes(own); ++count) {
+            write_once(own.machine(), *own);
+        }
+    });
 }
 
 bool cluster::is_open(std::size_t index) const {
-    const member& own = *members_.at(index);
+    const member& own = members_.at(index);
     return takes_writes(own) && !own.is_told_to_stop;
 }
 
 bool cluster::are_all_open() const {
     return std::ranges::all_of(members_,
-                               [&](const auto& each) { return each->has_left || is_open(each->index); });
+                               [&](const member& each) { return each.has_left || is_open(each.index); });
 }
 
 const replication::node* cluster::peer(std::size_t index) const {
-    return members_.at(index)->peer;
+    return members_.at(index).get();
 }
 
 net::sim::node& cluster::at(std::size_t index) {
-    return *members_.at(index)->runs_on;
+    return members_.at(index).machine();
 }
 
 std::size_t cluster::up() const noexcept {
-    const auto runs = [](const auto& each) {
-        return each->peer != nullptr;
-    };
-    return static_cast<std::size_t>(std::ranges::count_if(members_, runs));
+    return static_cast<std::size_t>(std::ranges::count_if(members_, &member::is_running));
 }
 
 bool cluster::receives_transfer(std::size_t index) const {
-    const replication::node* const peer = members_.at(index)->peer;
-    return peer != nullptr && peer->status().receives_transfer;
+    const member& own = members_.at(index);
+    return own.is_running() && own->status().receives_transfer;
 }
 
 } // namespace phoenix::simulation

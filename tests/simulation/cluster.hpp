@@ -17,13 +17,14 @@
 #include <phoenix/replication/status.hpp>
 
 #include "base/part_options.hpp"
+#include "scenario_nodes.hpp"
 #include <peer/keyspace/redis_value.hpp>
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -77,10 +78,6 @@ class cluster {
 public:
     cluster(std::uint64_t seed, const net::sim::plan& options, cluster_shape shape);
 
-    cluster(const cluster&) = delete;
-    cluster& operator=(const cluster&) = delete;
-    ~cluster();
-
     [[nodiscard]] net::sim::world& world() noexcept { return world_; }
 
     void stop_writing() noexcept { is_writing_ = false; }
@@ -90,7 +87,7 @@ public:
     [[nodiscard]] std::uint64_t commits() const noexcept { return commits_; }
 
     /// Adds a machine that runs node `id`, even if another machine already runs it. Returns the new machine's index.
-    std::size_t add(node_id id, std::vector<std::size_t> dials);
+    std::size_t add(node_id id, const std::vector<std::size_t>& dials);
 
     /// Tells a node to stop. Its process ends once a peer has its changes, or after life_cycle_options::handover_max.
     void stop(std::size_t index);
@@ -172,12 +169,9 @@ public:
     [[nodiscard]] std::uint64_t transfers_joined() const;
 
 private:
-    struct member {
+    struct member : test_node {
         std::size_t index = 0;
-        node_id id = 0;
-        std::vector<std::size_t> dials;
-        net::sim::node* runs_on = nullptr;
-        replication::node* peer = nullptr;
+        /// Valid while the node runs.
         net::event* stop_wanted = nullptr;
         /// Set as soon as the process is told to stop. A suspended process notices this only later.
         bool is_told_to_stop = false;
@@ -188,10 +182,8 @@ private:
     using written = std::map<std::string, resp::redis_value>;
     using contents = std::map<std::string, std::string, std::less<>>;
 
-    void begin(member& own);
-    [[nodiscard]] net::task<> serve(net::sim::node& self, member& own);
-    [[nodiscard]] net::task<> write(net::sim::node& self, member& own);
-    [[nodiscard]] static net::task<> serve_until_stopped(net::scope& children, cluster* all, member* own);
+    [[nodiscard]] net::task<> write(member& own);
+    [[nodiscard]] static net::task<> serve_until_stopped(net::scope& children, cluster* all, member& own);
     [[nodiscard]] net::task<> watch_opening(member& own);
     [[nodiscard]] net::task<> write_durably(member& own);
     /// Returns an error if a write that was durable is missing on a node.
@@ -222,7 +214,7 @@ private:
     std::uint64_t restarts_ = 0;
     /// Value of losses_possible() when expect_no_loss() was called.
     std::uint64_t losses_expected_ = 0;
-    std::vector<std::unique_ptr<member>> members_;
+    std::deque<member> members_;
     // Destroyed first, since its tasks use the other members.
     net::sim::world world_;
 };

@@ -62,9 +62,9 @@ void cluster::blame(const std::string& wrong) {
 
 std::vector<const cluster::member*> cluster::remaining() const {
     std::vector<const member*> found;
-    for (const auto& each : members_) {
-        if (!each->has_left) {
-            found.push_back(each.get());
+    for (const member& each : members_) {
+        if (!each.has_left) {
+            found.push_back(&each);
         }
     }
     return found;
@@ -81,11 +81,11 @@ void cluster::expect_no_loss() {
             }
         }
     }
-    for (const auto& each : members_) {
-        if (each->peer == nullptr) {
+    for (const member& each : members_) {
+        if (!each.is_running()) {
             continue;
         }
-        for (const auto& [key, state] : contents_of(*each->peer)) {
+        for (const auto& [key, state] : contents_of(*each)) {
             must_stay_.join(type, key, bytes_of(state));
         }
     }
@@ -99,13 +99,13 @@ std::string cluster::judge() {
     contents first;
     for (const member* const each : all) {
         const std::string who = "node " + std::to_string(each->index + 1);
-        if (!each->runs_on->failure().empty()) {
-            return who + " ended: " + each->runs_on->failure();
+        if (!each->machine().failure().empty()) {
+            return who + " ended: " + each->machine().failure();
         }
-        if (each->peer == nullptr) {
+        if (!each->is_running()) {
             return who + " is not running";
         }
-        const contents here = contents_of(*each->peer);
+        const contents here = contents_of(**each);
         if (each == all.front()) {
             first = here;
         }
@@ -122,9 +122,7 @@ std::string cluster::judge() {
         }
     }
     for (const auto& [key, state] : first) {
-        if (!replication::unstable::objects(*all.front()->peer)
-                 .read<redis_value>(key)
-                 .leq(all_written_[key])) {
+        if (!replication::unstable::objects(**all.front()).read<redis_value>(key).leq(all_written_[key])) {
             blame("all nodes hold something that was never written to " + key);
         }
         if (losses_possible() != losses_expected_) {
@@ -147,10 +145,10 @@ std::string cluster::judge() {
             return "all nodes have lost " + std::string(object.key());
         }
     }
-    if (std::string lost = judge_durable_writes(*all.front()->peer); !lost.empty()) {
+    if (std::string lost = judge_durable_writes(**all.front()); !lost.empty()) {
         return lost;
     }
-    return judge_counters(*all.front()->peer);
+    return judge_counters(**all.front());
 }
 
 void cluster::check_origin(const replication::node& peer) {
@@ -194,8 +192,8 @@ std::string cluster::judge_counters(const replication::node& peer) const {
 std::string cluster::judge_knowledge(bool is_complete) const {
     std::map<std::uint64_t, replication::node_status> all;
     for (const member* const each : remaining()) {
-        if (each->peer != nullptr) {
-            replication::node_status status = each->peer->status();
+        if (each->is_running()) {
+            replication::node_status status = (*each)->status();
             const node_id id = status.self.node;
             all.emplace(id, std::move(status));
         }
@@ -237,12 +235,12 @@ std::string cluster::describe_nodes() const {
         return text;
     };
     std::string text;
-    for (const auto& each : members_) {
-        if (each->peer == nullptr) {
-            text += "node " + std::to_string(each->index + 1) + " is not running\n";
+    for (const member& each : members_) {
+        if (!each.is_running()) {
+            text += "node " + std::to_string(each.index + 1) + " is not running\n";
             continue;
         }
-        const replication::node_status status = each->peer->status();
+        const replication::node_status status = each->status();
         text += "node " + name(status.self) + (status.is_fenced ? " is fenced" : "") +
                 (status.receives_transfer ? " receives a transfer" : "") + ", has" + vector(status.has) +
                 "; " + std::to_string(status.buffered_batches) + " batches buffered\n";
@@ -260,9 +258,9 @@ std::string cluster::describe_nodes() const {
 
 std::uint64_t cluster::sum(std::uint64_t replication::delta_counters::* of) const {
     std::uint64_t sum = 0;
-    for (const auto& each : members_) {
-        if (each->peer != nullptr) {
-            sum += each->peer->status().delta.*of;
+    for (const member& each : members_) {
+        if (each.is_running()) {
+            sum += each->status().delta.*of;
         }
     }
     return sum;
