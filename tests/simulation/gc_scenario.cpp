@@ -25,6 +25,7 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -39,10 +40,8 @@ using replication::departure;
 constexpr net::nanoseconds gc_faulty_time = 20s;
 constexpr net::nanoseconds gc_healing_max = 90s;
 
-struct machine {
-    std::size_t index = 0;
-    net::sim::node* runs_on = nullptr;
-    replication::node* peer = nullptr;
+struct gc_machine : test_node {
+    /// Valid while the node runs.
     net::event* stop_wanted = nullptr;
     bool is_away = false;
     bool has_left = false;
@@ -93,9 +92,8 @@ public:
           world_(options.seed, plan, options.journal) {
         requests_full_syncs_ = options.seed % 4 == 0;
         retires_early_ = options.seed % 3 == 2;
-        for (std::size_t index = 0; index < shape_.nodes; ++index) {
-            machine& added = machines_.emplace_back(machine{index});
-            added.runs_on = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
+        while (machines_.size() < shape_.nodes) {
+            add_machine();
         }
     }
 
@@ -105,11 +103,11 @@ public:
 
     /// Causes a random event, and lets some time pass.
     void disturb() {
-        machine& chosen = machines_[random_.below(machines_.size())];
+        gc_machine& chosen = machines_[random_.below(machines_.size())];
         const std::uint64_t event = random_.below(10);
         if (event < 6 && !chosen.has_left) {
             restart(chosen, event < 2 && !shape_.is_orderly);
-        } else if (event >= 6 && !chosen.is_away && count(&machine::is_away) + 3 <= machines_.size()) {
+        } else if (event >= 6 && !chosen.is_away && count(&gc_machine::is_away) + 3 <= machines_.size()) {
             send_away(chosen, event == 9 && is_full_mesh());
         }
         if (shape_.delta.switch_delay > 1s) {
@@ -125,17 +123,17 @@ public:
         const net::nanoseconds late = world_.elapsed() + gc_healing_max;
         std::string wrong = "not judged yet";
         while (!wrong.empty() && world_.elapsed() < late) {
-            for (machine& each : machines_) {
+            for (gc_machine& each : machines_) {
                 if (each.has_left) {
                     remove_member(each, departure::with_loss);
                     stop_dialling(each);
-                } else if (!each.runs_on->is_up()) {
-                    world_.start(*each.runs_on);
+                } else if (!each.machine().is_up()) {
+                    world_.start(each.machine());
                 }
             }
             if (stale_handovers() > 0) {
                 // After a returning node has sent whole objects, nodes can differ until anti-entropy repairs them.
-                run_inside(first(), [&at = first()] { at.peer->admin().repair_now(); });
+                first().post([&at = first()] { at->admin().repair_now(); });
             }
             world_.run_for(1s);
             if (const std::string before = std::exchange(wrong, judge_convergence()); wrong != before) {
@@ -143,18 +141,17 @@ public:
             }
         }
         wrong = wrong.empty() ? judge_content() : wrong;
-        for (const machine& each : machines_) {
-            if (!wrong.empty() && each.peer != nullptr) {
-                each.runs_on->note(ledger_.describe(*each.peer, wrong));
+        for (const gc_machine& each : machines_) {
+            if (!wrong.empty() && each.is_running()) {
+                each.note(ledger_.describe(*each, wrong));
             }
         }
         return wrong;
     }
 
 private:
-    [[nodiscard]] replication::node_options options_of(const machine& own) const {
-        replication::node_options options =
-            shape_.options_of(node_id(own.index + 1), shape_.dials[own.index]);
+    [[nodiscard]] replication::node_options options_of(node_id id) const {
+        replication::node_options options = shape_.options_of(id, shape_.dials[id - 1]);
         options.tuning.session.ping_interval = 400ms;
         options.links.silence_max = 1200ms;
         options.tuning.session.longest_pause = 500ms;
@@ -168,66 +165,58 @@ private:
         return options;
     }
 
-    [[nodiscard]] net::task<> serve(machine& own) {
-        summary_recorder recorder(summaries_);
-        replication::node peer(own.runs_on->here(), types_, options_of(own));
-        if (retires_early_) {
-            peer.admin().add_service(recorder);
-        }
-        net::event stop_wanted;
-
-        const struct leaving {
-            leaving(changing_cluster& all, machine& own) noexcept : all(all), own(own) {}
-
-            leaving(const leaving&) = delete;
-            leaving& operator=(const leaving&) = delete;
-
-            ~leaving() { all.process_ends(own); }
-
-            changing_cluster& all;
-            machine& own;
-        } at_end(*this, own);
-
-        own.peer = &peer;
-        own.stop_wanted = &stop_wanted;
-        co_await net::with_scope(&changing_cluster::serve_until_stopped, this, &own);
+    void add_machine() {
+        gc_machine& own = machines_.emplace_back();
+        own.options = options_of(node_id(machines_.size()));
+        own.types = ledger::types();
+        own.serve = [this, &own](replication::node& peer) {
+            if (retires_early_) {
+                peer.admin().add_service(std::make_shared<summary_recorder>(summaries_));
+            }
+            own.stop_wanted = &own.keep<net::event>();
+            return net::with_scope(&changing_cluster::serve_until_stopped, this, std::ref(own));
+        };
+        own.on_end = [this, &own] {
+            process_ends(own);
+        };
+        world_.add_node(own.program());
     }
 
     [[nodiscard]] static net::task<> serve_until_stopped(net::scope& children, changing_cluster* all,
-                                                         machine* own) {
-        children.spawn(own->peer->run());
-        children.spawn(all->write(*own));
-        children.spawn(own->forgets.run(own->runs_on, own->peer));
+                                                         gc_machine& own) {
+        children.spawn(own->run());
+        children.spawn(all->write(own));
+        children.spawn(own.forgets.run(&own.machine(), own.get()));
         if (all->requests_full_syncs_) {
-            children.spawn(all->request_full_syncs(*own));
+            children.spawn(all->request_full_syncs(own));
         }
-        co_await own->stop_wanted->wait();
+        co_await own.stop_wanted->wait();
     }
 
-    [[nodiscard]] net::task<> write(machine& own) {
+    [[nodiscard]] net::task<> write(gc_machine& own) {
         const auto pause_max = static_cast<std::uint64_t>(2 * shape_.write_every.count());
         while (is_writing_) {
             write_once(own);
-            co_await net::sleep_for(net::nanoseconds(own.runs_on->here().random() % pause_max));
+            co_await net::sleep_for(net::nanoseconds(own.machine().here().random() % pause_max));
         }
     }
 
     /// Requests full syncs from random nodes, whether they are linked, loading or stale.
-    [[nodiscard]] net::task<> request_full_syncs(machine& own) {
-        net::loop& loop = own.runs_on->here();
+    [[nodiscard]] net::task<> request_full_syncs(gc_machine& own) {
+        net::loop& loop = own.machine().here();
         while (is_writing_) {
             const replication::result<replication::transfer_status> result =
-                co_await own.peer->admin().request_full_sync(node_id(1 + loop.random() % shape_.nodes));
-            own.runs_on->note("full sync of " + std::to_string(result.value.objects) +
-                              " objects: " + to_string(result));
+                co_await own->admin().request_full_sync(node_id(1 + loop.random() % shape_.nodes));
+            own.note("full sync of " + std::to_string(result.value.objects) +
+                     " objects: " + to_string(result));
             co_await net::sleep_for(std::chrono::milliseconds(loop.random() % 3000));
         }
     }
 
-    void write_once(machine& own) {
-        if (is_writing_ && !own.peer->is_loading() &&
-            replication::unstable::objects(*own.peer).can_change(*types_.all().front(), {})) {
-            own.runs_on->note(ledger_.write(*own.peer));
+    void write_once(gc_machine& own) {
+        if (is_writing_ && !own->is_loading() &&
+            replication::unstable::objects(*own).can_change(*own.types.all().front(), {})) {
+            own.note(ledger_.write(*own));
         }
     }
 
@@ -244,24 +233,23 @@ private:
         return all;
     }
 
-    void process_ends(machine& own) {
-        const replication::node_status last = std::exchange(own.peer, nullptr)->status();
-        own.stop_wanted = nullptr;
+    void process_ends(const gc_machine& own) {
+        const replication::node_status last = own->status();
         stale_handovers_ += last.delta.stale_handovers;
-        may_have_lost_ = may_have_lost_ || std::ranges::none_of(machines_, [&](const machine& other) {
-                             return other.peer != nullptr && !other.has_left &&
-                                    expand(last.has).leq(expand(other.peer->status().has));
+        may_have_lost_ = may_have_lost_ || std::ranges::none_of(machines_, [&](const gc_machine& other) {
+                             return &other != &own && other.is_running() && !other.has_left &&
+                                    expand(last.has).leq(expand(other->status().has));
                          });
     }
 
-    [[nodiscard]] std::size_t count(bool machine::* flag) const {
+    [[nodiscard]] std::size_t count(bool gc_machine::* flag) const {
         return static_cast<std::size_t>(std::ranges::count(machines_, true, flag));
     }
 
     [[nodiscard]] std::uint64_t stale_handovers() const {
         std::uint64_t sum = stale_handovers_;
-        for (const machine& each : machines_) {
-            sum += each.peer != nullptr ? each.peer->status().delta.stale_handovers : 0;
+        for (const gc_machine& each : machines_) {
+            sum += each.is_running() ? each->status().delta.stale_handovers : 0;
         }
         return sum;
     }
@@ -271,34 +259,23 @@ private:
                                    [&](const auto& each) { return each.size() + 1 == shape_.nodes; });
     }
 
-    /// Calls `what()` in a machine's event loop. Does nothing if the machine's process is not running.
-    void run_inside(machine& own, std::function<void()> what) {
-        if (own.peer != nullptr) {
-            own.runs_on->here().post([&own, what = std::move(what)] {
-                if (own.peer != nullptr) {
-                    what();
-                }
-            });
-        }
-    }
-
-    void restart(machine& own, bool crashes) {
-        if (!own.runs_on->is_up()) {
-            return world_.start(*own.runs_on);
+    void restart(gc_machine& own, bool crashes) {
+        if (!own.machine().is_up()) {
+            return world_.start(own.machine());
         }
         if (crashes) {
-            world_.lose_power(*own.runs_on);
+            world_.lose_power(own.machine());
         } else {
-            run_inside(own, [&own] { own.stop_wanted->set(); });
+            own.post([&own] { own.stop_wanted->set(); });
         }
         start_when_down(own, 100);
     }
 
-    void start_when_down(machine& own, int attempts) {
+    void start_when_down(gc_machine& own, int attempts) {
         world_.after(100ms, [this, &own, attempts] {
-            if (!own.runs_on->is_up() && !own.has_left) {
-                world_.start(*own.runs_on);
-            } else if (attempts > 0 && own.stop_wanted != nullptr && own.stop_wanted->is_set()) {
+            if (!own.machine().is_up() && !own.has_left) {
+                world_.start(own.machine());
+            } else if (attempts > 0 && own.is_running() && own.stop_wanted->is_set()) {
                 start_when_down(own, attempts - 1);
             }
         });
@@ -306,12 +283,12 @@ private:
 
     /// Makes a node write many batches at once, and delays their delivery to one of its peers.
     void delay_burst() {
-        machine& from = machines_[random_.below(machines_.size())];
-        const machine& to =
-            machines_[(from.index + random_.between(1, machines_.size() - 1)) % machines_.size()];
-        world_.clog(*from.runs_on, *to.runs_on);
-        world_.after(900ms, [this, &from, &to] { world_.unclog(*from.runs_on, *to.runs_on); });
-        run_inside(from, [this, &from] {
+        gc_machine& from = machines_[random_.below(machines_.size())];
+        const gc_machine& to =
+            machines_[(from.options.id - 1 + random_.between(1, machines_.size() - 1)) % machines_.size()];
+        world_.clog(from.machine(), to.machine());
+        world_.after(900ms, [this, &from, &to] { world_.unclog(from.machine(), to.machine()); });
+        from.post([this, &from] {
             for (int left = 30; left > 0; --left) {
                 write_once(from);
             }
@@ -319,11 +296,11 @@ private:
     }
 
     /// Isolates a node, whose clients go on writing. In most cases, also removes the node from the member list.
-    void send_away(machine& own, bool is_for_good) {
+    void send_away(gc_machine& own, bool is_for_good) {
         own.is_away = true;
         own.has_left = is_for_good;
         may_have_lost_ = may_have_lost_ || is_for_good;
-        world_.isolate(*own.runs_on);
+        world_.isolate(own.machine());
         if (is_for_good || random_.below(5) > 0) {
             world_.after(1700ms, [this, &own] {
                 remove_member(own, own.has_left ? departure::with_loss : departure::for_now);
@@ -332,29 +309,29 @@ private:
         if (!is_for_good) {
             world_.after(std::chrono::milliseconds(random_.between(1'800, 6'000)), [this, &own] {
                 own.is_away = false;
-                world_.rejoin(*own.runs_on);
+                world_.rejoin(own.machine());
             });
         }
     }
 
     /// If no node has loaded, all wait for every peer that they dial.
-    void stop_dialling(const machine& gone) {
-        const std::string address = "10.0.0." + std::to_string(gone.index + 1) + ":7000";
-        for (machine& each : machines_) {
-            if (each.peer && each.peer->is_loading()) {
-                run_inside(each, [&each, address] { each.peer->admin().stop_dialling(address); });
+    void stop_dialling(const gc_machine& gone) {
+        const std::string address = gone.address();
+        for (gc_machine& each : machines_) {
+            if (each.is_running() && each->is_loading()) {
+                each.post([&each, address] { each->admin().stop_dialling(address); });
             }
         }
     }
 
-    void remove_member(machine& gone, departure kind) {
-        if (gone.has_left && gone.runs_on->is_up()) {
-            world_.kill(*gone.runs_on);
+    void remove_member(gc_machine& gone, departure kind) {
+        if (gone.has_left && gone.machine().is_up()) {
+            world_.kill(gone.machine());
         }
-        const auto asked =
-            std::ranges::find_if(machines_, [](const machine& each) { return !each.is_away && each.peer; });
+        const auto asked = std::ranges::find_if(
+            machines_, [](const gc_machine& each) { return !each.is_away && each.is_running(); });
         if (asked != machines_.end()) {
-            asked->forgets.request(node_id(gone.index + 1), kind);
+            asked->forgets.request(gone.options.id, kind);
         }
     }
 
@@ -379,28 +356,27 @@ private:
         return all;
     }
 
-    [[nodiscard]] machine& first() { return *std::ranges::find(machines_, false, &machine::has_left); }
+    [[nodiscard]] gc_machine& first() { return *std::ranges::find(machines_, false, &gc_machine::has_left); }
 
     [[nodiscard]] std::string judge_convergence() {
         std::string unforgotten;
-        for (const machine& each : machines_) {
-            const std::string who = "node " + std::to_string(each.index + 1) + " ";
+        for (const gc_machine& each : machines_) {
+            const std::string who = "node " + std::to_string(each.options.id) + " ";
             if (each.has_left) {
                 continue;
             }
-            if (each.peer == nullptr || each.peer->is_loading() || each.is_away ||
-                each.stop_wanted->is_set()) {
+            if (!each.is_running() || each->is_loading() || each.is_away || each.stop_wanted->is_set()) {
                 return who + "is not open" +
-                       (each.runs_on->failure().empty() ? "" : ": " + each.runs_on->failure());
+                       (each.machine().failure().empty() ? "" : ": " + each.machine().failure());
             }
-            const replication::node_status status = each.peer->status();
-            if (status.has != first().peer->status().has || status.links.empty()) {
+            const replication::node_status status = each->status();
+            if (status.has != first()->status().has || status.links.empty()) {
                 return who + "has other batches than the first node";
             }
             std::string wrong;
             std::string ignored;
-            const auto ours = contents_of(*each.peer, wrong);
-            const auto theirs = contents_of(*first().peer, ignored);
+            const auto ours = contents_of(*each, wrong);
+            const auto theirs = contents_of(*first(), ignored);
             if (const auto [a, b] = std::ranges::mismatch(ours, theirs);
                 a != ours.end() || b != theirs.end()) {
                 return who + "differs from the first node in " +
@@ -416,22 +392,20 @@ private:
     }
 
     [[nodiscard]] std::string judge_content() {
-        const crdt::version_vector joined = expand(first().peer->status().has);
-        world_.note(std::to_string(joined.size() - first().peer->status().has.size()) +
-                    " entries were retired");
+        const crdt::version_vector joined = expand(first()->status().has);
+        world_.note(std::to_string(joined.size() - first()->status().has.size()) + " entries were retired");
         if (!may_have_lost_ && !ledger_.written().leq(joined)) {
             return "a write is lost, although each process had handed over everything";
         }
         const bool is_exact = stale_handovers() == 0;
         world_.note(is_exact ? "the content must be exact" : "a stale node has handed over whole objects");
-        return ledger_.judge(*first().peer, joined, is_exact);
+        return ledger_.judge(*first(), joined, is_exact);
     }
 
     const cluster_shape shape_;
-    const replication::type_registry types_ = ledger::types();
     net::sim::random_source random_;
     ledger ledger_;
-    std::deque<machine> machines_;
+    std::deque<gc_machine> machines_;
     bool is_writing_ = true;
     bool requests_full_syncs_ = false;
     bool retires_early_ = false;
