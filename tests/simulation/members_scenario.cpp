@@ -9,12 +9,10 @@
 // lost one, and the group often has only one or two voters. The scenario `raft` damages the disks of voters.
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/consistency.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/status.hpp>
 #include <phoenix/replication/unstable.hpp>
@@ -47,49 +45,37 @@ constexpr net::nanoseconds members_faulty_time = 15s;
 constexpr net::nanoseconds members_healing_max = 45s;
 constexpr std::uint16_t first_member_port = 7000;
 
-struct member_process;
-
-struct member_machine {
-    node_id id = 0;
-    bool can_vote = false;
-    bool keeps_data = false;
-    bool has_damaging_disk = false;
-    std::uint16_t port = first_member_port;
-    /// False until the machine is switched on, and after it has left.
-    bool is_wanted = false;
-    bool is_isolated = false;
-    /// True if the machine was removed and never returns.
-    bool is_gone = false;
-    net::sim::node* runs_on = nullptr;
-    member_process* running = nullptr;
-
-    [[nodiscard]] bool has_disk() const noexcept { return can_vote || keeps_data; }
-
-    [[nodiscard]] std::string address() const {
-        return "10.0.0." + std::to_string(id) + ":" + std::to_string(port);
-    }
-};
-
 struct member_process {
-    member_process(net::loop& here, const replication::node_options& options, members_judge& judge)
-        : peer(here, ledger::types(), options), members(*peer.admin().members()),
-          watch(std::make_shared<members_judge::observer>(judge, members)) {
-        peer.admin().add_service(watch);
-    }
-
-    /// True if the peers have died with the changes that this process handed over before a reload.
-    [[nodiscard]] bool needs_restart() const {
-        const auto disk = peer.status().durability;
-        return disk && disk->needs_restart;
-    }
-
-    replication::node peer;
-    replication::member_service& members;
+    replication::member_service* members = nullptr;
     std::shared_ptr<members_judge::observer> watch;
     net::event stop_wanted;
     net::event leave_wanted;
     /// The nodes that this process must remove.
     std::map<std::uint64_t, departure> removals;
+};
+
+struct member_machine : test_node {
+    node_id id = 0;
+    bool can_vote = false;
+    bool keeps_data = false;
+    bool has_damaging_disk = false;
+    /// False until the machine is switched on, and after it has left.
+    bool is_wanted = false;
+    bool is_isolated = false;
+    /// True if the machine was removed and never returns.
+    bool is_gone = false;
+    /// Valid while the node runs.
+    member_process* process = nullptr;
+
+    [[nodiscard]] bool has_disk() const noexcept { return can_vote || keeps_data; }
+
+    [[nodiscard]] std::uint16_t port() const { return options.listen.at(0).port(); }
+
+    /// True if the peers have died with the changes that this process handed over before a reload.
+    [[nodiscard]] bool needs_restart() const {
+        const auto disk = get()->status().durability;
+        return disk && disk->needs_restart;
+    }
 };
 
 [[nodiscard]] std::map<std::string, std::vector<std::byte>> live_contents(const replication::node& peer) {
@@ -118,16 +104,12 @@ public:
         const std::uint64_t size = random_.between(3, 9);
         const std::uint64_t initial_members = random_.between(1, 3);
         for (node_id id = 1; id <= size; ++id) {
-            member_machine& added = machines_.emplace_back(member_machine{id});
-            added.can_vote = id == 1 || random_.below(3) > 0;
-            added.keeps_data = added.can_vote && random_.below(2) == 0;
-            added.is_wanted = id <= initial_members;
-            added.runs_on = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
+            add_machine(id, id <= initial_members);
         }
         const auto damaged = std::ranges::find(machines_, false, &member_machine::can_vote);
         if (plan.disk.corrupt_rate + plan.disk.misdirect_rate > 0 && damaged != machines_.end()) {
             damaged->keeps_data = damaged->has_damaging_disk = true;
-            world_.change_disk(*damaged->runs_on, plan.disk);
+            world_.change_disk(damaged->machine(), plan.disk);
         }
     }
 
@@ -150,12 +132,12 @@ public:
         const std::uint64_t event = random_.below(20);
         if (chosen.is_gone) {
             // Only time passes.
-        } else if (!chosen.is_wanted || !chosen.runs_on->is_up()) {
+        } else if (!chosen.is_wanted || !chosen.machine().is_up()) {
             switch_on(chosen);
         } else if (event < 6) {
             restart(chosen, event < 2, event % 2 == 0);
-        } else if (event < 9 && chosen.running != nullptr) {
-            inside(chosen, [](member_process& own) { own.leave_wanted.set(); });
+        } else if (event < 9 && chosen.is_running()) {
+            chosen.post([&chosen] { chosen.process->leave_wanted.set(); });
         } else if (event < 14 && !chosen.is_isolated) {
             send_away(chosen, event == 9 && chosen.id != 1);
         } else if (event < 17) {
@@ -178,7 +160,7 @@ public:
         while (!wrong.empty() && violation().empty() && world_.calm_for() < members_healing_max) {
             std::ranges::for_each(machines_, [this](member_machine& each) { attend(each); });
             if (has_stale_handover()) {
-                inside(machines_.front(), [](member_process& first) { first.peer.admin().repair_now(); });
+                machines_.front().post([this] { machines_.front()->admin().repair_now(); });
             }
             pass(1s);
             if (std::exchange(is_writing_, writes() == 0)) {
@@ -190,8 +172,8 @@ public:
         }
         wrong = !violation().empty() ? violation() : wrong.empty() ? judge_content() : wrong;
         for (const member_machine& each : machines_) {
-            if (!wrong.empty() && each.running != nullptr) {
-                each.runs_on->note(ledger_.describe(each.running->peer, wrong));
+            if (!wrong.empty() && each.is_running()) {
+                each.note(ledger_.describe(*each, wrong));
             }
         }
         return wrong;
@@ -200,16 +182,53 @@ public:
 private:
     // --- Processes.
 
-    [[nodiscard]] replication::node_options options_of(const member_machine& own) {
-        replication::node_options options;
-        options.id = own.id;
+    void add_machine(node_id id, bool is_wanted) {
+        member_machine& own = machines_.emplace_back();
+        own.id = id;
+        own.can_vote = id == 1 || random_.below(3) > 0;
+        own.keeps_data = own.can_vote && random_.below(2) == 0;
+        own.is_wanted = is_wanted;
+        own.options = scenario_options("members", id);
+        own.types = ledger::types();
+        own.prepare = [this, &own] {
+            return prepare(own);
+        };
+        own.serve = [this, &own](replication::node& peer) {
+            member_process& process = own.keep<member_process>();
+            own.process = &process;
+            process.members = peer.admin().members();
+            process.watch = std::make_shared<members_judge::observer>(judge_, *process.members);
+            peer.admin().add_service(process.watch);
+            process.watch->start(peer);
+            return net::with_scope(&agreeing_cluster::serve_until_stopped, this, std::ref(own));
+        };
+        own.on_end = [this, &own] {
+            process_ends(own);
+        };
+        world_.add_node([&own, program = own.program()](net::sim::node& machine) {
+            return run_if_wanted(own, program(machine));
+        });
+    }
+
+    [[nodiscard]] static net::task<> run_if_wanted(const member_machine& own, net::task<> process) {
+        if (own.is_wanted) {
+            co_await std::move(process);
+        }
+    }
+
+    [[nodiscard]] net::task<> prepare(member_machine& own) {
+        if (own.has_disk()) {
+            co_await ensure_directory("/raft");
+            co_await ensure_directory("/data");
+        }
+        configure(own);
+    }
+
+    void configure(member_machine& own) {
+        replication::node_options& options = own.options;
         vary_packing(options);
-        options.cluster = "members";
-        options.secret = "a secret of some length";
-        options.security.frames = replication::frame_authentication::off;
-        options.listen = net::endpoint::any_v4(own.port);
         const member_machine& any = machines_[random_.below(machines_.size())];
-        const bool has_moved = own.port != first_member_port;
+        const bool has_moved = own.port() != first_member_port;
         options.peers = {
             (!has_moved && judge_.members().contains(any.id) ? any : machines_.front()).address()};
         options.tuning.session.ping_interval = 400ms;
@@ -233,40 +252,23 @@ private:
             options.tuning.durability.journal.segment_bytes = 32UL * 1024;
             options.tuning.durability.snapshot_after_bytes = 32UL * 1024;
         }
-        return options;
-    }
-
-    [[nodiscard]] net::task<> serve(member_machine& own) {
-        if (!own.is_wanted) {
-            co_return;
-        }
-        if (own.has_disk()) {
-            co_await ensure_directory("/raft");
-            co_await ensure_directory("/data");
-        }
-        member_process process(own.runs_on->here(), options_of(own), judge_);
-        process.watch->start(process.peer);
-        own.running = &process;
-        const replication::scope_exit at_end([this, &own] { process_ends(own); });
-        co_await net::with_scope(&agreeing_cluster::serve_until_stopped, this, &own);
     }
 
     [[nodiscard]] static net::task<> serve_until_stopped(net::scope& children, agreeing_cluster* all,
-                                                         member_machine* own) {
-        member_process& process = *own->running;
-        children.spawn(process.peer.run());
-        children.spawn(all->write(*own));
-        children.spawn(all->administer(*own));
+                                                         member_machine& own) {
+        children.spawn(own->run());
+        children.spawn(all->write(own));
+        children.spawn(all->administer(own));
         children.spawn(leave_when_told(own));
-        co_await process.stop_wanted.wait();
+        co_await own.process->stop_wanted.wait();
     }
 
     [[nodiscard]] net::task<> write(member_machine& own) {
-        replication::node& peer = own.running->peer;
+        replication::node& peer = *own;
         while (is_writing_) {
             if (!peer.is_loading() && replication::unstable::objects(peer).can_change(
                                           *replication::unstable::objects(peer).types().all().front(), {})) {
-                own.runs_on->note(ledger_.write(peer));
+                own.note(ledger_.write(peer));
                 if (own.keeps_data && random_.below(4) == 0) {
                     co_await make_durable(peer);
                 }
@@ -289,29 +291,29 @@ private:
 
     /// Founds the list, and removes other nodes.
     [[nodiscard]] net::task<> administer(member_machine& own) {
-        member_process& process = *own.running;
+        member_process& process = *own.process;
         for (;;) {
             co_await net::sleep_for(200ms);
-            if (own.id == 1 && process.members.status().number == 0) {
-                const replication::result<std::uint64_t> founded = co_await process.members.bootstrap();
-                own.runs_on->note("founds the list: " + text_of(founded));
+            if (own.id == 1 && process.members->status().number == 0) {
+                const replication::result<std::uint64_t> founded = co_await process.members->bootstrap();
+                own.note("founds the list: " + text_of(founded));
             } else if (!process.removals.empty()) {
                 const auto next = process.removals.extract(process.removals.begin());
                 const replication::result<std::uint64_t> removed =
-                    co_await process.members.remove(node_id(next.key()), next.mapped(), 2s);
-                own.runs_on->note("removes node " + std::to_string(next.key()) + ": " + text_of(removed));
+                    co_await process.members->remove(node_id(next.key()), next.mapped(), 2s);
+                own.note("removes node " + std::to_string(next.key()) + ": " + text_of(removed));
             }
         }
     }
 
-    [[nodiscard]] static net::task<> leave_when_told(member_machine* own) {
-        member_process& process = *own->running;
+    [[nodiscard]] static net::task<> leave_when_told(member_machine& own) {
+        member_process& process = *own.process;
         for (;;) {
             co_await process.leave_wanted.wait();
-            const replication::result<std::uint64_t> left = co_await process.members.leave(2s);
-            own->runs_on->note("leaves: " + text_of(left));
+            const replication::result<std::uint64_t> left = co_await process.members->leave(2s);
+            own.note("leaves: " + text_of(left));
             if (left.is_ok()) {
-                own->is_wanted = false;
+                own.is_wanted = false;
                 process.stop_wanted.set();
             }
             if (left.outcome != replication::outcome::unknown) {
@@ -325,10 +327,9 @@ private:
     }
 
     /// Notes which writes may be lost with a process. A node that has left has no such excuse.
-    void process_ends(member_machine& own) {
-        member_process& process = *std::exchange(own.running, nullptr);
-        process.watch->stop();
-        const replication::node_status last = process.peer.status();
+    void process_ends(const member_machine& own) {
+        own.process->watch->stop();
+        const replication::node_status last = own->status();
         stale_handovers_ += last.delta.stale_handovers;
         if (!own.is_wanted && !own.is_gone) {
             return;
@@ -336,9 +337,9 @@ private:
         crdt::version_vector elsewhere;
         for (const member_machine& each : machines_) {
             // A node that leaves or reloads relies on the reports of this process, and may be about to drop its data.
-            if (each.running != nullptr && each.is_wanted && !each.running->leave_wanted.is_set() &&
-                !each.running->peer.is_loading()) {
-                elsewhere.merge(each.running->peer.status().has);
+            if (&each != &own && each.is_running() && each.is_wanted &&
+                !each.process->leave_wanted.is_set() && !each->is_loading()) {
+                elsewhere.merge(each->status().has);
             }
         }
         crdt::version_vector had = last.has;
@@ -358,21 +359,11 @@ private:
         judge_.check_watermarks();
     }
 
-    static void inside(member_machine& own, std::function<void(member_process&)> what) {
-        if (own.running != nullptr) {
-            own.runs_on->here().post([&own, what = std::move(what)] {
-                if (own.running != nullptr) {
-                    what(*own.running);
-                }
-            });
-        }
-    }
-
     void switch_on(member_machine& own) {
         // A process that has left may still be stopping.
-        if (!own.runs_on->is_up()) {
+        if (!own.machine().is_up()) {
             own.is_wanted = true;
-            world_.start(*own.runs_on);
+            world_.start(own.machine());
         }
     }
 
@@ -381,16 +372,16 @@ private:
             return;
         }
         if (crashes) {
-            world_.lose_power(*own.runs_on);
+            world_.lose_power(own.machine());
         } else {
-            inside(own, [](member_process& process) { process.stop_wanted.set(); });
+            own.post([&own] { own.process->stop_wanted.set(); });
         }
         world_.after(std::chrono::milliseconds(random_.between(50, 1'000)), [this, &own, moves] {
-            if (own.is_wanted && !own.runs_on->is_up()) {
+            if (own.is_wanted && !own.machine().is_up()) {
                 if (moves && own.id != 1) {
-                    ++own.port;
+                    own.options.listen = net::endpoint::any_v4(static_cast<std::uint16_t>(own.port() + 1));
                 }
-                world_.start(*own.runs_on);
+                world_.start(own.machine());
             }
         });
     }
@@ -398,10 +389,10 @@ private:
     /// Changes the list while a node cannot save it. Unless that node keeps its data on disk, it still answers
     /// barriers.
     void delay_list(const member_machine& late) {
-        world_.stall_disk(*late.runs_on, 2500ms);
+        world_.stall_disk(late.machine(), 2500ms);
         member_machine& other = machines_[(late.id + random_.below(machines_.size() - 1)) % machines_.size()];
         if (other.is_wanted) {
-            inside(other, [](member_process& own) { own.leave_wanted.set(); });
+            other.post([&other] { other.process->leave_wanted.set(); });
         } else if (!other.is_gone) {
             switch_on(other);
         }
@@ -411,16 +402,16 @@ private:
     /// Isolates a node, whose clients go on writing, and tries to remove it.
     void send_away(member_machine& own, bool is_for_good) {
         own.is_isolated = true;
-        world_.isolate(*own.runs_on);
+        world_.isolate(own.machine());
         world_.after(1500ms, [this, &own] { ask_to_remove(own, departure::for_now); });
         world_.after(std::chrono::milliseconds(random_.between(1'600, 5'000)), [this, &own, is_for_good] {
             if (is_for_good && judge_.latest() != 0 && !judge_.members().contains(own.id)) {
                 own.is_gone = true;
                 own.is_wanted = false;
-                world_.lose_power(*own.runs_on);
+                world_.lose_power(own.machine());
             }
             own.is_isolated = false;
-            world_.rejoin(*own.runs_on);
+            world_.rejoin(own.machine());
         });
     }
 
@@ -428,8 +419,8 @@ private:
         const std::size_t first = random_.below(machines_.size());
         for (std::size_t step = 0; step < machines_.size(); ++step) {
             member_machine& asked = machines_[(first + step) % machines_.size()];
-            if (asked.running != nullptr && !asked.is_isolated && judge_.members().contains(asked.id)) {
-                asked.running->removals[removed.id] = kind;
+            if (asked.is_running() && !asked.is_isolated && judge_.members().contains(asked.id)) {
+                asked.process->removals[removed.id] = kind;
                 return;
             }
         }
@@ -437,9 +428,9 @@ private:
 
     /// True if node 1 names a former member that is switched off as the reason why it cannot forget.
     [[nodiscard]] bool pins_objects(const member_machine& own) const {
-        const member_process* const first = machines_.front().running;
-        return !own.is_wanted && !judge_.members().contains(own.id) && first != nullptr &&
-               first->peer.status().gc.blocked_by == own.id;
+        const member_machine& first = machines_.front();
+        return !own.is_wanted && !judge_.members().contains(own.id) && first.is_running() &&
+               first->status().gc.blocked_by == own.id;
     }
 
     /// Does what an operator must do once the faults have ended.
@@ -450,14 +441,14 @@ private:
         if (own.is_wanted || own.id == 1) {
             switch_on(own);
         }
-        if (own.running == nullptr) {
+        if (!own.is_running()) {
             return;
         }
         const bool is_last_voter = std::ranges::none_of(machines_, [&](const member_machine& each) {
             return each.id != own.id && each.can_vote && judge_.members().contains(each.id);
         });
-        if (own.running->peer.admin().is_fenced() || own.running->needs_restart() ||
-            (own.running->leave_wanted.is_set() && is_last_voter)) {
+        if (own->admin().is_fenced() || own.needs_restart() ||
+            (own.process->leave_wanted.is_set() && is_last_voter)) {
             // Its clock was set back, it asks for a restart, or all other voters have left while it was leaving.
             restart(own, false, false);
         } else if (const auto row = judge_.members().find(own.id);
@@ -465,15 +456,13 @@ private:
             // No member dials this node, and the address that it was given may lead to no other member.
             const auto guide = std::ranges::find_if(machines_, [&](const member_machine& each) {
                 return each.id != own.id &&
-                       (each.id == 1 || (each.running != nullptr && judge_.members().contains(each.id)));
+                       (each.id == 1 || (each.is_running() && judge_.members().contains(each.id)));
             });
             if (guide != machines_.end()) {
-                inside(own, [address = guide->address()](member_process& process) {
-                    process.peer.admin().dial(address);
-                });
+                own.post([&own, address = guide->address()] { own->admin().dial(address); });
             }
         } else if (std::ranges::all_of(machines_, [](const member_machine& each) {
-                       return each.running == nullptr || each.running->peer.is_loading();
+                       return !each.is_running() || each->is_loading();
                    })) {
             drop_outdated_peer(own);
         }
@@ -481,14 +470,12 @@ private:
 
     /// Without a loaded member, a node waits for the peer that it was given, even if that has left or moved.
     void drop_outdated_peer(member_machine& own) {
-        const std::vector<replication::target_status> targets = own.running->peer.status().targets;
+        const std::vector<replication::target_status> targets = own->status().targets;
         const auto is_there = [&](const member_machine& each) {
             return (each.is_wanted || each.id == 1) && each.address() == targets.front().name;
         };
         if (!targets.empty() && std::ranges::none_of(machines_, is_there)) {
-            inside(own, [address = targets.front().name](member_process& process) {
-                process.peer.admin().stop_dialling(address);
-            });
+            own.post([&own, address = targets.front().name] { own->admin().stop_dialling(address); });
         }
     }
 
@@ -501,9 +488,9 @@ private:
             if (!each.is_wanted && each.id != 1) {
                 continue;
             }
-            if (each.running == nullptr || each.is_isolated || each.running->peer.is_loading() ||
-                each.running->stop_wanted.is_set() || each.running->leave_wanted.is_set() ||
-                each.running->needs_restart()) {
+            if (!each.is_running() || each.is_isolated || each->is_loading() ||
+                each.process->stop_wanted.is_set() || each.process->leave_wanted.is_set() ||
+                each.needs_restart()) {
                 return "node " + std::to_string(each.id) + " is not open";
             }
             wanted[each.id] = each.address();
@@ -514,11 +501,12 @@ private:
         }
         std::size_t voters = 0;
         for (const auto& [id, address] : wanted) {
-            member_process& process = *machines_[id - 1].running;
-            if (const std::string wrong = judge_member(process); !wrong.empty()) {
+            const member_machine& each = machines_[id - 1];
+            if (const std::string wrong = judge_member(each); !wrong.empty()) {
                 return "node " + std::to_string(id) + " " + wrong;
             }
-            if (const replication::members_status status = process.members.status(); status.leader == id) {
+            if (const replication::members_status status = each.process->members->status();
+                status.leader == id) {
                 voters = status.voters.size();
             }
         }
@@ -528,10 +516,10 @@ private:
                          " disks and a limit of " + std::to_string(voters_max_);
     }
 
-    [[nodiscard]] std::string judge_member(member_process& process) {
-        const replication::node& first = machines_.front().running->peer;
-        const replication::node_status status = process.peer.status();
-        if (process.members.status().number != judge_.latest()) {
+    [[nodiscard]] std::string judge_member(const member_machine& own) {
+        const replication::node& first = *machines_.front();
+        const replication::node_status status = own->status();
+        if (own.process->members->status().number != judge_.latest()) {
             return "does not use the latest list";
         }
         if (status.links.size() + 1 != judge_.members().size()) {
@@ -544,11 +532,11 @@ private:
             return "has not forgotten all deleted keys, and waits for node " +
                    std::to_string(status.gc.blocked_by);
         }
-        const auto all = process.peer.admin().acknowledged({}, replication::consistency_level::all);
+        const auto all = own->admin().acknowledged({}, replication::consistency_level::all);
         if (all.value.nodes.size() + all.value.missing.size() != judge_.members().size()) {
             return "counts a node that is not a member";
         }
-        const auto ours = live_contents(process.peer);
+        const auto ours = live_contents(*own);
         const auto theirs = live_contents(first);
         const auto [a, b] = std::ranges::mismatch(ours, theirs);
         if (a == ours.end() && b == theirs.end()) {
@@ -558,7 +546,7 @@ private:
     }
 
     [[nodiscard]] std::string judge_content() {
-        replication::node& first = machines_.front().running->peer;
+        replication::node& first = *machines_.front();
         const crdt::version_vector joined = first.status().has;
         for (const auto& [origin, number] : ledger_.written()) {
             const auto excused = surviving_.find(origin);
@@ -581,7 +569,7 @@ private:
     /// until they compare their objects (docs/reference/guarantees.md).
     [[nodiscard]] bool has_stale_handover() const {
         return stale_handovers_ > 0 || std::ranges::any_of(machines_, [](const member_machine& each) {
-                   return each.running != nullptr && each.running->peer.status().delta.stale_handovers > 0;
+                   return each.is_running() && each->status().delta.stale_handovers > 0;
                });
     }
 
