@@ -4,12 +4,12 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/causal.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "causal_judge.hpp"
 #include "forgetter.hpp"
+#include "scenario_nodes.hpp"
 #include "scenarios.hpp"
 
 #include <chrono>
@@ -28,20 +28,10 @@ constexpr net::nanoseconds causal_faulty = 8s;
 /// Longer than any recovery: nodes need up to 10 s to load, and 10 s to abandon a state transfer.
 constexpr net::nanoseconds causal_healing_max = 45s;
 
-struct causal_process {
-    causal_process(causal_history& history, net::loop& here, const replication::node_options& options)
-        : witness(std::make_shared<causal_witness>(history, options.id)), peer(here, {}, options),
-          service(peer.open_causal(witness)) {}
-
+struct causal_machine : test_node {
+    /// These two are valid while the node runs.
     std::shared_ptr<causal_witness> witness;
-    replication::node peer;
-    causal::causal_service& service;
-};
-
-struct causal_machine {
-    replication::node_options options;
-    net::sim::node* node = nullptr;
-    causal_process* running = nullptr;
+    causal::causal_service* service = nullptr;
     forgetter forgets = {};
 };
 
@@ -95,32 +85,30 @@ private:
     /// Each node dials an earlier one, so the others stay connected when the last node leaves.
     void add_machine() {
         causal_machine& made = machines_.emplace_back();
-        made.options.id = node_id(machines_.size());
-        made.options.cluster = "causal";
-        made.options.secret = "a secret of some length";
-        made.options.security.frames = replication::frame_authentication::off;
-        made.options.listen = net::endpoint::any_v4(7000);
+        made.options = scenario_options("causal", node_id(machines_.size()));
+        made.options.tuning.causal = delivery_;
         made.options.life.handover_max = 100ms;
         made.options.tuning.delta.frames.frame_bytes_max = frame_bytes_;
         made.options.tuning.store.key_bytes_max = made.options.tuning.delta.frames.key_bytes_max = 64;
         const std::uint64_t parent = 1 + random_.below(std::max<std::uint64_t>(made.options.id - 1, 1));
         for (node_id other = 1; other <= size_; ++other) {
             if (other < made.options.id && (is_full_mesh_ || other == parent || random_.below(4) == 0)) {
-                made.options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
+                made.options.peers.push_back(test_cluster::address_of(other));
             }
             if (is_configured_) {
                 made.options.members.push_back(other);
             }
         }
-        made.node = &world_.add_node([this, &made](net::sim::node& on) { return serve(&on, &made); });
+        made.serve = [this, &made](replication::node&) {
+            return serve(made);
+        };
+        world_.add_node(made.program());
     }
 
-    [[nodiscard]] net::task<> serve(net::sim::node* on, causal_machine* self) {
-        self->options.tuning.causal = delivery_;
-        causal_process own(history_, on->here(), self->options);
-        self->running = &own;
-        const replication::scope_exit guard([self] { self->running = nullptr; });
-        co_await net::when_any(own.peer.run(), self->forgets.run(on, &own.peer));
+    [[nodiscard]] net::task<> serve(causal_machine& own) {
+        own.witness = std::make_shared<causal_witness>(history_, own.options.id);
+        own.service = &own->open_causal(own.witness);
+        co_await net::when_any(own->run(), own.forgets.run(&own.machine(), own.get()));
     }
 
     [[nodiscard]] causal_machine& any_machine() { return machines_[random_.below(machines_.size())]; }
@@ -136,28 +124,28 @@ private:
                 add_machine();
             }
             if (has_orderly_stops && random_.below(50) == 0) {
-                world_.stop(*any_machine().node);
+                world_.stop(any_machine().machine());
             } else if (has_orderly_stops) {
-                world_.start(*any_machine().node);
+                world_.start(any_machine().machine());
             }
         }
     }
 
     /// Returns false if the operation was refused.
     bool publish(const causal_machine& on) {
-        if (on.running == nullptr) {
+        if (!on.is_running()) {
             return false;
         }
         causal_request request{static_cast<causal_request::action>(random_.below(3)),
                                static_cast<std::int64_t>(random_.below(12)),
                                {}};
         // A client that has just visited another node.
-        if (const causal_process* const visited = any_machine().running; visited && random_.below(4) == 0) {
-            request.after = visited->witness->seen();
+        if (const causal_machine& visited = any_machine(); visited.is_running() && random_.below(4) == 0) {
+            request.after = visited.witness->seen();
         }
-        causal_witness& witness = *on.running->witness;
+        causal_witness& witness = *on.witness;
         try {
-            const auto result = on.running->service.publish(witness.record(request), request.after);
+            const auto result = on.service->publish(witness.record(request), request.after);
             ++witness.unsettled;
             if ((result.is_ok()) != history_.requests.back().is_settled) {
                 history_.blame(on.options.id, "answered publish() with the opposite of what it did");
@@ -177,7 +165,7 @@ private:
     [[nodiscard]] std::string recover() {
         if (!is_configured_ && random_.below(2) == 0) {
             leaver_ = &machines_.back();
-            world_.kill(*leaver_->node);
+            world_.kill(leaver_->machine());
         }
         std::string wrong = converge();
         for (const causal_machine& each : machines_) {
@@ -188,9 +176,8 @@ private:
         }
         wrong = wrong.empty() ? converge() : wrong;
         for (const causal_machine& each : machines_) {
-            if (wrong.empty() && each.running != nullptr && !each.running->witness->judge_values().empty()) {
-                wrong =
-                    "node " + std::to_string(each.options.id) + " " + each.running->witness->judge_values();
+            if (wrong.empty() && each.is_running() && !each.witness->judge_values().empty()) {
+                wrong = "node " + std::to_string(each.options.id) + " " + each.witness->judge_values();
             }
         }
         return wrong;
@@ -214,12 +201,12 @@ private:
         if (&each == leaver_) {
             return;
         }
-        if (each.running != nullptr && each.running->peer.admin().is_fenced()) {
-            world_.kill(*each.node); // it started with a clock that was behind
-        } else if (each.running != nullptr && leaver_ != nullptr) {
+        if (each.is_running() && each->admin().is_fenced()) {
+            world_.kill(each.machine()); // it started with a clock that was behind
+        } else if (each.is_running() && leaver_ != nullptr) {
             each.forgets.request(leaver_->options.id);
         }
-        world_.start(*each.node);
+        world_.start(each.machine());
     }
 
     [[nodiscard]] std::string find_unfinished() const {
@@ -228,13 +215,12 @@ private:
                 continue;
             }
             const std::string node = "node " + std::to_string(each.options.id);
-            if (each.running == nullptr || each.running->service.is_loading() ||
-                each.running->peer.admin().is_fenced()) {
+            if (!each.is_running() || each.service->is_loading() || each->admin().is_fenced()) {
                 return node + " has not opened";
             }
-            const causal_witness& witness = *each.running->witness;
-            const causal::causal_status status = each.running->service.status();
-            if (witness.seen() != machines_.front().running->witness->seen()) {
+            const causal_witness& witness = *each.witness;
+            const causal::causal_status status = each.service->status();
+            if (witness.seen() != machines_.front().witness->seen()) {
                 return node + " and node 1 have delivered different operations";
             }
             if (witness.unsettled != 0 || status.queue.operations + status.pending.operations > 0) {
