@@ -3,13 +3,13 @@
 // dies or stops, and its entries must disappear in time.
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sim/world.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/status.hpp>
 #include <phoenix/replication/testing.hpp>
 
+#include "scenario_nodes.hpp"
 #include "scenarios.hpp"
 #include "services/presence/entry_table.hpp"
 
@@ -43,10 +43,10 @@ using presence_value = std::pair<std::uint64_t, std::uint64_t>;
 enum class presence_cut : std::uint8_t { by_operator, one_way, with_reset, plain };
 
 struct presence_process {
-    presence_process(net::loop& here, const replication::node_options& options)
-        : peer(here, {}, options), room(peer.open_presence<presence_value>("room")) {}
+    explicit presence_process(replication::node& node)
+        : peer(node), room(node.open_presence<presence_value>("room")) {}
 
-    replication::node peer;
+    replication::node& peer;
     replication::presence<presence_value> room;
     std::map<std::uint64_t, replication::presence_handle<presence_value>> handles;
     presence_view own;
@@ -54,12 +54,11 @@ struct presence_process {
     presence_view seen;
 };
 
-struct presence_machine {
-    replication::node_options options;
+struct presence_machine : test_node {
     std::vector<presence_machine*> neighbours;
     bool makes_entries = false;
-    net::sim::node* node = nullptr;
-    presence_process* running = nullptr;
+    /// Valid while the node runs.
+    presence_process* process = nullptr;
 
     [[nodiscard]] std::string name() const { return "node " + std::to_string(options.id); }
 };
@@ -87,7 +86,10 @@ public:
         owner_ = &any_machine();
         owner_->makes_entries = true;
         for (presence_machine& each : machines_) {
-            each.node = &world_.add_node([this, &each](net::sim::node& on) { return serve(&on, &each); });
+            each.on_start = [this, &each](replication::node&) {
+                start(each);
+            };
+            world_.add_node(each.program());
         }
     }
 
@@ -124,11 +126,7 @@ private:
     /// Links a machine to earlier ones. Either side of a link dials, or both do.
     void configure(std::size_t index) {
         presence_machine& made = machines_[index];
-        made.options.id = node_id(index + 1);
-        made.options.cluster = "presence";
-        made.options.secret = "a secret of some length";
-        made.options.security.frames = replication::frame_authentication::off;
-        made.options.listen = net::endpoint::any_v4(7000);
+        made.options = scenario_options("presence", node_id(index + 1));
         made.options.life.handover_max = 100ms;
         made.options.tuning.loading.links_max_beside_open = 500ms;
         made.options.tuning.delta.frames.frame_bytes_max = random_.below(2) == 0 ? 8192 : 65536;
@@ -145,26 +143,23 @@ private:
             other.neighbours.push_back(&made);
             const std::uint64_t side = random_.below(3);
             if (side != 0) {
-                made.options.peers.push_back("10.0.0." + std::to_string(other.options.id) + ":7000");
+                made.options.peers.push_back(test_cluster::address_of(other.options.id));
             }
             if (side != 1) {
-                other.options.peers.push_back("10.0.0." + std::to_string(made.options.id) + ":7000");
+                other.options.peers.push_back(test_cluster::address_of(made.options.id));
             }
         }
     }
 
-    [[nodiscard]] net::task<> serve(net::sim::node* on, presence_machine* self) {
-        presence_process own(on->here(), self->options);
-        const replication::subscription watching =
-            own.room.on_change([this, self, &own](replication::presence_event what, const auto& entry) {
-                judge(*self, own.seen, what, entry);
-            });
-        self->running = &own;
-        const replication::scope_exit guard([self] { self->running = nullptr; });
-        if (self->makes_entries) {
-            join(own); // this entry is never removed
+    void start(presence_machine& on) {
+        on.process = &on.keep<presence_process>(*on);
+        on.keep<replication::subscription>(
+            on.process->room.on_change([this, &on](replication::presence_event what, const auto& entry) {
+                judge(on, on.process->seen, what, entry);
+            }));
+        if (on.makes_entries) {
+            join(*on.process); // this entry is never removed
         }
-        co_await own.peer.run();
     }
 
     // --- Changes.
@@ -201,8 +196,8 @@ private:
             world_.run_for(std::min(up_to(400ms), end - world_.elapsed()));
             const presence_machine& on = any_machine();
             try {
-                if (on.makes_entries && on.running != nullptr) {
-                    change(*on.running);
+                if (on.makes_entries && on.is_running()) {
+                    change(*on.process);
                 }
             } catch (const std::system_error& e) {
                 if (e.code() != replication::errc::fenced) {
@@ -240,27 +235,27 @@ private:
     void schedule_cut(presence_machine& one, presence_machine& other, presence_cut kind,
                       net::nanoseconds from, net::nanoseconds until) {
         if (kind == presence_cut::by_operator) {
-            world_.after(from, [&] { replication::testing::cut(one.running->peer, other.options.id); });
-            world_.after(until, [&] { replication::testing::heal(one.running->peer, other.options.id); });
+            world_.after(from, [&] { replication::testing::cut(*one, other.options.id); });
+            world_.after(until, [&] { replication::testing::heal(*one, other.options.id); });
         } else if (kind == presence_cut::one_way) {
-            world_.after(from, [&] { world_.cut_one_way(*one.node, *other.node); });
-            world_.after(until, [&] { world_.heal_one_way(*one.node, *other.node); });
+            world_.after(from, [&] { world_.cut_one_way(one.machine(), other.machine()); });
+            world_.after(until, [&] { world_.heal_one_way(one.machine(), other.machine()); });
         } else {
-            world_.after(from, [&] { world_.cut(*one.node, *other.node); });
-            world_.after(until, [&] { world_.heal(*one.node, *other.node); });
+            world_.after(from, [&] { world_.cut(one.machine(), other.machine()); });
+            world_.after(until, [&] { world_.heal(one.machine(), other.machine()); });
         }
         if (kind == presence_cut::with_reset) {
             world_.after(std::max(from - up_to(100ms), 0ns),
-                         [&] { world_.reset_connection(*one.node, *other.node); });
+                         [&] { world_.reset_connection(one.machine(), other.machine()); });
         }
     }
 
     void long_partition() {
-        world_.isolate(*owner_->node);
+        world_.isolate(owner_->machine());
         isolated_ = owner_;
         work_for(5700ms);
         expect_views("6 s after " + owner_->name() + " was isolated", 300ms);
-        world_.rejoin(*owner_->node);
+        world_.rejoin(owner_->machine());
         isolated_ = nullptr;
         recover();
     }
@@ -268,21 +263,21 @@ private:
     void end_owner() {
         const std::uint64_t way = random_.below(4);
         if (way == 0) {
-            world_.stop(*owner_->node);
+            world_.stop(owner_->machine());
             expect_gone("1 s after it was stopped", 1s);
             return;
         }
         if (way == 1) {
-            world_.lose_power(*owner_->node);
+            world_.lose_power(owner_->machine());
         } else {
-            world_.kill(*owner_->node);
+            world_.kill(owner_->machine());
         }
         const net::nanoseconds pause = up_to(4500ms);
         world_.run_for(pause);
         // A node that starts in the meantime learns of the dead owner from its peers.
         if (presence_machine& restarted = any_machine(); &restarted != owner_) {
-            world_.kill(*restarted.node);
-            world_.start(*restarted.node);
+            world_.kill(restarted.machine());
+            world_.start(restarted.machine());
         }
         expect_gone("6 s after it died", 6s - pause);
     }
@@ -290,18 +285,17 @@ private:
     /// Waits until all nodes run, are linked, and show all entries.
     void recover() {
         const auto has_all_links = [](const presence_machine& each) {
-            return each.running != nullptr &&
-                   each.running->peer.status(replication::status_scope::brief).links.size() ==
-                       each.neighbours.size();
+            return each.is_running() &&
+                   each->status(replication::status_scope::brief).links.size() == each.neighbours.size();
         };
         const net::nanoseconds deadline = world_.elapsed() + 45s;
         while (world_.elapsed() < deadline &&
                !(find_wrong_view().empty() && std::ranges::all_of(machines_, has_all_links))) {
             for (const presence_machine& each : machines_) {
-                if (each.running != nullptr && each.running->peer.admin().is_fenced()) {
-                    world_.kill(*each.node); // it started with a clock that was behind
+                if (each.is_running() && each->admin().is_fenced()) {
+                    world_.kill(each.machine()); // it started with a clock that was behind
                 }
-                world_.start(*each.node);
+                world_.start(each.machine());
             }
             world_.run_for(250ms);
         }
@@ -314,13 +308,13 @@ private:
                const replication::presence_entry<presence_value>& entry) {
         using enum replication::presence_event;
         const auto [name, value] = entry.value;
-        const presence_process* const owner = machines_[entry.owner.node - 1].running;
+        const presence_machine& owner = machines_[entry.owner.node - 1];
         const char* mistake = nullptr;
         if (seen.contains(name) == (what == joined)) {
             mistake = " got events that do not add up, for";
         } else if (what == updated && value <= seen[name]) {
             mistake = " went back to an earlier value of";
-        } else if (what == left && is_strict_ && owner->own.contains(name)) {
+        } else if (what == left && is_strict_ && owner.process->own.contains(name)) {
             mistake = " hid, after an outage of less than 3 s,";
         }
         if (mistake != nullptr) {
@@ -335,10 +329,10 @@ private:
 
     /// Adds the entries of all nodes that `from` can reach.
     void collect(const presence_machine& from, std::set<std::uint64_t>& visited, presence_view& into) const {
-        if (!visited.insert(from.options.id).second || from.running == nullptr) {
+        if (!visited.insert(from.options.id).second || !from.is_running()) {
             return;
         }
-        into.insert(from.running->own.begin(), from.running->own.end());
+        into.insert(from.process->own.begin(), from.process->own.end());
         for (const presence_machine* const each : from.neighbours) {
             if (&from != isolated_ && each != isolated_) {
                 collect(*each, visited, into);
@@ -348,17 +342,17 @@ private:
 
     [[nodiscard]] std::string find_wrong_view() const {
         for (const presence_machine& each : machines_) {
-            if (each.running == nullptr) {
+            if (!each.is_running()) {
                 return each.name() + " is not running";
             }
             std::set<std::uint64_t> visited;
             presence_view expected;
             collect(each, visited, expected);
             presence_view listed;
-            for (const auto& entry : each.running->room.entries()) {
+            for (const auto& entry : each.process->room.entries()) {
                 listed.insert(entry.value);
             }
-            if (listed != expected || each.running->seen != expected) {
+            if (listed != expected || each.process->seen != expected) {
                 return each.name() + " shows other entries than the nodes in its reach have";
             }
         }
@@ -381,7 +375,7 @@ private:
             return entry.owner.node == owner_->options.id;
         };
         for (const presence_machine& each : machines_) {
-            if (each.running != nullptr && std::ranges::any_of(each.running->room.entries(), is_of_owner)) {
+            if (each.is_running() && std::ranges::any_of(each.process->room.entries(), is_of_owner)) {
                 blame(each.name() + " shows entries of " + owner_->name() + ", " + when);
             }
         }
