@@ -8,12 +8,10 @@
 // majority read of a placed set or of an agent's field must have all elements that a majority had confirmed before it.
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/or_set.hpp>
-#include <phoenix/net/file.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/admin.hpp>
 #include <phoenix/replication/agents/agent.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 #include <phoenix/replication/unstable.hpp>
 
@@ -26,6 +24,7 @@
 #include <algorithm>
 #include <array>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -98,18 +97,17 @@ struct removal_watch final : replication::change_observer {
     const net::sim::world& world;
 };
 
-struct host {
-    node_id id = 0;
+struct host : test_node {
     /// The number of volumes that the machine has lost.
     int volume = 0;
     /// The number of large, short-lived objects that its client still has to write.
     int pages_due = 0;
     /// The sets and agents that its client still has to read.
     std::vector<std::uint64_t> unread = {};
-    net::sim::node* machine = nullptr;
-    replication::node* peer = nullptr;
-    replication::raft::group* group = nullptr;
-    depot_keyspace* placed = nullptr;
+    /// These are valid while the node runs.
+    std::optional<replication::raft::group> group;
+    std::optional<depot_keyspace> placed;
+    std::optional<removal_watch> watch;
 };
 
 class deployment {
@@ -119,8 +117,7 @@ public:
           agrees_on_members_(random_.below(2) == 0), has_memory_limit_(random_.below(4) == 0),
           ledger_(run.seed, 2), world_(run.seed, plan, run.journal) {
         for (node_id id = 1; id <= size_; ++id) {
-            host& added = hosts_.emplace_back(host{id});
-            added.machine = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
+            add_machine(id);
         }
     }
 
@@ -136,7 +133,7 @@ public:
             const auto set_clock = [&] {
                 constexpr std::array<net::nanoseconds, 5> errors{0s, 45s, -45s, 1h, -1h};
                 const net::nanoseconds error = errors[random_.below(errors.size())];
-                world_.jump_clock(*faulty_clock.machine, error - std::exchange(clock_error, error));
+                world_.jump_clock(faulty_clock.machine(), error - std::exchange(clock_error, error));
             };
             if (episode < 3) {
                 start_alone(chosen, set_clock);
@@ -152,7 +149,7 @@ public:
         }
         settle(true);
         if (failure_.empty()) {
-            std::ranges::for_each(hosts_, [this](const host& each) { judge(*each.peer); });
+            std::ranges::for_each(hosts_, [this](const host& each) { judge(*each); });
         }
         net::sim::outcome found = net::sim::conclude(world_, failure_);
         found.about = std::to_string(size_) + " nodes" + (agrees_on_members_ ? ", agreed members" : "") +
@@ -164,63 +161,59 @@ public:
 private:
     // --- Processes.
 
-    [[nodiscard]] static std::string address_of(const host& own) {
-        return "10.0.0." + std::to_string(own.id) + ":7000";
-    }
-
-    [[nodiscard]] replication::node_options options_of(const host& own) const {
-        replication::node_options options;
-        options.id = own.id;
-        options.cluster = "simulated";
+    [[nodiscard]] replication::node_options options_of(node_id id) const {
+        replication::node_options options{.id = id, .cluster = "simulated"};
         options.listen = net::endpoint::any_v4(7000);
-        for (const host& each : hosts_) {
-            if (each.id != own.id) {
-                options.peers.push_back(address_of(each));
-            }
-        }
+        options.peers = test_cluster::addresses(size_);
+        std::erase(options.peers, test_cluster::address_of(id));
         options.security.tls = replication::tls_mode::required;
-        options.security.credentials = seeded_tls::credentials_of(own.id);
-        options.directory = "/data" + std::to_string(own.volume);
+        options.security.credentials = seeded_tls::credentials_of(id);
+        options.directory = "/data0";
         options.memory_max = has_memory_limit_ ? 16UL << 20 : 0;
         options.bootstrap_expect = 3;
         options.field_shards = 4; // the default would only take longer
         if (agrees_on_members_) {
-            options.raft_members = {.address = address_of(own)};
+            options.raft_members = {.address = test_cluster::address_of(id)};
         }
         return options;
     }
 
-    [[nodiscard]] net::task<> serve(host& own) {
-        net::loop& here = own.machine->here();
-        replication::node_options options = options_of(own);
-        co_await ensure_directory(options.directory);
+    void add_machine(node_id id) {
+        host& own = hosts_.emplace_back();
+        own.options = options_of(id);
+        own.declare = [](replication::agents::schema& kinds) {
+            kinds = replication::agents::schema(ledger::types()).add<courier>("courier");
+        };
+        own.serve = [this, &own](replication::node&) {
+            open_services(own);
+            return net::with_scope(&deployment::run_services, this, std::ref(own));
+        };
+        own.on_end = [&own] {
+            if (own.watch) {
+                replication::unstable::objects(*own).remove_observer(*own.watch);
+                own.watch.reset();
+            }
+        };
+        world_.add_node(own.program());
+    }
+
+    void open_services(host& own) {
         const auto registers = std::make_shared<register_file>(10, [this](replication::raft::log_index index,
                                                                           std::uint64_t hash) {
             if (histories_.try_emplace(index.value, hash).first->second != hash) {
                 fail("two nodes have applied different commands up to index " + std::to_string(index.value));
             }
         });
-        replication::node peer(here, options,
-                               replication::agents::schema(ledger::types()).add<courier>("courier"));
-        depot_keyspace placed{peer.open_keyspace({.name = "depots", .shards = 4})};
-        own.placed = &placed;
-        replication::raft::group group = peer.open_group("registers", registers);
-        removal_watch watch(peer, sessions_, world_);
-        replication::unstable::objects(peer).add_observer(watch);
-        own.peer = &peer;
-        own.group = &group;
-        const replication::scope_exit at_end([&] {
-            replication::unstable::objects(peer).remove_observer(watch);
-            own.peer = nullptr;
-        });
-        co_await net::with_scope(&deployment::run_services, this, &own);
+        own.placed.emplace(depot_keyspace{own->open_keyspace({.name = "depots", .shards = 4})});
+        own.group = own->open_group("registers", registers);
+        replication::unstable::objects(*own).add_observer(own.watch.emplace(*own, sessions_, world_));
     }
 
-    [[nodiscard]] static net::task<> run_services(net::scope& children, deployment* all, host* own) {
-        children.spawn(own->peer->run());
-        children.spawn(all->propose(*own));
-        children.spawn(all->deliver(*own));
-        co_await all->write(*own);
+    [[nodiscard]] static net::task<> run_services(net::scope& children, deployment* all, host& own) {
+        children.spawn(own->run());
+        children.spawn(all->propose(own));
+        children.spawn(all->deliver(own));
+        co_await all->write(own);
     }
 
     [[nodiscard]] net::task<> propose(host& own) {
@@ -264,7 +257,7 @@ private:
         if (index < depots) {
             added = co_await own.placed->space.update(own.placed->add, name, number, level, 2s);
         } else {
-            auto agent = own.peer->open_agent<courier>(name);
+            auto agent = own->open_agent<courier>(name);
             added = co_await agent.parcels.update(add, level, 2s);
         }
         if (added) {
@@ -281,7 +274,7 @@ private:
         if (index < depots) {
             found = co_await own.placed->space.read<number_set>(name, level, 2s);
         } else {
-            auto agent = own.peer->open_agent<courier>(name);
+            auto agent = own->open_agent<courier>(name);
             found = co_await agent.parcels.read(level, 2s);
         }
         if (found &&
@@ -297,7 +290,7 @@ private:
             const std::chrono::milliseconds pause(random_.below(2'000));
             co_await net::sleep_for(pause);
             try {
-                if (is_writing_ && !own.peer->is_loading()) {
+                if (is_writing_ && !own->is_loading()) {
                     co_await write_once(own);
                 }
             } catch (const std::system_error& e) {
@@ -312,7 +305,7 @@ private:
     }
 
     [[nodiscard]] net::task<> write_once(host& own) {
-        replication::node& peer = *own.peer;
+        replication::node& peer = *own;
         for (; own.pages_due > 0; --own.pages_due) {
             auto page = peer.open<session_set>("page:" + std::to_string(own.pages_due));
             page.update([](auto set) { set.add(std::string(100'000, 'x')); });
@@ -321,7 +314,7 @@ private:
                 co_await replication::or_throw(peer.until_durable());
             }
         }
-        own.machine->note(ledger_.write(peer));
+        own.note(ledger_.write(peer));
         // Either creates a session, or renews one of the latest.
         const std::size_t back = std::min<std::size_t>(random_.below(3) * random_.below(6), sessions_.size());
         const std::string key = std::string(session_prefix) + std::to_string(sessions_.size() - back);
@@ -339,13 +332,13 @@ private:
             object.expire_after(std::chrono::duration_cast<std::chrono::microseconds>(deadline - now));
         if (is_written) {
             record.latest = deadline;
-            own.machine->note("sets the deadline of " + key + " to " + std::to_string(deadline / 1s) + " s");
+            own.note("sets the deadline of " + key + " to " + std::to_string(deadline / 1s) + " s");
         }
         const replication::write_mark mark = peer.mark();
         co_await replication::or_throw(peer.until_durable());
         durable_.advance(mark.origin, mark.number);
         if (is_written) {
-            record.acknowledged.push_back({own.id, deadline});
+            record.acknowledged.push_back({own.options.id, deadline});
         }
     }
 
@@ -360,37 +353,37 @@ private:
 
     /// The others renew sessions while a node is down. Then all are down, and that node starts first.
     void start_alone(const host& first, const std::function<void()>& set_clock) {
-        world_.lose_power(*first.machine);
+        world_.lose_power(first.machine());
         pass(1s, 10s);
         for (const host& each : hosts_) {
-            world_.lose_power(*each.machine);
+            world_.lose_power(each.machine());
         }
         pass(1s, 60s);
         set_clock();
-        world_.start(*first.machine);
+        world_.start(first.machine());
         pass(1s, 25s);
         for (const host& each : hosts_) {
-            world_.start(*each.machine);
+            world_.start(each.machine());
             pass(0s, 4s);
         }
     }
 
     /// A node is cut off, and may restart meanwhile. Data expires on one side or on both.
     void stay_away(host& away, const std::function<void()>& set_clock) {
-        world_.isolate(*away.machine);
+        world_.isolate(away.machine());
         if (has_memory_limit_) {
-            hosts_[away.id % size_].pages_due = 45;
+            hosts_[away.options.id % size_].pages_due = 45;
             away.pages_due = random_.below(2) == 0 ? 50 : 0;
         }
         pass(5s, 20s);
         if (random_.below(2) == 0) {
-            world_.lose_power(*away.machine);
+            world_.lose_power(away.machine());
             pass(1s, 3s);
         }
         set_clock();
-        world_.start(*away.machine);
+        world_.start(away.machine());
         pass(5s, 20s);
-        world_.rejoin(*away.machine);
+        world_.rejoin(away.machine());
     }
 
     /// A node starts with an empty volume, and before its network is up.
@@ -398,14 +391,14 @@ private:
         settle(false);
         // The other disks get time to catch up.
         pass(3s, 4s);
-        world_.lose_power(*emptied.machine);
-        world_.isolate(*emptied.machine);
+        world_.lose_power(emptied.machine());
+        world_.isolate(emptied.machine());
         pass(1s, 2s);
-        ++emptied.volume;
+        emptied.options.directory = "/data" + std::to_string(++emptied.volume);
         is_writing_ = true;
-        world_.start(*emptied.machine);
+        world_.start(emptied.machine());
         pass(1s, 20s);
-        world_.rejoin(*emptied.machine);
+        world_.rejoin(emptied.machine());
     }
 
     // --- The oracle.
@@ -413,10 +406,10 @@ private:
     void fail(const std::string& reason) { failure_ = failure_.empty() ? reason : failure_; }
 
     [[nodiscard]] std::string obstacle_of(const host& own, bool must_have_freed) const {
-        if (own.peer == nullptr || own.peer->is_loading() || own.peer->admin().is_fenced()) {
-            return "is not open " + own.machine->failure();
+        if (!own.is_running() || own->is_loading() || own->admin().is_fenced()) {
+            return "is not open " + own.machine().failure();
         }
-        const replication::node_status status = own.peer->status();
+        const replication::node_status status = own->status();
         const replication::raft::group_status group = own.group->status();
         if (status.links.size() + 1 != size_ || status.is_time_provisional) {
             return "lacks a link, or the cluster time";
@@ -425,7 +418,7 @@ private:
             !own.unread.empty()) {
             return "lacks a shard, or cannot read one";
         }
-        if (!durable_.leq(status.has) || status.has != hosts_.front().peer->status().has) {
+        if (!durable_.leq(status.has) || status.has != hosts_.front()->status().has) {
             return "lacks acknowledged writes, or has other batches than node 1";
         }
         if (own.group->applied().value < std::max<std::uint64_t>(committed_, 1) || group.leader.node == 0) {
@@ -433,7 +426,7 @@ private:
         }
         const bool keeps_expired = std::ranges::any_of(sessions_, [&](const auto& each) {
             return each.second.latest + tolerance < writes_ended_ &&
-                   replication::unstable::objects(*own.peer).find<session_set>(each.first) != nullptr;
+                   replication::unstable::objects(*own).find<session_set>(each.first) != nullptr;
         });
         return must_have_freed && keeps_expired ? "has not freed an expired session" : "";
     }
@@ -450,7 +443,7 @@ private:
             if (late == hosts_.end()) {
                 return;
             }
-            obstacle = "node " + std::to_string(late->id) + " " + obstacle_of(*late, must_have_freed);
+            obstacle = "node " + std::to_string(late->options.id) + " " + obstacle_of(*late, must_have_freed);
         } while (world_.elapsed() < writes_ended_ + 120s);
         fail(obstacle);
     }
