@@ -6,11 +6,9 @@
 // must succeed again, and all nodes must read the same. A third of the runs then end with another power failure, which
 // destroys all but one of the disks that acknowledged an update.
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/file.hpp>
 #include <phoenix/net/sim/random.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/raft/group.hpp>
 
 #include "cluster_run.hpp"
@@ -20,6 +18,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <deque>
 #include <functional>
 #include <string>
 #include <system_error>
@@ -54,14 +53,10 @@ struct tiers_shape {
         drawn.disks_destroyed = random.below(3) == 0 ? random.between(1, 2) : 0;
 
         replication::node_options& node = drawn.node;
-        node.cluster = "tiers";
+        node = scenario_options("tiers", node_id(), test_cluster::addresses(drawn.nodes));
         node.field_shards = 2;
-        node.secret = "a secret of some length";
-        node.security.frames = replication::frame_authentication::off;
-        node.listen = net::endpoint::any_v4(7000);
         for (node_id id = 1; id <= drawn.nodes; ++id) {
             node.members.push_back(id);
-            node.peers.push_back("10.0.0." + std::to_string(id) + ":7000");
         }
         // With the default timeouts, a broken link would stay down for most of a run.
         node.tuning.session.ping_interval = node.tuning.session.longest_pause = 400ms;
@@ -116,12 +111,10 @@ struct tiers_shape {
 class tiers_run {
 public:
     tiers_run(const net::sim::run_options& options, tiers_shape shape, const net::sim::plan& plan)
-        : shape_(std::move(shape)), disk_(plan.disk), random_(options.seed, "tiers events"),
-          machines_(shape_.nodes), witness_(world_), clients_(witness_, shape_.are_clocks_close),
-          world_(options.seed, plan, options.journal) {
-        for (std::size_t index = 0; index < machines_.size(); ++index) {
-            machines_[index].node =
-                &world_.add_node([this, index](net::sim::node& on) { return run_process(&on, index); });
+        : shape_(std::move(shape)), disk_(plan.disk), random_(options.seed, "tiers events"), witness_(world_),
+          clients_(witness_, shape_.are_clocks_close), world_(options.seed, plan, options.journal) {
+        for (node_id id = 1; id <= shape_.nodes; ++id) {
+            add_machine(id);
         }
     }
 
@@ -149,29 +142,33 @@ private:
     static constexpr net::nanoseconds recovery_max = 90s;
     static constexpr std::size_t voters = 3;
 
-    struct machine {
-        net::sim::node* node = nullptr;
-        /// Null unless the process runs.
-        replication::node* running = nullptr;
+    struct host : test_node {
         /// A node that has lost its disk continues in a new directory.
         std::size_t disks_lost = 0;
     };
 
     // --- Processes.
 
-    net::task<> run_process(net::sim::node* on, std::size_t index) {
-        machine& own = machines_[index];
+    void add_machine(node_id id) {
+        host& own = machines_.emplace_back();
+        own.options = shape_.node;
+        own.options.id = id;
+        own.options.directory = "/disk0";
+        vary_packing(own.options);
+        own.declare = [](replication::agents::schema& kinds) {
+            kinds = tiers_clients::schema();
+        };
+        own.serve = [this, &own](replication::node&) {
+            return net::with_scope(&tiers_run::serve, this, std::ref(own));
+        };
+        world_.add_node(
+            [this, program = own.program()](net::sim::node& machine) { return judge_end(program(machine)); });
+    }
+
+    net::task<> judge_end(net::task<> process) {
         const bool began_without_faults = world_.is_calm();
-        replication::node_options options = shape_.node;
-        options.id = node_id(index + 1);
-        vary_packing(options);
-        options.directory = "/disk" + std::to_string(own.disks_lost);
-        co_await ensure_directory(options.directory);
         try {
-            replication::node self(on->here(), options, tiers_clients::schema());
-            own.running = &self;
-            const replication::scope_exit at_end([&own] { own.running = nullptr; });
-            co_await net::with_scope(&tiers_run::serve, this, &own);
+            co_await std::move(process);
         } catch (const std::system_error& e) {
             if (began_without_faults && !net::is_canceled(e.code())) {
                 witness_.blame(std::string("a process has failed after the last fault: ") + e.what());
@@ -182,20 +179,20 @@ private:
         }
     }
 
-    static net::task<> serve(net::scope& children, tiers_run* all, machine* own) {
-        children.spawn(own->running->run());
-        children.spawn(all->clients_.run(own->node, own->running));
-        if (own == &all->machines_.front() && !all->is_bootstrapped_) {
+    static net::task<> serve(net::scope& children, tiers_run* all, host& own) {
+        children.spawn(own->run());
+        children.spawn(all->clients_.run(&own.machine(), own.get()));
+        if (&own == &all->machines_.front() && !all->is_bootstrapped_) {
             co_await net::yield();
-            co_await own->running->admin().bootstrap(recovery_max);
+            co_await own->admin().bootstrap(recovery_max);
             all->is_bootstrapped_ = true;
         }
-        while (!own->running->admin().is_fenced()) {
+        while (!own->admin().is_fenced()) {
             co_await net::sleep_for(250ms);
         }
         // A clock was set back. Restart the process, as supervisors do.
-        all->world_.kill(*own->node);
-        all->world_.after(1s, [all, own] { all->world_.start(*own->node); });
+        all->world_.kill(own.machine());
+        all->world_.after(1s, [all, &own] { all->world_.start(own.machine()); });
         co_await children.join();
     }
 
@@ -208,14 +205,14 @@ private:
             if (loses_disk && random_.below(4) == 0 && has_all_voters()) {
                 loses_disk = false;
                 const std::size_t index = random_.below(machines_.size());
-                world_.lose_power(*machines_[index].node);
+                world_.lose_power(machines_[index].machine());
                 if (shape_.has_damaging_disk) {
                     damage_disk(index);
                 } else {
                     lose_disk(index);
                 }
                 world_.run_for(10ms);
-                world_.start(*machines_[index].node);
+                world_.start(machines_[index].machine());
             }
         }
         if (shape_.ends_in_blackout) {
@@ -242,27 +239,28 @@ private:
     }
 
     void black_out(const std::vector<std::size_t>& lost_disks) {
-        for (const machine& each : machines_) {
-            world_.lose_power(*each.node);
+        for (const host& each : machines_) {
+            world_.lose_power(each.machine());
         }
         for (const std::size_t index : lost_disks) {
             lose_disk(index);
         }
         world_.run_for(100ms);
-        for (const machine& each : machines_) {
-            world_.start(*each.node);
+        for (const host& each : machines_) {
+            world_.start(each.machine());
         }
     }
 
     void lose_disk(std::size_t index) {
-        ++machines_[index].disks_lost;
+        host& own = machines_[index];
+        own.options.directory = "/disk" + std::to_string(++own.disks_lost);
         witness_.lose_disk(node_id(index + 1));
     }
 
     void damage_disk(std::size_t index) {
         net::sim::disk_plan damaging = disk_;
         damaging.corrupt_rate = damaging.misdirect_rate = 30'000;
-        world_.change_disk(*machines_[index].node, damaging);
+        world_.change_disk(machines_[index].machine(), damaging);
         witness_.distrust_disk(node_id(index + 1));
     }
 
@@ -270,11 +268,11 @@ private:
 
     /// True if the Raft group survives the loss of any one disk.
     [[nodiscard]] bool has_all_voters() const {
-        return std::ranges::all_of(machines_, [](const machine& each) {
-            if (each.running == nullptr) {
+        return std::ranges::all_of(machines_, [](const host& each) {
+            if (!each.is_running()) {
                 return false;
             }
-            const replication::raft::configuration members = each.running->agents().group().status().members;
+            const replication::raft::configuration members = each->agents().group().status().members;
             return members.voters.size() == voters && !members.is_joint();
         });
     }
@@ -305,7 +303,7 @@ private:
     const tiers_shape shape_;
     const net::sim::disk_plan disk_;
     net::sim::random_source random_;
-    std::vector<machine> machines_;
+    std::deque<host> machines_;
     tiers_witness witness_;
     tiers_clients clients_;
     bool is_bootstrapped_ = false;
