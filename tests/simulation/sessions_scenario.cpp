@@ -15,6 +15,7 @@
 
 #include "../replication/node/session_history.hpp"
 #include "cluster.hpp"
+#include "scenario_nodes.hpp"
 #include "scenarios.hpp"
 
 #include <algorithm>
@@ -43,21 +44,20 @@ public:
     static constexpr net::nanoseconds faulty = 10s;
 
     session_run(const net::sim::run_options& options, const net::sim::plan& plan, cluster_shape shape)
-        : shape_(std::move(shape)), nodes_(shape_.nodes),
-          world_(options.seed, options.adjusted(plan), options.journal) {
+        : shape_(std::move(shape)), cluster_(options.seed, options.adjusted(plan), options.journal) {
         types_.add<write_log>("log");
-        for (std::size_t index = 0; index < nodes_.size(); ++index) {
-            world_.add_node([this, index](net::sim::node& machine) { return serve(machine, index); });
+        for (node_id id = 1; id <= shape_.nodes; ++id) {
+            add_machine(id);
         }
     }
 
     [[nodiscard]] net::sim::outcome run() {
         const std::string about = shape_.describe_links() + (shape_.durability ? "; with disks" : "");
-        world_.note(about);
-        world_.run_for(faulty);
-        world_.calm();
+        cluster_.world.note(about);
+        cluster_.world.run_for(faulty);
+        cluster_.world.calm();
         // Sessions continue for a while, since some runs have no majority before the faults end.
-        world_.run_for(2s);
+        cluster_.world.run_for(2s);
         is_serving_ = false;
         if (wrong_.empty()) {
             wrong_ = replication::testing::check_sessions(history_);
@@ -65,7 +65,7 @@ public:
         if (wrong_.empty()) {
             wrong_ = judge_recovery();
         }
-        net::sim::outcome found = net::sim::conclude(world_, wrong_);
+        net::sim::outcome found = net::sim::conclude(cluster_.world, wrong_);
         found.about = about;
         found.operations = history_.size();
         return found;
@@ -94,19 +94,16 @@ private:
         std::uint64_t starts;
     };
 
-    net::task<> serve(net::sim::node& machine, std::size_t index) {
-        replication::node_options options = shape_.options_of(node_id(index + 1), shape_.dials[index]);
-        for (node_id id = 1; id <= nodes_.size(); ++id) {
-            options.members.push_back(id);
+    void add_machine(node_id id) {
+        test_node& own = cluster_.add(shape_.options_of(id, shape_.dials[id - 1]), net::sim::node::silent());
+        for (node_id member = 1; member <= shape_.nodes; ++member) {
+            own.options.members.push_back(member);
         }
-        replication::node self(machine.here(), types_, options);
-        ++starts_;
-        nodes_[index] = &self;
-        const auto leave = [this, index] {
-            nodes_[index] = nullptr;
+        own.types = types_;
+        own.serve = [this, &own](replication::node& self) {
+            ++starts_;
+            return net::with_scope(&session_run::serve_sessions, this, &own.machine(), &self);
         };
-        const replication::scope_exit at_end(leave);
-        co_await net::with_scope(&session_run::serve_sessions, this, &machine, &self);
     }
 
     static net::task<> serve_sessions(net::scope& children, session_run* all, net::sim::node* machine,
@@ -122,8 +119,8 @@ private:
             }
         }
         // A clock was set back. Restart the process, as supervisors do.
-        all->world_.kill(*machine);
-        all->world_.after(1s, [all, machine] { all->world_.start(*machine); });
+        all->cluster_.world.kill(*machine);
+        all->cluster_.world.after(1s, [all, machine] { all->cluster_.world.start(*machine); });
     }
 
     net::task<> serve_request(net::sim::node& machine, replication::node& self, session& client) {
@@ -196,7 +193,7 @@ private:
             if (fresh && is_kept && !log_of(self, key)->contains(each.number) && wrong_.empty()) {
                 wrong_ = "a majority read at node " + std::to_string(self.self().node) + " lacks write " +
                          std::to_string(each.number) + ", which a majority had acknowledged";
-                world_.note(wrong_);
+                cluster_.world.note(wrong_);
             }
         }
     }
@@ -220,7 +217,7 @@ private:
     }
 
     void record(net::sim::node& machine, session_operation done) {
-        if (world_.keeps_journal()) {
+        if (cluster_.world.keeps_journal()) {
             machine.note("session " + std::to_string(done.session) +
                          (done.write != 0 ? " makes write " + std::to_string(done.write) + " to" : " reads") +
                          " key " + std::to_string(done.key));
@@ -230,25 +227,25 @@ private:
 
     /// Returns an error if the nodes do not reach each other's tokens and meet consistency_level::all in time.
     [[nodiscard]] std::string judge_recovery() {
-        const auto has_recovered = [this](replication::node* self) {
+        const auto has_recovered = [this](const test_node& self) {
             const causal_token token = self->token();
             return self->admin().acknowledged(self->mark(), consistency_level::all).is_ok() &&
-                   std::ranges::all_of(nodes_, [&](const auto* other) { return other->has_reached(token); });
+                   std::ranges::all_of(cluster_.nodes(),
+                                       [&](const test_node& other) { return other->has_reached(token); });
         };
-        while (std::ranges::count(nodes_, nullptr) > 0 || !std::ranges::all_of(nodes_, has_recovered)) {
-            if (world_.calm_for() > recovery_max) {
+        while (!std::ranges::all_of(cluster_.nodes(), &test_node::is_running) ||
+               !std::ranges::all_of(cluster_.nodes(), has_recovered)) {
+            if (cluster_.world.calm_for() > recovery_max) {
                 return "a token is not reached or level::all is not met, " +
                        std::to_string(recovery_max / 1s) + " s after the last fault";
             }
-            world_.run_for(500ms);
+            cluster_.world.run_for(500ms);
         }
         return {};
     }
 
     cluster_shape shape_;
     replication::type_registry types_;
-    /// Null for a node whose process is not running.
-    std::vector<replication::node*> nodes_;
     std::array<session, 6> sessions_;
     std::size_t sessions_begun_ = 0;
     std::vector<session_operation> history_;
@@ -258,7 +255,7 @@ private:
     std::string wrong_;
     bool is_serving_ = true;
     // Destroyed first, since its tasks use the other members.
-    net::sim::world world_;
+    test_cluster cluster_;
 };
 
 } // namespace
